@@ -60,13 +60,29 @@ const BETWEEN: [&str; 15] = [
     "reader-gone",
 ];
 
-/// Points of a backup.
-const SIDECAR: [&str; 6] =
-    ["after-attempt", "mid-upload", "after-parts", "before-data", "after-data", "after-manifest"];
+/// Points of a backup and of the change log.
+const SIDECAR: [&str; 8] = [
+    "after-attempt",
+    "mid-upload",
+    "after-parts",
+    "before-data",
+    "after-data",
+    "after-manifest",
+    "after-piece",
+    "mid-merge",
+];
 
 /// Points of a restore.
-const RESTORE_INIT: [&str; 7] =
-    ["workspace", "downloading", "downloaded", "restoring", "restored", "marked", "renamed"];
+const RESTORE_INIT: [&str; 8] = [
+    "workspace",
+    "downloading",
+    "downloaded",
+    "mid-build",
+    "restoring",
+    "restored",
+    "marked",
+    "renamed",
+];
 
 /// A program with fault points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
