@@ -90,7 +90,9 @@ fn begin(view: &ClusterView<'_>) -> Result<Plan, String> {
             .into());
     }
     let ending = !has_policy;
-    let hibernation = Hibernation { began: view.now, order: 0, ending, backup: None };
+    let auth_revision = view.observed.space.auth_revision;
+    let hibernation =
+        Hibernation { began: view.now, order: 0, ending, backup: None, auth_revision };
     Ok(record(Some(hibernation), "recording that the cluster hibernates"))
 }
 
@@ -132,12 +134,12 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
     let until = it.began.checked_add(BACKUP_TIMEOUT).ok().filter(|_| is_on_volumes);
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until };
     match OrderStep::next(answer, &retry, view.now) {
-        OrderStep::Done(backup) if is_on_volumes || holds_all(view, backup) => {
+        OrderStep::Done(backup) if is_on_volumes || holds_all(view, it, backup) => {
             end(Some(backup), "the last backup is stored: ending the members")
         }
         OrderStep::GiveUp => end(None, "ending the members without a last backup"),
         OrderStep::Done(_) | OrderStep::TryAgain => {
-            save_again(it, "ordering the last backup again")
+            save_again(view.observed, it, "ordering the last backup again")
         }
         OrderStep::Order => match view.observed.record.order_id() {
             Some(id) => {
@@ -159,9 +161,10 @@ fn state(order: &OrderState) -> String {
     }
 }
 
-fn save_again(it: &Hibernation, why: &str) -> Plan {
+fn save_again(observed: &Observed, it: &Hibernation, why: &str) -> Plan {
     let order = it.order.saturating_add(1);
-    record(Some(Hibernation { order, ending: false, backup: None, ..it.clone() }), why)
+    let (began, auth_revision) = (it.began, observed.space.auth_revision);
+    record(Some(Hibernation { began, order, ending: false, backup: None, auth_revision }), why)
 }
 
 fn record(hibernation: Option<Hibernation>, why: &str) -> Plan {
@@ -186,10 +189,12 @@ fn accepts_writes(view: &ClusterView<'_>) -> bool {
     view.voters().any(|voter| voter.healthy && !is_frozen(voter))
 }
 
-/// Whether a backup of a frozen cluster holds all writes. The sidecar may have read a member that lagged.
-fn holds_all(view: &ClusterView<'_>, backup: &BackupRef) -> bool {
+/// Whether a backup of a frozen cluster holds all writes. The sidecar may have read a member that lagged, and a
+/// frozen etcd still accepts changes of users and roles.
+fn holds_all(view: &ClusterView<'_>, it: &Hibernation, backup: &BackupRef) -> bool {
     let is_ours = backup.cluster_id.is_none_or(|id| id == view.members.cluster_id);
-    is_ours && backup.revision >= view.observed.space.revision
+    let databases = &view.observed.space;
+    is_ours && backup.revision >= databases.revision && it.auth_revision >= databases.auth_revision
 }
 
 /// Ends all members. The data of each is on its volume or in the backup.
@@ -206,9 +211,11 @@ fn end(
         let is_stored = observed.archive.holds(backup);
         let is_gone = matches!(observed.archive, Archive::Known { .. }) && !is_stored;
         // A person may have ended the freeze, so that clients have written since.
-        let is_whole = |view: &ClusterView<'_>| !accepts_writes(view) && holds_all(view, backup);
+        let is_whole =
+            |view: &ClusterView<'_>| !accepts_writes(view) && holds_all(view, it, backup);
         if view.is_some_and(|view| is_gone || !is_whole(view)) {
             return save_again(
+                observed,
                 it,
                 "the members hold more than is stored: storing everything again",
             );
@@ -247,7 +254,13 @@ fn end(
     };
     let mut left = observed.pods.keys().chain(observed.record.members.keys().filter(is_away));
     if let Some(number) = left.next() {
-        return wait(format!("hibernating: waiting until {} has ended", name(number)));
+        let pod = observed.pods.get(number);
+        let advice = if pod.is_none_or(|pod| matches!(pod.node, NodeState::Away(_))) {
+            "; if its node is off for good, delete the Node or taint it node.kubernetes.io/out-of-service"
+        } else {
+            ""
+        };
+        return wait(format!("hibernating: waiting until {} has ended{advice}", name(number)));
     }
     let place = match &it.backup {
         Some(backup) => format!("in backup {} (revision {})", backup.id, backup.revision),

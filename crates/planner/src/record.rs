@@ -54,6 +54,8 @@ pub struct Hibernation {
     pub ending: bool,
     /// The backup with all data, from which members without volumes return.
     pub backup: Option<BackupRef>,
+    /// The revision of etcd's users and roles before the last backup was ordered, if known.
+    pub auth_revision: Option<u64>,
 }
 
 /// A running etcd cluster.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use api::v1beta1::ClusterSpec;
 use etcd::{ClusterId, MemberStatus};
 use k8s_openapi::api::core::v1::{Container, Pod};
 use planner::{Alarm, AlarmKind, Database, DatabaseState};
@@ -39,6 +40,14 @@ pub fn read(
         revision: statuses.values().map(|status| status.revision).max().unwrap_or_default(),
         ..DatabaseState::default()
     }
+}
+
+/// The revision of etcd's users and roles, while members without volumes are to hibernate. Each read adds an entry to
+/// etcd's log.
+pub async fn auth_revision(spec: &ClusterSpec, etcd: &EtcdState) -> Option<u64> {
+    let is_needed = spec.hibernated && spec.storage.is_none() && spec.backup.is_some();
+    let (_, reader) = etcd.list.as_ref().filter(|_| is_needed && !spec.paused)?;
+    Some(reader.auth_state().await.ok()?.revision)
 }
 
 /// The database of the member in this pod.

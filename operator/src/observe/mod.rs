@@ -53,7 +53,8 @@ use kube::runtime::reflector::ObjectRef;
 use kube::{Api, Client, ResourceExt};
 use planner::names::ClusterName;
 use planner::{
-    Archive, MemberPod, Membership, NodeState, Observed, PodState, Record, RestoreSource, Sharing,
+    Archive, DatabaseState, MemberPod, Membership, NodeState, Observed, PodState, Record,
+    RestoreSource, Sharing,
 };
 
 use crate::certificates::cache;
@@ -109,6 +110,7 @@ pub async fn read(
     let numbers = numbers(&record, &pods, &membership);
     let claims = claims_of(client, caches, &cluster, &name, numbers, from).await?;
     let volumes = volumes::read(client, caches, &claims, &pods, &nodes).await?;
+    let auth_revision = Box::pin(databases::auth_revision(&cluster.spec, &etcd)).await;
 
     let now = clock::now();
     let volumes = history.lost_volume_nodes.date(&pods, volumes, now);
@@ -137,7 +139,7 @@ pub async fn read(
         leaderless: etcd.stranded(record::cluster_id(&cluster)),
         has_traces: lost_status::has_traces(caches, &cluster, &name),
         revisions,
-        space: databases,
+        space: DatabaseState { auth_revision, ..databases },
         // The caller adds what depends on the spec.
         archive: Archive::Unknown("it was not asked".into()),
         source: RestoreSource::None,

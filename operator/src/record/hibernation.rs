@@ -13,6 +13,7 @@ pub fn read(status: &HibernationStatus) -> Hibernation {
         order: u32::try_from(status.order).unwrap_or_default(),
         ending: status.ending,
         backup: status.backup.as_ref().map(backup),
+        auth_revision: status.auth_revision.and_then(|it| it.try_into().ok()),
     }
 }
 
@@ -23,6 +24,7 @@ pub fn write(record: &Hibernation) -> HibernationStatus {
         order: i32::try_from(record.order).unwrap_or(i32::MAX),
         ending: record.ending,
         backup: record.backup.as_ref().map(pinned),
+        auth_revision: record.auth_revision.and_then(|it| it.try_into().ok()),
     }
 }
 
@@ -45,7 +47,8 @@ mod tests {
             finished: time,
         };
         for (ending, backup) in [(false, None), (true, None), (true, Some(backup))] {
-            let record = Hibernation { began: time, order: 3, ending, backup };
+            let record =
+                Hibernation { began: time, order: 3, ending, backup, auth_revision: Some(7) };
             let text = serde_json::to_string(&write(&record)).unwrap();
             assert_eq!(read(&serde_json::from_str(&text).unwrap()), record, "{text}");
         }

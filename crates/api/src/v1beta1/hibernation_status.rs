@@ -24,4 +24,8 @@ pub struct HibernationStatus {
     /// The backup with all data, from which members without volumes return.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<PinnedBackup>,
+
+    /// The revision of etcd's users and roles before the last backup. A later one needs another backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auth_revision: Option<i64>,
 }

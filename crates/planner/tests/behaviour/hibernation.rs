@@ -44,7 +44,8 @@ impl Cluster {
     }
 
     fn recorded(self, ending: bool, backup: Option<BackupRef>) -> Self {
-        let hibernation = Hibernation { began: now(), order: 0, ending, backup };
+        let hibernation =
+            Hibernation { began: now(), order: 0, ending, backup, auth_revision: None };
         self.edit_record(|record| record.hibernation = Some(hibernation))
     }
 
@@ -233,4 +234,33 @@ fn a_lost_member_is_replaced_while_the_last_backup_fails() {
     assert!(saving.waits().contains("the store is down"));
     let lost = saving.without_pod(FIRST + 2);
     assert!(matches!(lost.step(), Some(Step::RemoveMember { .. })), "{:?}", lost.plan());
+}
+
+#[test]
+fn users_that_are_changed_during_the_last_backup_need_another_one() {
+    let with_users = |mut cluster: Cluster, recorded, present| {
+        cluster.observed.space.auth_revision = Some(present);
+        if let Some(hibernation) = &mut cluster.observed.record.hibernation {
+            hibernation.auth_revision = Some(recorded);
+        }
+        cluster.step()
+    };
+    assert_eq!(recorded_by(with_users(in_pods(), 0, 4)).unwrap().auth_revision, Some(4));
+    let stored = in_pods().recorded(false, None).frozen(&ALL).ordered(OrderState::Stored(last()));
+    assert!(recorded_by(with_users(stored.clone(), 4, 4)).unwrap().ending);
+    assert_eq!(with_users(ending(), 4, 4), Some(Step::DeletePod { number: FIRST }));
+    for cluster in [stored, ending()] {
+        let again = recorded_by(with_users(cluster, 4, 5)).unwrap();
+        assert_eq!((again.ending, again.order, again.auth_revision), (false, 1, Some(5)));
+    }
+}
+
+#[test]
+fn the_status_says_what_to_do_about_a_node_that_fails_while_its_member_ends() {
+    for hibernated in [true, false] {
+        let last = ending().hibernated(hibernated).ended(&ALL[1..]).terminating(FIRST);
+        assert!(!last.clone().no_quorum().waits().contains("out-of-service"));
+        let message = last.node_is(FIRST, NodeState::Away(now())).no_quorum().waits();
+        assert!(message.contains("taint it node.kubernetes.io/out-of-service"), "{message}");
+    }
 }

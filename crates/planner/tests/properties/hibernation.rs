@@ -47,7 +47,7 @@ fn hibernating() -> BoxedStrategy<Input> {
             }
             let backup = (ending && !has_volumes).then_some(stored);
             let began = input.now;
-            let hibernation = Hibernation { began, order: 0, ending, backup };
+            let hibernation = Hibernation { began, order: 0, ending, backup, auth_revision: None };
             observed.record.hibernation = has_begun.then_some(hibernation);
             if !answers {
                 observed.membership = Membership::Unknown;

@@ -62,6 +62,7 @@ fn space() -> impl Strategy<Value = DatabaseState> {
             frozen: [].into(),
             is_disputed: false,
             revision,
+            auth_revision: None,
             past,
             compacted,
             running,
