@@ -3,11 +3,16 @@
 //! The old members are voters without a pod. They count for the quorum and not for the size, so the usual rules add the
 //! new members beside them. They are removed only because the spec names their cluster.
 
+use jiff::SignedDuration;
+
 use crate::cluster_view::ClusterView;
 use crate::desired::OldMembers;
-use crate::observed::{Member, Observed};
+use crate::observed::{Member, Observed, PodState};
 use crate::plan::{Decision, Phase, Plan, RecordChange, Requeue, Step};
 use crate::rollout::members::has_caught_up;
+
+/// A learner with a small database has started by then, also if etcd has waited for one timeout of seven seconds.
+const STARTS_WITHIN: SignedDuration = SignedDuration::from_secs(20);
 
 /// Records that the running cluster is the Cluster's own. Nothing is changed in it before.
 pub(crate) fn begin(observed: &Observed) -> Plan {
@@ -64,6 +69,19 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     }
     let why = format!("removing {name}: all new members vote");
     Ok(Some((Step::RemoveOldMember { id: member.id }, why)))
+}
+
+/// What to check if a learner gets no data from old members. The leader sends its snapshot to the learner's name, and
+/// etcd has no call that tries a name before a member bears it. A learner does not count for the quorum.
+pub(crate) fn advice_for_learner(view: &ClusterView<'_>, learner: &Member) -> Option<String> {
+    let PodState::Running { since, .. } = view.pod(learner)?.state else { return None };
+    let host = view.desired.cluster.host(learner.number?);
+    (view.is_adopting() && view.now.duration_since(since) >= STARTS_WITHIN).then(|| {
+        format!(
+            ": the old members must resolve {host} and reach its port 2380; if they cannot, delete this Cluster and \
+             create it with spec.adopt.mode: Copy"
+        )
+    })
 }
 
 /// Whether the new members can do without the old ones. A pod that waits to join was made for the current membership.

@@ -139,7 +139,8 @@ fn problem(view: &ClusterView<'_>, member: &Member) -> Option<String> {
         MemberHealth::Healthy => None,
         MemberHealth::Waiting(_) if maintenance::is_defragmenting(view, member) => None,
         MemberHealth::Waiting(_) if member.learner && !member.started => {
-            Some(format!("waiting for {name} to start"))
+            let advice = adoption::advice_for_learner(view, member).unwrap_or_default();
+            Some(format!("waiting for {name} to start{advice}"))
         }
         MemberHealth::Waiting(why) | MemberHealth::Return(why) => Some(format!("{name}: {why}")),
         MemberHealth::ReplaceAt { why, until } => Some(format!(

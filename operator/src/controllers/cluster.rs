@@ -61,7 +61,7 @@ async fn managed(
         let requeue = if is_in_doubt { Requeue::Soon } else { Requeue::AtRest };
         Ok(Action::requeue(memory.requeue.next(requeue, false)))
     } else if finalizer::is_leaving(guarded) {
-        Box::pin(deletion::reconcile(guarded, ctx)).await
+        Box::pin(deletion::reconcile(guarded, ctx, &memory.history)).await
     } else {
         Box::pin(one_step(&ObjectRef::from_obj(guarded), ctx, memory)).await
     }

@@ -32,6 +32,17 @@ pub struct CopySource {
     pub is_frozen: bool,
 }
 
+/// The operator's connections to the running etcd. They are kept, since etcd writes each login to its log, and since the
+/// Secrets of a deleted namespace may go before the freeze is ended.
+pub struct CopyAccess {
+    policy: AdoptPolicy,
+    /// The resource versions of the Secrets.
+    versions: Vec<Option<String>>,
+    connections: EtcdConnections,
+    /// The Secrets for pods that call the running etcd.
+    tls: TlsSettings,
+}
+
 /// The etcd that refuses writes for this Cluster.
 pub fn frozen(cluster: &Cluster) -> Option<&FrozenSource> {
     cluster.status.as_ref()?.adoption.as_ref()?.frozen.as_ref()
@@ -39,22 +50,42 @@ pub fn frozen(cluster: &Cluster) -> Option<&FrozenSource> {
 
 /// Asks the running etcd: the one that is frozen, or the one that the spec names. None if there is none to copy, or the
 /// Cluster has served. The error says what does not fit, and what to do.
-pub async fn find(client: &Client, cluster: &Cluster) -> Option<Result<Box<CopySource>, String>> {
+pub async fn find(
+    client: &Client,
+    cluster: &Cluster,
+    kept: &mut Option<CopyAccess>,
+) -> Option<Result<Box<CopySource>, String>> {
     let has_served = cluster.status.as_ref().is_some_and(|status| status.served);
     let policy = frozen(cluster).map(|it| &it.policy).or(cluster.spec.copied());
-    let policy = policy.filter(|_| !has_served)?;
-    Some(Box::pin(ask(client, &cluster.namespace().unwrap_or_default(), policy)).await)
+    let Some(policy) = policy.filter(|_| !has_served) else {
+        *kept = None;
+        return None;
+    };
+    let new = match Box::pin(access(client, &cluster.namespace().unwrap_or_default(), policy)).await
+    {
+        Ok(new) => new,
+        Err(why) => return Some(Err(why)),
+    };
+    let same = kept.take().filter(|it| it.policy == new.policy && it.versions == new.versions);
+    Some(Box::pin(ask(kept.insert(same.unwrap_or(new)))).await)
 }
 
-/// Asks the etcd that this policy names.
-pub async fn ask(
+/// Asks the etcd that is frozen, by the kept connections if its Secrets cannot be read any more.
+pub async fn find_frozen(
     client: &Client,
     namespace: &str,
-    policy: &AdoptPolicy,
+    frozen: &FrozenSource,
+    kept: Option<&CopyAccess>,
 ) -> Result<Box<CopySource>, String> {
-    let (access, tls) = Box::pin(access(client, namespace, policy)).await?;
+    let new = Box::pin(access(client, namespace, &frozen.policy)).await;
+    let kept = kept.filter(|it| it.policy == frozen.policy);
+    Box::pin(ask(new.as_ref().or_else(|why| kept.ok_or(why))?)).await
+}
+
+async fn ask(access: &CopyAccess) -> Result<Box<CopySource>, String> {
+    let CopyAccess { policy, connections, tls, .. } = access;
     let urls: BTreeSet<String> = policy.endpoints.iter().map(|url| without_slash(url)).collect();
-    let answers = ask_all(&urls, &access).await;
+    let answers = ask_all(&urls, connections).await;
     let statuses: Vec<&MemberStatus> =
         answers.iter().filter_map(|one| one.answer.status.as_ref().ok()).collect();
     let ids: BTreeSet<_> = statuses.iter().map(|status| status.cluster_id).collect();
@@ -84,7 +115,7 @@ pub async fn ask(
         ));
     }
     let is_frozen = statuses.iter().any(|status| status.is_frozen());
-    Ok(Box::new(CopySource { tls, client: reader, list, version, is_frozen }))
+    Ok(Box::new(CopySource { tls: tls.clone(), client: reader, list, version, is_frozen }))
 }
 
 impl CopySource {
@@ -99,12 +130,12 @@ impl CopySource {
     }
 }
 
-/// The operator's connections to the running etcd, and the Secrets for pods that call it.
+/// Reads the Secrets that this policy names.
 async fn access(
     client: &Client,
     namespace: &str,
     policy: &AdoptPolicy,
-) -> Result<(EtcdConnections, TlsSettings), String> {
+) -> Result<CopyAccess, String> {
     let secret = async |name: &str, field: &str| {
         let secret =
             read_secret(client, namespace, name).await.map_err(|error| error.sentence())?;
@@ -113,10 +144,12 @@ async fn access(
         secret.ok_or(missing)
     };
     let mut settings = TlsSettings::default();
+    let mut versions = Vec::new();
     let mut certificate = None;
     if let Some(tls) = &policy.tls {
         let name = &tls.operator_secret;
         let found = secret(name, "tls.operatorSecret").await?;
+        versions.push(found.resource_version());
         let content = SecretContent::find(name, &found, CertificateRole::Operator)?;
         certificate = Some(readable(&content).map_err(|refused| refused.sentence)?);
         let (secret, keys) = (name.clone(), content.keys);
@@ -127,11 +160,12 @@ async fn access(
     if let Some(auth) = &policy.auth {
         let name = &auth.root_secret;
         let found = secret(name, "auth.rootSecret").await?;
+        versions.push(found.resource_version());
         root = Some(user(&found).ok_or_else(|| {
             format!("Secret {name} needs a username and a password: those of etcd's user root")
         })?);
         settings.user = Some(name.clone());
     }
     let connections = EtcdConnections::new(settings.clients.clone(), certificate, root);
-    Ok((connections, settings))
+    Ok(CopyAccess { policy: policy.clone(), versions, connections, tls: settings })
 }

@@ -3,6 +3,7 @@
 //! A restart of the operator loses all of it. Then these times start again, and requests that
 //! Kubernetes refused are sent once more.
 
+use crate::observe::copy_source::CopyAccess;
 use crate::observe::crash_loops::CrashLoops;
 use crate::observe::last_authentication::LastAuthentication;
 use crate::observe::lost_volume_nodes::LostVolumeNodes;
@@ -31,4 +32,6 @@ pub struct History {
     pub maintenance: MaintenanceTasks,
     /// When etcd's authentication was last seen to be as the spec says.
     pub authentication: LastAuthentication,
+    /// The connections to the running etcd that is copied.
+    pub copy_access: Option<CopyAccess>,
 }

@@ -149,7 +149,7 @@ pub async fn read(
         pull_refusal: None,
         sharing: Sharing::default(),
     };
-    let copied = Box::pin(copy_source::find(client, &cluster)).await;
+    let copied = Box::pin(copy_source::find(client, &cluster, &mut history.copy_access)).await;
     Ok(Some(ClusterState {
         cluster,
         name,

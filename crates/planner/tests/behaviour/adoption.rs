@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use planner::{
-    Member, MemberRevision, Members, Membership, OldMembers, Phase, PodData, RecordChange,
-    RunningCluster, Step,
+    Member, MemberRevision, Members, Membership, OldMembers, Phase, PodData, PodState,
+    RecordChange, RunningCluster, Step,
 };
 
-use crate::builder::{CLUSTER_ID, Cluster, FIRST, cluster, id, unserved};
+use crate::builder::{CLUSTER_ID, Cluster, FIRST, cluster, id, long_ago, now, unserved};
 
 /// The etcd member IDs of the old members start here.
 const OLD: u64 = 0xa0;
@@ -197,4 +197,17 @@ fn a_cluster_does_not_hibernate_beside_old_members() {
     cluster.desired.hibernated = true;
     let message = cluster.waits();
     assert!(message.contains("spec.hibernated waits: the adopted etcd"), "{message}");
+}
+
+#[test]
+fn a_learner_that_gets_no_data_names_what_old_members_must_resolve() {
+    let message = |cluster: Cluster, since| {
+        let running = PodState::Running { ready: false, restarts: 0, since };
+        cluster.unstarted(FIRST + 2).pod_state(FIRST + 2, running).waits()
+    };
+    let stuck = message(beside(2), long_ago());
+    assert!(stuck.contains(".svc and reach its port 2380") && stuck.contains("Copy"), "{stuck}");
+    for usual in [message(beside(2), now()), message(cluster(2).size(3), long_ago())] {
+        assert!(usual.contains("to start") && !usual.contains("resolve"), "{usual}");
+    }
 }

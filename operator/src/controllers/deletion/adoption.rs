@@ -18,6 +18,7 @@ use crate::k8s::events::ClusterEvent;
 use crate::k8s::watches::ReadFrom;
 use crate::k8s::{cluster_status, finalizer};
 use crate::observe::etcd::EtcdState;
+use crate::observe::history::History;
 use crate::observe::{copy_source, old_members, owned_pods, record};
 
 /// After this time the deletion no longer waits for etcd.
@@ -26,13 +27,17 @@ const TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// Takes the members of the Cluster out of the running etcd, and lets the Cluster go.
 ///
 /// Only the finalizer says that this is needed: an earlier release may have dropped the adoption from the status.
-pub async fn cancel(cluster: &Arc<Cluster>, ctx: &Context) -> Result<Action, Error> {
+pub async fn cancel(
+    cluster: &Arc<Cluster>,
+    ctx: &Context,
+    history: &History,
+) -> Result<Action, Error> {
     let name = ClusterName {
         namespace: cluster.namespace().unwrap_or_default(),
         name: cluster.name_any(),
     };
     if let Some(frozen) = copy_source::frozen(cluster) {
-        return match Box::pin(unfreeze(frozen, &name, ctx)).await {
+        return match Box::pin(unfreeze(frozen, &name, ctx, history)).await {
             Ok(()) => {
                 let note = "the running etcd was not copied, and accepts writes again".to_owned();
                 let reason = "AdoptionCancelled";
@@ -68,8 +73,14 @@ pub async fn cancel(cluster: &Arc<Cluster>, ctx: &Context) -> Result<Action, Err
 }
 
 /// Lets an etcd that was to be copied accept writes again.
-async fn unfreeze(frozen: &FrozenSource, name: &ClusterName, ctx: &Context) -> Result<(), String> {
-    let copied = copy_source::ask(&ctx.client, &name.namespace, &frozen.policy).await?;
+async fn unfreeze(
+    frozen: &FrozenSource,
+    name: &ClusterName,
+    ctx: &Context,
+    history: &History,
+) -> Result<(), String> {
+    let kept = history.copy_access.as_ref();
+    let copied = copy_source::find_frozen(&ctx.client, &name.namespace, frozen, kept).await?;
     copied.client.unfreeze().await.map_err(|error| error.to_string())
 }
 

@@ -34,6 +34,7 @@ use crate::k8s::finalizer;
 use crate::k8s::is_refused;
 use crate::k8s::watches::GuardedCluster;
 use crate::k8s::with_timeout;
+use crate::observe::history::History;
 use crate::sidecar::client::SidecarClient;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::{ValidatedCluster, backup, store_url, validate};
@@ -48,7 +49,11 @@ const WATCH_DELAY: Duration = Duration::from_millis(200);
 const TIMEOUT_WITHOUT_STATUS: SignedDuration = SignedDuration::from_mins(5);
 
 /// Reconciles a cluster that is being deleted.
-pub async fn reconcile(guarded: &GuardedCluster, ctx: &Context) -> Result<Action, Error> {
+pub async fn reconcile(
+    guarded: &GuardedCluster,
+    ctx: &Context,
+    history: &History,
+) -> Result<Action, Error> {
     if guarded.0.is_err() {
         // Its policy cannot be read, and a user must be able to delete it without a repair.
         let name = guarded.name_any();
@@ -60,7 +65,7 @@ pub async fn reconcile(guarded: &GuardedCluster, ctx: &Context) -> Result<Action
     }
     let Some(cluster) = read(guarded, ctx).await? else { return Ok(Action::await_change()) };
     if finalizer::is_on(cluster.as_ref(), finalizers::ADOPTION) {
-        return Box::pin(adoption::cancel(&cluster, ctx)).await;
+        return Box::pin(adoption::cancel(&cluster, ctx, history)).await;
     }
     let (task, backup) = match task(&cluster, ctx) {
         Ok(task) => task,

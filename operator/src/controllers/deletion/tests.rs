@@ -177,7 +177,7 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
     };
     let object = table.get(CLUSTER).unwrap();
     let guarded: GuardedCluster = serde_json::from_value(object).unwrap();
-    Box::pin(reconcile(&guarded, &ctx)).await
+    Box::pin(reconcile(&guarded, &ctx, &History::default())).await
 }
 
 fn finalizers(table: &FakeApiServer) -> Value {
