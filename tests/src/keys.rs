@@ -47,6 +47,17 @@ pub fn unchanged(before: &[KeyValue], after: &[KeyValue]) -> Result<()> {
     Ok(())
 }
 
+/// Checks that etcd knows the lease of each of these keys. At least one must have a lease.
+pub async fn have_leases(client: &MemberClient, keys: &[KeyValue]) -> Result<()> {
+    let leased: Vec<&KeyValue> = keys.iter().filter(|key| key.lease != 0).collect();
+    ensure!(!leased.is_empty(), "no key has a lease");
+    for key in leased {
+        let granted = client.granted_ttl(key.lease).await?;
+        ensure!(granted.is_some(), "the lease of {} is gone", describe(key));
+    }
+    Ok(())
+}
+
 fn by_key(keys: &[KeyValue]) -> HashMap<&[u8], &KeyValue> {
     keys.iter().map(|key| (key.key.as_slice(), key)).collect()
 }

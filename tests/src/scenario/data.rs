@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{Backup, BackupPhase, Cluster};
+use api::v1beta1::{Backup, BackupPhase, Cluster, ClusterStatus};
 use api::{labels, objects};
 use etcd::KeyValue;
+use futures::future::try_join_all;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, PostParams};
@@ -14,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, request, until};
 use crate::keys;
+use crate::localkube::ProcessFault;
 
 /// Prefix of the keys that [`fill`] writes.
 const PREFIX: &str = "fill/";
@@ -181,4 +183,18 @@ pub async fn kill_all(cluster: &TestCluster, pods: &[Pod]) -> Result<()> {
         cluster.kill(pod).await?;
     }
     Ok(())
+}
+
+/// Kills these members and deletes their pods. The processes are killed first, because a deleted pod runs on
+/// for a moment in which the operator could replace the members one after the other.
+pub async fn lose(sandbox: &Sandbox, cluster: &TestCluster, pods: &[Pod]) -> Result<()> {
+    let ends = pods.iter().map(|pod| cluster.fault(&sandbox.kube, pod, ProcessFault::Kill));
+    try_join_all(ends).await?;
+    kill_all(cluster, pods).await
+}
+
+/// Whether any revision from now on can be restored from the change log.
+pub fn is_logged(status: &ClusterStatus) -> bool {
+    let backups = status.backup_service_status.as_ref();
+    backups.and_then(|it| it.change_log.as_ref()?.since.as_ref()).is_some()
 }

@@ -1,6 +1,8 @@
 //! An operator for one sandbox: `deploy/namespaced`, from any images. The operator that all scenarios share
 //! leaves this namespace to it.
 
+use std::path::Path;
+
 use anyhow::{Context, Result};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
@@ -9,7 +11,7 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::operator::{NAME, apply_all, render};
-use super::{Poll, Sandbox, TIMEOUT, away_from, is_ready, request, until};
+use super::{OPERATORS, Poll, Sandbox, TIMEOUT, away_from, is_ready, request, until};
 use crate::localkube::workspace;
 
 /// The images of one version of the project.
@@ -33,7 +35,17 @@ impl Images {
 
 /// Deploys the operator, or replaces another version, with `more` variables. Waits until it is ready.
 pub async fn deploy(sandbox: &Sandbox, images: &Images, more: &[(&str, String)]) -> Result<()> {
-    let mut manifests = render(&sandbox.kube, &workspace().join("deploy/namespaced")).await?;
+    deploy_from(sandbox, &workspace(), images, more).await
+}
+
+/// As [`deploy`], with the manifests of the release in this folder.
+pub async fn deploy_from(
+    sandbox: &Sandbox,
+    release: &Path,
+    images: &Images,
+    more: &[(&str, String)],
+) -> Result<()> {
+    let mut manifests = render(&sandbox.kube, &release.join("deploy/namespaced")).await?;
     for manifest in &mut manifests {
         set_namespace(manifest, sandbox.namespace());
         if manifest.get("kind") == Some(&"Deployment".into()) {
@@ -49,13 +61,21 @@ pub async fn deploy(sandbox: &Sandbox, images: &Images, more: &[(&str, String)])
     }
     manifests.extend(node_rights(sandbox).await?);
     apply_all(&sandbox.kube, &manifests).await?;
+    until("no operator of another version", TIMEOUT, async || {
+        let pods =
+            request(sandbox.api::<Pod>().list(&ListParams::default().labels(OPERATORS))).await?;
+        let mut containers = pods.iter().flat_map(|pod| &pod.spec).flat_map(|it| &it.containers);
+        let other = containers.find(|it| it.image.as_ref() != Some(&images.operator));
+        Ok(Poll::ready_if(other.is_none(), || format!("{:?}", other.map(|it| &it.image))))
+    })
+    .await?;
     wait_ready(sandbox).await
 }
 
 /// Waits until the operator holds its Lease. Until then the shared operator reconciles the namespace.
 pub async fn wait_ready(sandbox: &Sandbox) -> Result<()> {
     let (pods, leases): (Api<Pod>, Api<Lease>) = (sandbox.api(), sandbox.api());
-    let ours = ListParams::default().labels("app.kubernetes.io/name=etcd-operator");
+    let ours = ListParams::default().labels(OPERATORS);
     until("the operator of this namespace", TIMEOUT, async || {
         let pods = request(pods.list(&ours)).await?.items;
         let lease = request(leases.get_opt(NAME)).await?;

@@ -2,7 +2,7 @@
 //! charts make them.
 
 use anyhow::{Context, Result, bail};
-use etcd::{Endpoint, MemberClient, Timeouts, Tls};
+use etcd::{Endpoint, KeyValue, MemberClient, Timeouts, Tls};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};
 use kube::api::{ListParams, PostParams};
@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::cluster::away_from;
 use super::{Poll, Sandbox, TIMEOUT, ip_of, is_ready, request, until};
+use crate::keys;
 use crate::writer::{Connect, TIMEOUTS};
 
 const MEMBERS: usize = 3;
@@ -25,6 +26,9 @@ pub struct OldEtcd {
 }
 
 impl OldEtcd {
+    /// Selects the pods of its members.
+    pub const LABELS: &str = "app=old-etcd";
+
     /// Applies the manifests and waits until all members are ready. `secret` has the members' certificate. With it,
     /// clients use the one in the Secret `roots`.
     pub async fn start(sandbox: &Sandbox, version: &str, secret: Option<&str>) -> Result<Self> {
@@ -63,7 +67,8 @@ impl OldEtcd {
         json!({"endpoints": self.urls(count)})
     }
 
-    fn urls(&self, count: usize) -> Vec<String> {
+    /// The client URLs of this many members.
+    pub fn urls(&self, count: usize) -> Vec<String> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let url = |number| {
             format!("{scheme}://etcd-{number}.etcd.{}.svc.cluster.local:2379", self.namespace)
@@ -88,7 +93,8 @@ impl OldEtcd {
 
     async fn client_within(&self, limits: &Timeouts) -> Result<MemberClient> {
         let mut pods = request(self.pods.list(&ListParams::default())).await?.items;
-        pods.retain(is_ready);
+        let is_etcd = |pod: &Pod| pod.spec.as_ref().is_some_and(|spec| spec.subdomain.is_some());
+        pods.retain(|pod| is_ready(pod) && is_etcd(pod));
         self.first(&pods, limits).await
     }
 
@@ -124,16 +130,29 @@ impl OldEtcd {
         Ok(client)
     }
 
-    /// Runs etcdctl with the members' certificate.
+    /// Writes keys of every kind and one with a lease, and returns them.
+    pub async fn fill(&self, sandbox: &Sandbox) -> Result<Vec<KeyValue>> {
+        let client = self.client().await?;
+        Box::pin(keys::fill(&client, "fill/")).await?;
+        let granted = self.etcdctl(sandbox, "lease grant 3600").await?;
+        let lease = granted.split_whitespace().nth(1).context("no lease")?;
+        self.etcdctl(sandbox, &format!("put fill/leased hour --lease={lease}")).await?;
+        Ok(client.get_prefix(b"").await?)
+    }
+
+    /// Runs etcdctl in the first member's pod, with the members' certificate if they have one.
     pub async fn etcdctl(&self, sandbox: &Sandbox, words: &str) -> Result<String> {
-        let all = ["exec", "etcd-0", "--", "etcdctl", "--endpoints=https://localhost:2379"];
-        let files = ["--cacert=/tls/ca.crt", "--cert=/tls/tls.crt", "--key=/tls/tls.key"];
-        let words: Vec<&str> = words.split(' ').collect();
-        sandbox.kubectl(&[&all[..], &files, &words].concat(), "").await
+        let mut all = vec!["exec", "etcd-0", "--", "etcdctl"];
+        if self.tls.is_some() {
+            all.extend(["--endpoints=https://localhost:2379", "--cacert=/tls/ca.crt"]);
+            all.extend(["--cert=/tls/tls.crt", "--key=/tls/tls.key"]);
+        }
+        all.extend(words.split(' '));
+        sandbox.kubectl(&all, "").await
     }
 
     async fn members(&self) -> Result<Vec<Pod>> {
-        let all = ListParams::default().labels("app=old-etcd");
+        let all = ListParams::default().labels(Self::LABELS);
         Ok(request(self.pods.list(&all)).await?.items)
     }
 }

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::core::v1::{Namespace, ServiceAccount};
-use kube::api::{DeleteParams, PostParams};
+use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
+use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::{Value, json};
 
-use super::{Poll, TIMEOUT, TestCluster, dump, operator, request, until};
-use crate::localkube::{LocalKube, node::QUIET};
+use super::{Poll, TIMEOUT, TestCluster, dump, node_of, operator, request, until};
+use crate::localkube::{LocalKube, ProcessFault, node::QUIET};
 
 /// The namespace of one scenario.
 pub struct Sandbox {
@@ -118,6 +118,28 @@ impl Sandbox {
         }
         let api = self.api();
         TestCluster::apply(self.client.clone(), api, &self.namespace, name, &spec).await
+    }
+
+    /// Kills the first container of one running pod with these labels, chosen by chance. The kubelet starts it again.
+    /// Returns the pod; none if no such pod runs.
+    pub async fn kill_process(&self, labels: &str) -> Result<Option<Pod>> {
+        let chosen = ListParams::default().labels(labels);
+        let mut pods = request(self.api::<Pod>().list(&chosen)).await?.items;
+        fastrand::shuffle(&mut pods);
+        for pod in pods {
+            let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
+            let (Ok(node), Some(uid), Some(container)) = (node_of(&pod), pod.uid(), container)
+            else {
+                continue;
+            };
+            let kill = self.kube.container_process(node, &uid, &container.name, ProcessFault::Kill);
+            // This fails if the container does not run at this moment.
+            if kill.await.is_ok() {
+                self.say(&format!("{} is killed", pod.name_any()));
+                return Ok(Some(pod));
+            }
+        }
+        Ok(None)
     }
 
     /// kubectl in this namespace, with `input` on its stdin.

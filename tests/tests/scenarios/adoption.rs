@@ -1,10 +1,14 @@
 //! A running etcd, from a `StatefulSet` as charts make it, becomes a Cluster while clients write.
 
+mod manual;
+
 use anyhow::{Context, Result, ensure};
 use api::v1beta1::{ClusterStatus, Phase};
 use kube::ResourceExt;
-use serde_json::json;
-use tests::scenario::{OldEtcd, Sandbox, TIMEOUT, TestCluster};
+use serde_json::{Value, json};
+use tests::scenario::namespaced_operator::{self, Images};
+use tests::scenario::{OldEtcd, Poll, Sandbox, TIMEOUT, TestCluster, until};
+use tests::watcher::Watcher;
 use tests::{keys, writer};
 
 use crate::data::{all_keys, delete_and_wait};
@@ -17,7 +21,8 @@ const PREFIX: &str = "fill/";
 async fn a_running_etcd_becomes_a_cluster_while_clients_write() -> Result<()> {
     Sandbox::run("adopt", async |sandbox| {
         let old = OldEtcd::start(sandbox, "3.5.35", None).await?;
-        let before = filled(&old).await?;
+        let before = old.fill(sandbox).await?;
+        let watcher = Watcher::start(old.clone()).await?;
         let writer = writer::Writer::start(old.clone());
         let began = sandbox.age();
 
@@ -31,6 +36,8 @@ async fn a_running_etcd_becomes_a_cluster_while_clients_write() -> Result<()> {
         ensure!(ready.status.current_version.as_deref() == Some("3.5.35"), "{:?}", ready.status);
         ensure!(ready.status.adoption.is_none(), "{:?}", ready.status.adoption);
         keys::unchanged(&before, &all_keys(&cluster).await?)?;
+        keys::have_leases(&cluster.client().await?, &before).await?;
+        watcher.finish(&cluster, TIMEOUT).await?;
         Box::pin(writer::check(&old, written.acknowledged)).await?;
         let finalizers = cluster.get().await?.finalizers().to_vec();
         ensure!(finalizers.is_empty(), "{finalizers:?}");
@@ -48,6 +55,7 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
     Sandbox::run("adopt-tls", async |sandbox| {
         let old = with_tls_and_root(sandbox).await?;
         let before = old.client().await?.get_prefix(PREFIX.as_bytes()).await?;
+        let watcher = Watcher::start(old.clone()).await?;
         let writer = writer::Writer::start(old.clone());
 
         let tls = json!({"static": {
@@ -62,8 +70,10 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
         cluster.until("only new members", TIMEOUT, joined).await?;
 
         writer.wait_for_puts(1, TIMEOUT).await?;
-        sandbox.say(&format!("{:?}", writer.stop().await?));
+        Box::pin(writer::check(&old, writer.stop().await?.acknowledged)).await?;
+        watcher.finish(&old, TIMEOUT).await?;
         let client = old.client().await?;
+        keys::have_leases(&client, &before).await?;
         ensure!(client.member_list().await?.members.len() == 3, "old members are left");
         keys::same(&before, &client.get_prefix(PREFIX.as_bytes()).await?)
     })
@@ -75,16 +85,11 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
 async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
     Sandbox::run("adopt-copy", async |sandbox| {
         let old = OldEtcd::start(sandbox, "3.5.35", None).await?;
-        filled(&old).await?;
+        let before = old.fill(sandbox).await?;
         let adopt = old.copy();
-        let nowhere = json!({"nodeSelector": {"moon": "yes"}});
-        let spec = json!({"size": 1, "adopt": adopt, "pod": nowhere});
-        let stuck = sandbox.cluster("stuck", spec).await?;
-        let is_frozen = |status: &ClusterStatus| {
-            status.adoption.as_ref().is_some_and(|adoption| adoption.frozen.is_some())
-        };
-        stuck.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
+        let stuck = frozen_for_nothing(sandbox, &adopt).await?;
         delete_and_wait(sandbox, &stuck).await?;
+        let watcher = Watcher::start(old.clone()).await?;
         let writer = writer::Writer::start(old.clone());
         writer.wait_for_puts(20, TIMEOUT).await?;
 
@@ -98,6 +103,9 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
         ensure!(source.put(b"late", b"write").await.is_err(), "the old etcd takes writes");
         keys::same(&source.get_prefix(b"").await?, &copy.get_prefix(b"").await?)?;
         Box::pin(writer::check(&old, written.acknowledged)).await?;
+        keys::have_leases(&copy, &before).await?;
+        copy.put(b"late", b"write").await?;
+        watcher.finish(&cluster, TIMEOUT).await?;
         let message = status.last_restore.and_then(|last| last.message).unwrap_or_default();
         ensure!(message.contains("refused writes for"), "{message}");
         sandbox.say(&message);
@@ -108,27 +116,50 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
     .await
 }
 
-/// The new cluster has neither the certificates nor the URLs of the old one.
+/// The new cluster has neither the certificates nor the URLs of the old one. First without a freeze, then with one.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
     Sandbox::run("adopt-copy-tls", async |sandbox| {
         let old = with_tls_and_root(sandbox).await?;
-        let before = old.client().await?.get_prefix(PREFIX.as_bytes()).await?;
-        let mut adopt = old.copy();
-        adopt["freeze"] = json!(false);
-        adopt["tls"] = json!({"operatorSecret": "operators"});
-        adopt["auth"] = json!({"rootSecret": "etcd-root"});
-        let auth = json!({"rootSecret": "etcd-root"});
-        let spec = json!({"size": 3, "adopt": adopt, "auth": auth, "TLS": {"auto": {}}});
-        let cluster = sandbox.cluster("kv", spec).await?;
-        let serves = |status: &ClusterStatus| {
-            status.phase == Some(Phase::Running) && status.ready.as_deref() == Some("3/3")
+        let source = old.old_client().await?;
+        let copied = async |name: &str, size: usize, freeze: bool| {
+            let (mut adopt, auth) = (copy_with_tls(&old), json!({"rootSecret": "etcd-root"}));
+            adopt["freeze"] = json!(freeze);
+            let spec = json!({"size": size, "adopt": adopt, "auth": auth, "TLS": {"auto": {}}});
+            let cluster = sandbox.cluster(name, spec).await?.as_root();
+            cluster.ready(size).await?;
+            let (before, copy) = (source.get_prefix(b"").await?, cluster.client().await?);
+            keys::same(&before, &copy.get_prefix(b"").await?)?;
+            keys::have_leases(&copy, &before).await
         };
-        cluster.until("the copy", TIMEOUT, serves).await?;
-        let copy = cluster.as_root().client().await?;
-        keys::same(&before, &copy.get_prefix(PREFIX.as_bytes()).await?)?;
-        old.old_client().await?.put(b"late", b"write").await?;
+        Box::pin(copied("trial", 1, false)).await?;
+
+        // It does not trust the new cluster, so all that it writes is in the old etcd.
+        let writer = writer::Writer::start(old.clone());
+        writer.wait_for_puts(20, TIMEOUT).await?;
+        Box::pin(copied("kv", 3, true)).await
+    })
+    .await
+}
+
+/// Kubernetes deletes the objects of a namespace in any order.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_freeze_ends_with_its_cluster_although_the_secrets_went_first() -> Result<()> {
+    Sandbox::run_without_operator("adopt-thaw", async |sandbox| {
+        // Other scenarios restart the shared operator.
+        namespaced_operator::deploy(sandbox, &Images::tagged("dev"), &[]).await?;
+        let old = with_tls_and_root(sandbox).await?;
+        let stuck = frozen_for_nothing(sandbox, &copy_with_tls(&old)).await?;
+        let source = old.old_client().await?;
+        until("the old etcd refuses writes", TIMEOUT, async || {
+            Ok(Poll::ready_if(source.status().await?.is_frozen(), || "it takes them".into()))
+        })
+        .await?;
+        sandbox.kubectl(&["delete", "secret", "operators", "etcd-root"], "").await?;
+        delete_and_wait(sandbox, &stuck).await?;
+        source.put(b"late", b"write").await?;
         Ok(())
     })
     .await
@@ -140,7 +171,7 @@ async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
 async fn an_adoption_can_be_looked_at_and_taken_back() -> Result<()> {
     Sandbox::run("adopt-back", async |sandbox| {
         let old = OldEtcd::start(sandbox, "3.6.16", None).await?;
-        let before = filled(&old).await?;
+        let before = old.fill(sandbox).await?;
         let mut adopt = old.endpoints(3);
         adopt["removeOldMembers"] = json!(false);
         let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": adopt})).await?;
@@ -206,11 +237,24 @@ async fn a_running_etcd_that_does_not_fit_is_left_alone() -> Result<()> {
     .await
 }
 
-/// Writes keys of every kind, and returns them.
-async fn filled(old: &OldEtcd) -> Result<Vec<etcd::KeyValue>> {
-    let client = old.client().await?;
-    Box::pin(keys::fill(&client, PREFIX)).await?;
-    Ok(client.get_prefix(PREFIX.as_bytes()).await?)
+fn is_frozen(status: &ClusterStatus) -> bool {
+    status.adoption.as_ref().is_some_and(|adoption| adoption.frozen.is_some())
+}
+
+/// A Cluster that has frozen the old etcd, and whose pods no node takes.
+async fn frozen_for_nothing(sandbox: &Sandbox, adopt: &Value) -> Result<TestCluster> {
+    let spec = json!({"size": 1, "adopt": adopt, "pod": {"nodeSelector": {"moon": "yes"}}});
+    let stuck = sandbox.cluster("stuck", spec).await?;
+    stuck.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
+    Ok(stuck)
+}
+
+/// A policy that freezes and copies the etcd of [`with_tls_and_root`].
+fn copy_with_tls(old: &OldEtcd) -> Value {
+    json!({
+        "endpoints": old.urls(1), "mode": "Copy", "freeze": true,
+        "tls": {"operatorSecret": "operators"}, "auth": {"rootSecret": "etcd-root"},
+    })
 }
 
 /// An etcd with TLS whose user root has the password in the Secret `etcd-root`. The operator's certificate is in
@@ -224,8 +268,8 @@ async fn with_tls_and_root(sandbox: &Sandbox) -> Result<OldEtcd> {
         let pem = authority.sign(&authority.pem, owner, &hosts, false)?;
         put(sandbox, secret, OPERATOR, pem).await?;
     }
-    let old = OldEtcd::start(sandbox, "3.6.16", Some("members")).await?;
-    filled(&old).await?;
+    let old = OldEtcd::start(sandbox, "3.5.35", Some("members")).await?;
+    old.fill(sandbox).await?;
     for words in ["user add root:plum", "user grant-role root root", "auth enable"] {
         old.etcdctl(sandbox, words).await?;
     }

@@ -1,14 +1,16 @@
 //! Clusters that hibernate while a client writes, and return with every key and every acknowledged write.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use api::condition::{DEGRADED, READY};
 use api::v1beta1::Phase;
-use serde_json::json;
-use tests::scenario::{BackupStore, Sandbox, TestCluster};
+use kube::ResourceExt;
+use serde_json::{Value, json};
+use tests::scenario::namespaced_operator::{self, Images};
+use tests::scenario::{BackupStore, MEMBERS, OPERATORS, SIDECARS, Sandbox, TestCluster, restarts};
 
-use crate::data::{fill, filled_in, keys, same_keys};
+use crate::data::{fill, filled_in, filled_with, keys, same_keys};
 use crate::volumes::storage;
 
 #[tokio::test]
@@ -35,6 +37,56 @@ async fn a_cluster_without_volumes_returns_from_its_last_backup_with_every_ackno
         hibernate_and_return(sandbox, &cluster).await
     })
     .await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn ten_times_under_random_kills_with_volumes() -> Result<()> {
+    ten_times("nights", json!({"size": 3, "storage": storage("512Mi")})).await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn ten_times_under_random_kills_without_volumes() -> Result<()> {
+    ten_times("nights-pods", json!({"size": 3})).await
+}
+
+async fn ten_times(name: &str, spec: Value) -> Result<()> {
+    Sandbox::run_without_operator(name, async |sandbox| {
+        namespaced_operator::deploy(sandbox, &Images::tagged("dev"), &[]).await?;
+        let cluster = filled_with(sandbox, "kv", spec, &BackupStore::Volume).await?;
+        let before = keys(&cluster).await?;
+        let writer = cluster.writer();
+        for night in 1..=10 {
+            writer.wait_for_puts(20).await?;
+            cluster.change(json!({"hibernated": true})).await?;
+            kill_one_within(sandbox, 2_000).await?;
+            cluster.phase(Phase::Hibernated).await?;
+            cluster.change(json!({"hibernated": false})).await?;
+            kill_one_within(sandbox, 8_000).await?;
+            cluster.ready(3).await?;
+            same_keys(&cluster, &before).await?;
+            sandbox.say(&format!("back from hibernation {night}"));
+        }
+        writer.finish().await.map(drop)
+    })
+    .await
+}
+
+/// Kills the operator, the sidecar or a member at a random moment of the next milliseconds.
+async fn kill_one_within(sandbox: &Sandbox, milliseconds: u64) -> Result<()> {
+    tokio::time::sleep(Duration::from_millis(fastrand::u64(..milliseconds))).await;
+    let mut programs = [OPERATORS, SIDECARS, MEMBERS];
+    fastrand::shuffle(&mut programs);
+    for labels in programs {
+        let Some(pod) = sandbox.kill_process(labels).await? else { continue };
+        // A kubelet waits twice as long before each further restart of a container.
+        if labels != MEMBERS && restarts(&pod) > 0 {
+            sandbox.kubectl(&["delete", "pod", "--ignore-not-found", &pod.name_any()], "").await?;
+        }
+        return Ok(());
+    }
+    bail!("no program runs")
 }
 
 async fn hibernate_and_return(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {

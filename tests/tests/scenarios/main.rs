@@ -42,6 +42,7 @@ mod replicas;
 mod resize;
 mod restore;
 mod rolling;
+mod shell;
 mod spec;
 mod tls;
 mod unmanaged_members;

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::ClusterStatus;
 use serde_json::json;
 use tests::keys::{same, until_revision};
-use tests::scenario::{BackupStore, Sandbox, TIMEOUT, TestCluster};
+use tests::scenario::{BackupStore, SIDECARS, Sandbox, TIMEOUT, TestCluster};
 use tests::writer::{Writer, read_back};
 
-use crate::data::{all_keys, backup_now, fill, kill_all};
+use crate::data::{all_keys, backup_now, fill, in_a_bucket, is_logged, lose, on_a_volume};
 use crate::recovery::recovered;
 use crate::restore::now;
 
@@ -22,80 +21,91 @@ async fn logged(sandbox: &Sandbox, size: usize, store: &BackupStore) -> Result<T
     let cluster = sandbox.cluster("kv", json!({"size": size, "backup": policy})).await?;
     cluster.ready(size).await?;
     fill(sandbox, &cluster).await?;
-    let is_logged = |status: &ClusterStatus| {
-        let backups = status.backup_service_status.as_ref();
-        backups.and_then(|it| it.change_log.as_ref()?.since.as_ref()).is_some()
-    };
     cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
     Ok(cluster)
 }
 
-/// A client writes until the members are gone.
 #[tokio::test]
 async fn when_all_members_are_lost_two_seconds_are_missing_at_most() -> Result<()> {
-    Sandbox::run("log-lost", async |sandbox| {
-        let store = BackupStore::bucket(sandbox).await?;
-        let cluster = logged(sandbox, 3, &store).await?;
-        let mut writer = Writer::start(cluster.clone());
-        writer.wait_for_puts(100, TIMEOUT).await?;
-        let members = cluster.ready(3).await?.pods;
-        kill_all(&cluster, &members).await?;
-        writer.halt().await?;
+    in_a_bucket("log-lost", all_lost).await
+}
 
-        let status = recovered(sandbox, &cluster, 3).await?;
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn two_seconds_are_missing_at_most_on_a_volume() -> Result<()> {
+    on_a_volume("log-lost-pv", all_lost).await
+}
 
-        let found = read_back(&cluster).await?;
-        let missing = writer.time_after(found);
-        sandbox.say(&format!("{found} of {:?} are back, {missing:?} are missing", writer.stats()));
-        ensure!(missing <= MAX_LOSS, "{missing:?} are missing");
-        let message = status.last_restore.and_then(|last| last.message).unwrap_or_default();
-        ensure!(message.contains("from the change log"), "{message}");
-        Ok(())
-    })
-    .await
+/// A client writes until members and sidecar are killed, at a random moment between two pieces.
+async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
+    let cluster = logged(sandbox, 3, store).await?;
+    let mut writer = Writer::start(cluster.clone());
+    writer.wait_for_puts(fastrand::u32(100..150), TIMEOUT).await?;
+    let members = cluster.ready(3).await?.pods;
+    let sidecar = async {
+        sandbox.kill_process(SIDECARS).await?.context("no sidecar runs")?;
+        writer.halt().await
+    };
+    tokio::try_join!(sidecar, lose(sandbox, &cluster, &members))?;
+
+    let status = recovered(sandbox, &cluster, 3).await?;
+
+    let found = read_back(&cluster).await?;
+    let missing = writer.time_after(found);
+    sandbox.say(&format!("{found} of {:?} are back, {missing:?} are missing", writer.stats()));
+    ensure!(missing <= MAX_LOSS, "{missing:?} are missing");
+    let message = status.last_restore.and_then(|last| last.message).unwrap_or_default();
+    ensure!(message.contains("from the change log"), "{message}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_revision_and_the_second_before_a_mistake_come_back() -> Result<()> {
+    in_a_bucket("log-moment", mistake).await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn the_moment_before_a_mistake_comes_back_from_a_volume() -> Result<()> {
+    on_a_volume("log-moment-pv", mistake).await
 }
 
 /// A key is deleted by mistake while clients write.
-#[tokio::test]
-async fn the_revision_and_the_second_before_a_mistake_come_back() -> Result<()> {
-    Sandbox::run("log-moment", async |sandbox| {
-        let store = BackupStore::bucket(sandbox).await?;
-        let cluster = logged(sandbox, 1, &store).await?;
-        let writer = Writer::start(cluster.clone());
-        writer.wait_for_puts(50, TIMEOUT).await?;
-        let client = cluster.client().await?;
-        client.put(b"shop/plum", b"ripe").await?;
-        let (revision, then) = (client.status().await?.revision, all_keys(&cluster).await?);
-        // A time means the last half second before it.
-        writer.wait_for_puts(50, TIMEOUT).await?;
-        let time = now();
-        writer.wait_for_puts(50, TIMEOUT).await?;
-        client.delete(b"shop/plum").await?;
-        writer.wait_for_puts(5, TIMEOUT).await?;
-        drop(writer);
-        // It takes longer than the change log needs.
-        backup_now(sandbox, "after").await?;
+async fn mistake(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
+    let cluster = logged(sandbox, 1, store).await?;
+    let writer = Writer::start(cluster.clone());
+    writer.wait_for_puts(50, TIMEOUT).await?;
+    let client = cluster.client().await?;
+    client.put(b"shop/plum", b"ripe").await?;
+    let (revision, then) = (client.status().await?.revision, all_keys(&cluster).await?);
+    // A time means the last half second before it.
+    writer.wait_for_puts(50, TIMEOUT).await?;
+    let time = now();
+    writer.wait_for_puts(50, TIMEOUT).await?;
+    client.delete(b"shop/plum").await?;
+    writer.wait_for_puts(5, TIMEOUT).await?;
+    drop(writer);
+    // It takes longer than the change log needs.
+    backup_now(sandbox, "after").await?;
 
-        let restored = async |name: &str, target: serde_json::Value| {
-            let restore = json!({"backupClusterName": "kv", "storageType": "S3", "target": target});
-            let spec = json!({"size": 1, "backup": store.policy(&json!({})), "restore": restore});
-            let cluster = sandbox.cluster(name, spec).await?;
-            let status = cluster.ready(1).await?.status;
-            let last = status.last_restore.context("no restore")?;
-            sandbox.say(last.message.as_deref().unwrap_or_default());
-            anyhow::Ok((cluster, last.up_to.context("no exact revision")?))
-        };
-        let (by_revision, by_time) = tokio::try_join!(
-            Box::pin(restored("by-revision", json!({"revision": revision}))),
-            Box::pin(restored("by-time", json!({"time": time})))
-        )?;
+    let restored = async |name: &str, target: serde_json::Value| {
+        let restore = json!({"backupClusterName": "kv", "storageType": store.storage_type(), "target": target});
+        let spec = json!({"size": 1, "backup": store.policy(&json!({})), "restore": restore});
+        let cluster = sandbox.cluster(name, spec).await?;
+        let status = cluster.ready(1).await?.status;
+        let last = status.last_restore.context("no restore")?;
+        sandbox.say(last.message.as_deref().unwrap_or_default());
+        anyhow::Ok((cluster, last.up_to.context("no exact revision")?))
+    };
+    let (by_revision, by_time) = tokio::try_join!(
+        Box::pin(restored("by-revision", json!({"revision": revision}))),
+        Box::pin(restored("by-time", json!({"time": time})))
+    )?;
 
-        ensure!(by_revision.1 == revision, "{} instead of {revision}", by_revision.1);
-        same(&until_revision(then, revision), &all_keys(&by_revision.0).await?)?;
-        ensure!(by_time.1 >= revision, "{} is before {revision}", by_time.1);
-        let plum = by_time.0.client().await?.get(b"shop/plum").await?;
-        ensure!(plum.is_some(), "the key is gone");
-        Ok(())
-    })
-    .await
+    ensure!(by_revision.1 == revision, "{} instead of {revision}", by_revision.1);
+    same(&until_revision(then, revision), &all_keys(&by_revision.0).await?)?;
+    ensure!(by_time.1 >= revision, "{} is before {revision}", by_time.1);
+    let plum = by_time.0.client().await?.get(b"shop/plum").await?;
+    ensure!(plum.is_some(), "the key is gone");
+    Ok(())
 }

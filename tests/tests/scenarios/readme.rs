@@ -1,42 +1,11 @@
 //! Runs the commands of the README, and the examples.
 
-use std::path::PathBuf;
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
-use tempfile::TempDir;
-use tests::command::{command, run};
-use tests::localkube::workspace;
 use tests::scenario::Sandbox;
 
+use crate::shell::{Shell, commands};
+
 const README: &str = include_str!("../../../README.md");
-const LIMIT: Duration = Duration::from_mins(6);
-
-/// A shell in the checkout. Its kubectl uses the scenario's namespace.
-struct Shell {
-    folder: TempDir,
-}
-
-impl Shell {
-    async fn new(sandbox: &Sandbox) -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let shell = Self { folder };
-        std::fs::copy(std::env::var("KUBECONFIG")?, shell.config())?;
-        let namespace = sandbox.namespace();
-        shell.run(&format!("kubectl config set-context --current --namespace={namespace}")).await?;
-        Ok(shell)
-    }
-
-    fn config(&self) -> PathBuf {
-        self.folder.path().join("config")
-    }
-
-    async fn run(&self, line: &str) -> Result<String> {
-        let mut shell = command("sh");
-        shell.args(["-ec", line]).current_dir(workspace()).env("KUBECONFIG", self.config());
-        Ok(run(&mut shell, LIMIT).await?)
-    }
-}
 
 /// Lines that build images or clusters are left out. The shared operator is deployed already, so its manifests
 /// are only checked.
@@ -44,9 +13,7 @@ impl Shell {
 async fn a_first_cluster_comes_up_by_the_lines_of_the_readme() -> Result<()> {
     Sandbox::run("readme", async |sandbox| {
         let shell = Shell::new(sandbox).await?;
-        let (_, section) = README.split_once("\n## A first cluster\n").context("no section")?;
-        let block = section.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next());
-        let lines: Vec<&str> = block.context("no block")?.lines().collect();
+        let lines: Vec<&str> = commands(README, "A first cluster")?.lines().collect();
         ensure!(lines.len() <= 6, "{} lines", lines.len());
         let mut output = String::new();
         for line in lines {
