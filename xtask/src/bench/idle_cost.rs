@@ -27,6 +27,8 @@ const SETTLE: Duration = Duration::from_secs(20);
 /// these requests, or all.
 const WINDOW: Duration = Duration::from_mins(5);
 const MANY: u8 = 10;
+/// So many clusters of one member fit on two processors.
+const MOST: u8 = 60;
 
 /// The `FlowSchema`s for the operator's requests.
 const FLOWS: [&str; 3] = ["bench-operator-lease", "bench-operator-write", "bench-operator-read"];
@@ -42,7 +44,7 @@ struct Cost {
     reads: f64,
 }
 
-/// Measures with one cluster of three members, then with ten clusters.
+/// Measures with one cluster of three members, with ten such clusters, and with sixty of one member.
 pub(super) async fn measure(
     client: &Client,
     operator: &Operator,
@@ -51,11 +53,13 @@ pub(super) async fn measure(
     let flows: Api<FlowSchema> = Api::all(client.clone());
     create_flow_schemas(&flows).await?;
     let costs = async {
-        let one = at_rest(client, operator, 1, progress);
+        let one = at_rest(client, operator, 1, 3, progress);
         let one = progress.step("one cluster at rest", Duration::from_mins(6), one).await?;
-        let many = at_rest(client, operator, MANY, progress);
+        let many = at_rest(client, operator, MANY, 3, progress);
         let many = progress.step("ten clusters at rest", Duration::from_mins(7), many).await?;
-        Ok(figures(&one, &many))
+        let most = at_rest(client, operator, MOST, 1, progress);
+        let most = progress.step("sixty clusters at rest", Duration::from_mins(8), most).await?;
+        Ok(figures(&one, &many, &most))
     };
     let costs = costs.await;
     for flow in FLOWS {
@@ -69,10 +73,11 @@ async fn at_rest(
     client: &Client,
     operator: &Operator,
     clusters: u8,
+    size: i32,
     progress: &Progress,
 ) -> Result<Cost> {
     let namespace = Namespace::create(client, NAMESPACE).await?;
-    let created = create(&namespace, clusters).await?;
+    let created = create(&namespace, clusters, size).await?;
     progress.say(&format!("        clusters: {clusters}, all ready after {created:.1} s"));
     tokio::time::sleep(SETTLE).await;
     let before = counters(client, operator).await?;
@@ -96,11 +101,11 @@ async fn at_rest(
 }
 
 /// Creates all clusters at once. Returns the seconds until the last was ready.
-async fn create(namespace: &Namespace, clusters: u8) -> Result<f64> {
+async fn create(namespace: &Namespace, clusters: u8, size: i32) -> Result<f64> {
     // No name is used twice, since DNS caches addresses.
     let names: Vec<String> = (0..clusters).map(|one| format!("rest-{clusters}-{one}")).collect();
     let start = Instant::now();
-    try_join_all(names.iter().map(|name| namespace.apply(name, 3))).await?;
+    try_join_all(names.iter().map(|name| namespace.apply(name, size))).await?;
     for name in &names {
         namespace.until(name, LIMIT, |_| {}, is_cluster_ready).await?;
     }
@@ -167,15 +172,17 @@ fn flow_schema(name: &str, precedence: u8, (groups, verbs, namespaces): Requests
     })
 }
 
-fn figures(one: &Cost, many: &Cost) -> Vec<Figure> {
+fn figures(one: &Cost, many: &Cost, most: &Cost) -> Vec<Figure> {
     let figure = |name, unit, goal, value| Figure::new(name, unit, goal, vec![value]);
     let per_cluster = |requests: f64| requests / f64::from(MANY);
     vec![
         figure("ten clusters asked for at once: all ready", "s", None, many.created),
         figure("operator's memory, 1 cluster", "MB", None, one.memory),
         figure("operator's memory, 10 clusters", "MB", None, many.memory),
+        figure("operator's memory, 60 clusters of one member", "MB", None, most.memory),
         figure("processor at rest, 1 cluster", "%", None, one.processor),
         figure("processor at rest, 10 clusters", "%", None, many.processor),
+        figure("processor at rest, 60 clusters of one member", "%", None, most.processor),
         figure("API reads a minute at rest, 1 cluster", "", Some(6.0), one.reads),
         figure("the same for each of 10", "", Some(6.0), per_cluster(many.reads)),
         figure("API writes a minute at rest, 1 cluster", "", Some(0.0), one.writes),

@@ -6,13 +6,23 @@ use ::tests::progress::Progress;
 use anyhow::Result;
 use kube::Client;
 
-use super::adoption::{self, Adopted};
 use super::figure::{Figure, Figures, median};
 use super::lifecycle::{self, Created, Healed};
 use super::upgrade::{self, Upgraded};
-use super::{baseline, deploy_operator, idle_cost};
+use super::{baseline, deploy_operator, idle_cost, moving};
 use crate::cluster::{Namespace, Operator, manifests};
 use crate::interrupt::unless_interrupted;
+
+/// The parts of the benchmark.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Part {
+    /// Clusters are created, healed and upgraded
+    Lifecycle,
+    /// A running etcd is joined and copied; a cluster hibernates and is deleted
+    Moving,
+    /// What the operator costs while nothing changes
+    Idle,
+}
 
 #[derive(Default)]
 struct Timings {
@@ -20,17 +30,16 @@ struct Timings {
     encrypted: Vec<Created>,
     five: Vec<Created>,
     upgraded: Vec<Upgraded>,
-    adopted: Vec<Adopted>,
     healed: Vec<Healed>,
     by_hand: Vec<f64>,
     stateful_set: Vec<f64>,
 }
 
 /// Measures and prints. Afterwards removes the operator, unless it was there before.
-pub(super) async fn run(runs: u8, json: bool) -> Result<()> {
+pub(super) async fn run(runs: u8, only: Option<Part>, json: bool) -> Result<()> {
     let progress = Progress::new();
     let (client, operator, was_there) = deploy_operator(&progress).await?;
-    let measured = unless_interrupted(measure(&client, &operator, runs, &progress)).await;
+    let measured = unless_interrupted(measure(&client, &operator, runs, only, &progress)).await;
     let removed = remove(&client, runs, (!was_there).then_some(&operator)).await;
     let (figures, rest) = measured?;
     if json {
@@ -44,7 +53,7 @@ pub(super) async fn run(runs: u8, json: bool) -> Result<()> {
 /// Deletes what a failed measurement may have left.
 async fn remove(client: &Client, runs: u8, operator: Option<&Operator>) -> Result<()> {
     let of_runs = lifecycle::namespaces(runs).chain(upgrade::namespaces(runs));
-    let of_runs = of_runs.chain(baseline::namespaces(runs)).chain(adoption::namespaces(runs));
+    let of_runs = of_runs.chain(baseline::namespaces(runs)).chain(moving::namespaces(runs));
     for namespace in of_runs.chain([idle_cost::NAMESPACE.to_owned()]) {
         Namespace::existing(client, &namespace).delete().await?;
     }
@@ -58,17 +67,30 @@ async fn measure(
     client: &Client,
     operator: &Operator,
     runs: u8,
+    only: Option<Part>,
     progress: &Progress,
 ) -> Result<(Figures, Result<()>)> {
-    let mut timings = Timings::default();
-    for run in 1..=runs {
-        progress.say(&format!("        run {run} of {runs}"));
-        Box::pin(timed(client, run, &mut timings, progress)).await?;
+    let is_wanted = |part| only.is_none_or(|only| only == part);
+    let mut figures = Vec::new();
+    if runs > 0 && is_wanted(Part::Lifecycle) {
+        let mut timings = Timings::default();
+        for run in 1..=runs {
+            progress.say(&format!("        run {run} of {runs}"));
+            Box::pin(timed(client, run, &mut timings, progress)).await?;
+        }
+        figures = of_timings(timings);
     }
-    let mut figures = if runs == 0 { Vec::new() } else { of_timings(timings) };
-    // The timings are printed also if this fails.
-    let rest = idle_cost::measure(client, operator, progress).await;
-    let rest = rest.map(|more| figures.extend(more));
+    // The figures so far are printed also if this fails.
+    let rest = async {
+        if runs > 0 && is_wanted(Part::Moving) {
+            figures.extend(moving::measure(client, runs, progress).await?);
+        }
+        if is_wanted(Part::Idle) {
+            figures.extend(idle_cost::measure(client, operator, progress).await?);
+        }
+        Ok(())
+    };
+    let rest = Box::pin(rest).await;
     Ok((Figures { runs, figures }, rest))
 }
 
@@ -91,7 +113,6 @@ async fn timed(client: &Client, run: u8, timings: &mut Timings, progress: &Progr
     progress.say(&format!("        five vote after {:.1} s", five.seconds));
     timings.five.push(five);
     timings.upgraded.push(upgraded(client, run, progress).await?);
-    timings.adopted.push(adopted(client, run, progress).await?);
     let by_hand = baseline::static_pods(client, run);
     let name = "baseline: three pods by hand";
     timings.by_hand.push(progress.step(name, seconds(20), by_hand).await?);
@@ -112,26 +133,13 @@ async fn upgraded(client: &Client, run: u8, progress: &Progress) -> Result<Upgra
     Ok(upgraded)
 }
 
-async fn adopted(client: &Client, run: u8, progress: &Progress) -> Result<Adopted> {
-    let measuring = Box::pin(adoption::measure(client, run));
-    let name = "a running etcd with 100 MB is taken over";
-    let adopted = progress.step(name, Duration::from_mins(1), measuring).await?;
-    progress.say(&format!(
-        "        done after {:.1} s; longest time without a put {:.1} s",
-        adopted.seconds, adopted.longest_gap
-    ));
-    Ok(adopted)
-}
-
 fn of_timings(timings: Timings) -> Vec<Figure> {
-    let Timings { three, encrypted, five, upgraded, adopted, healed, by_hand, stateful_set } =
-        timings;
+    let Timings { three, encrypted, five, upgraded, healed, by_hand, stateful_set } = timings;
     let took = |created: &[Created]| created.iter().map(|one| one.seconds).collect::<Vec<f64>>();
     let all = three.iter().chain(&encrypted).chain(&five);
     let joins = all.map(|one| f64::from(one.failed_puts)).collect();
     let adds = median(&took(&encrypted)) - median(&took(&three));
     let of_upgraded = |what: fn(&Upgraded) -> f64| upgraded.iter().map(what).collect();
-    let of_adopted = |what: fn(&Adopted) -> f64| adopted.iter().map(what).collect();
     let of_healed = |what: fn(&Healed) -> f64| healed.iter().map(what).collect();
     vec![
         Figure::new("three members vote, from apply", "s", Some(12.0), took(&three))
@@ -161,13 +169,6 @@ fn of_timings(timings: Timings) -> Vec<Figure> {
             "s",
             Some(2.0),
             of_upgraded(|u| u.longest_gap),
-        ),
-        Figure::new("an etcd with 100 MB taken over", "s", Some(45.0), of_adopted(|a| a.seconds)),
-        Figure::new(
-            "longest time without a put meanwhile",
-            "s",
-            Some(1.0),
-            of_adopted(|a| a.longest_gap),
         ),
     ]
 }

@@ -3,7 +3,6 @@
 //!
 //! Clusters are measured inside the local Kubernetes, beside a baseline from the same run.
 
-mod adoption;
 mod backup;
 mod baseline;
 mod figure;
@@ -12,6 +11,7 @@ mod inside;
 mod lifecycle;
 mod log;
 mod members;
+mod moving;
 mod operator;
 mod restore;
 mod upgrade;
@@ -50,6 +50,9 @@ pub(crate) struct Options {
     /// changes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(0..=20))]
     runs: u8,
+    /// Only this part
+    #[arg(long, ignore_case = true)]
+    only: Option<inside::Part>,
     /// Print JSON and not a table
     #[arg(long)]
     json: bool,
@@ -73,11 +76,12 @@ impl Bench {
             Self::Operator(options) => options,
         };
         if options.inside {
-            let inside = inside::run(options.runs, options.json);
+            let inside = inside::run(options.runs, options.only, options.json);
             return Box::pin(inside).await.map(|()| ExitCode::SUCCESS);
         }
         let mut args = vec!["operator".to_owned(), "--inside".to_owned()];
         args.extend(["--runs".to_owned(), options.runs.to_string()]);
+        args.extend(options.only.map(|part| format!("--only={part:?}")));
         args.extend(options.json.then(|| "--json".to_owned()));
         on_the_local_kubernetes(args, &Progress::new()).await.map(|()| ExitCode::SUCCESS)
     }
