@@ -50,7 +50,8 @@ pub(crate) async fn make(profile: Profile) -> Result<()> {
         Profile::Release => &PROGRAMS,
     };
     for name in names {
-        let archive = recipe(name).pack(&project_folder(), &progress).await?;
+        let archive =
+            recipe(name, TAG, &files(), &PROGRAMS).pack(&project_folder(), &progress).await?;
         println!("{}  {}", archive.name, archive.path.display());
         if profile == Profile::Release && *name == OPERATOR {
             check_size(&archive).await?;
@@ -129,14 +130,14 @@ async fn place(source: &Path, target: &Path) -> Result<()> {
     dated.and_then(|()| std::fs::rename(&draft, target)).with_context(what)
 }
 
-/// The stage `name`, with the files where the stage `build` would leave them.
-fn recipe(name: &'static str) -> Recipe {
-    let program = |name: &str| (format!("out/usr/local/bin/{name}"), files().join(name));
+/// The stage `name`, with these programs of `folder` where the stage `build` would leave them.
+pub(crate) fn recipe(name: &'static str, tag: &str, folder: &Path, programs: &[&str]) -> Recipe {
+    let program = |name: &str| (format!("out/usr/local/bin/{name}"), folder.join(name));
     let certificates = (format!("out{CERTIFICATES}"), files().join("ca-certificates.crt"));
     Recipe {
-        name: format!("localhost/{name}:{TAG}"),
+        name: format!("localhost/{name}:{tag}"),
         containerfile: workspace().join(CONTAINERFILE),
-        files: PROGRAMS.iter().map(|name| program(name)).chain([certificates]).collect(),
+        files: programs.iter().map(|name| program(name)).chain([certificates]).collect(),
         stage: Some(name),
     }
 }

@@ -4,6 +4,7 @@ mod arm64_image;
 mod bench;
 mod cluster;
 mod demo;
+mod first_release;
 mod images;
 mod interrupt;
 mod kube;

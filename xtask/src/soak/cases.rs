@@ -6,14 +6,15 @@
 
 use std::time::Duration;
 
-use ::tests::scenario::TestCluster;
+use ::tests::scenario::{OldEtcd, TestCluster};
 use anyhow::Result;
 use fault::Program;
 use futures::future::LocalBoxFuture;
+use serde_json::json;
 
 use super::environment::Environment;
 use super::round::Kill;
-use super::steps;
+use super::{moving, steps};
 
 /// A cluster and the number of its members at the end.
 pub(super) type Outcome = (TestCluster, usize);
@@ -30,7 +31,7 @@ pub(super) struct Case {
     pub(super) run: for<'a> fn(&'a Environment<'a>) -> LocalBoxFuture<'a, Result<Outcome>>,
 }
 
-pub(super) const CASES: [Case; 11] = [
+pub(super) const CASES: [Case; 17] = [
     Case {
         name: "all-lost",
         what: "three members and all their data are gone: the newest backup is restored",
@@ -42,7 +43,15 @@ pub(super) const CASES: [Case; 11] = [
         name: "one-left",
         what: "two of three are gone: the data of the third is saved and restored",
         expected: Duration::from_secs(70),
-        kills: || kills(&[&SAVE, &FIRST, &JOIN], &STORE),
+        kills: || {
+            let changes = [
+                "after-record-saving",
+                "after-order-snapshot",
+                "after-delete-pod",
+                "after-create-restored",
+            ];
+            [kills(&[&SAVE, &FIRST, &JOIN], &STORE), other_release(&changes)].concat()
+        },
         run: |env| Box::pin(steps::some_left(env, 3, 1)),
     },
     Case {
@@ -63,8 +72,40 @@ pub(super) const CASES: [Case; 11] = [
         name: "by-name",
         what: "a deleted cluster is restored by spec.restore, under its own name",
         expected: Duration::from_secs(70),
-        kills: || [kills(&[&FIRST, &JOIN], &[]), of(Program::Operator, &READER)].concat(),
-        run: |env| Box::pin(steps::by_name(env)),
+        kills: || {
+            let changes =
+                other_release(&["after-reader", "after-record-restoring", "after-create-restored"]);
+            [kills(&[&FIRST, &JOIN], &[]), of(Program::Operator, &READER), changes].concat()
+        },
+        run: |env| Box::pin(steps::by_name(env, false)),
+    },
+    Case {
+        name: "deleted",
+        what: "the same with the kill during the final backup of the deleted cluster",
+        expected: Duration::from_secs(90),
+        kills: || [of(Program::Sidecar, &STORE), other_release(&["before-data"])].concat(),
+        run: |env| Box::pin(steps::by_name(env, true)),
+    },
+    Case {
+        name: "at-rest",
+        what: "a cluster with TLS gets another operator, and no member is restarted",
+        expected: Duration::from_mins(1),
+        kills: || other_release(&["after-report"]),
+        run: |env| Box::pin(steps::at_rest(env)),
+    },
+    Case {
+        name: "log-all-lost",
+        what: "all members are gone: backup and change log are restored",
+        expected: Duration::from_secs(90),
+        kills: || [log_kills(), of(Program::RestoreInit, &[MID_BUILD])].concat(),
+        run: |env| Box::pin(steps::logged(env, 0)),
+    },
+    Case {
+        name: "log-one-left",
+        what: "two of three are gone, and there is a change log",
+        expected: Duration::from_secs(90),
+        kills: log_kills,
+        run: |env| Box::pin(steps::logged(env, 1)),
     },
     Case {
         name: "other-name",
@@ -94,7 +135,8 @@ pub(super) const CASES: [Case; 11] = [
         kills: || {
             let steps = before_and_after(&["renew-pod", "return-member", "give-up-pods"]);
             let all = std::iter::once(Kill::None).chain(steps);
-            all.chain(of(Program::Operator, &["pod-gone"])).collect()
+            let changes = other_release(&["after-renew-pod", "after-give-up-pods"]);
+            all.chain(of(Program::Operator, &["pod-gone"])).chain(changes).collect()
         },
         run: |env| Box::pin(steps::other_pods(env)),
     },
@@ -102,19 +144,43 @@ pub(super) const CASES: [Case; 11] = [
         name: "adopted",
         what: "a running etcd is taken over while a client writes",
         expected: Duration::from_secs(90),
-        kills: || std::iter::once(Kill::None).chain(before_and_after(&ADOPT)).collect(),
-        run: |env| Box::pin(steps::adopted(env)),
+        kills: || {
+            // No old member runs after the last step.
+            let last = before_and_after(&["finish-adoption"]).collect();
+            [operator_kills(&ADOPT), with_a_member(&ADOPT), last].concat()
+        },
+        run: |env| Box::pin(moving::adopted(env, |old| old.endpoints(1))),
     },
     Case {
         name: "copied",
         what: "a running etcd is frozen and copied while a client writes",
         expected: Duration::from_mins(1),
         kills: || {
-            let steps = before_and_after(&["freeze-source", "record-restoring", "finish-restore"]);
+            let steps = ["freeze-source", "record-restoring", "finish-restore"];
             let reader = of(Program::Operator, &["before-reader", "after-reader", "reader-gone"]);
-            std::iter::once(Kill::None).chain(steps).chain(reader).collect()
+            [operator_kills(&steps), with_a_member(&steps), reader].concat()
         },
-        run: |env| Box::pin(steps::copied(env)),
+        run: |env| Box::pin(moving::adopted(env, OldEtcd::copy)),
+    },
+    Case {
+        name: "hibernated",
+        what: "members without volumes end, and return from their last backup and the change log",
+        expected: Duration::from_secs(70),
+        kills: || {
+            operator_kills(&["record-hibernation", "freeze", "delete-pod", "record-restoring"])
+        },
+        run: |env| {
+            Box::pin(moving::hibernated(env, json!({"size": 3, "backup": {"changeLog": {}}})))
+        },
+    },
+    Case {
+        name: "hibernated-on-volumes",
+        what: "members end, and return on their volumes",
+        expected: Duration::from_secs(70),
+        kills: || operator_kills(&["record-hibernation", "renew-pod", "return-member"]),
+        run: |env| {
+            Box::pin(moving::hibernated(env, json!({"size": 3, "storage": steps::storage()})))
+        },
     },
 ];
 
@@ -127,6 +193,8 @@ const SAVE: [&str; 3] = ["record-saving", "order-snapshot", "delete-pod"];
 /// The sidecar's fault points while it stores a survivor's data. (`after-parts` needs a larger backup.)
 const STORE: [&str; 5] =
     ["after-attempt", "mid-upload", "before-data", "after-data", "after-manifest"];
+/// The fault point of restore-init that only a restore with a change log passes.
+const MID_BUILD: &str = "mid-build";
 /// The operator's steps of an upgrade.
 const UPGRADE: [&str; 8] = [
     "record-upgrade",
@@ -138,15 +206,14 @@ const UPGRADE: [&str; 8] = [
     "finish-upgrade",
     "end-trial",
 ];
-/// The operator's steps of an adoption.
-const ADOPT: [&str; 7] = [
+/// The operator's steps of an adoption while old members run.
+const ADOPT: [&str; 6] = [
     "record-adoption",
     "create-joiner",
     "add-learner",
     "promote",
     "move-leader",
     "remove-old-member",
-    "finish-adoption",
 ];
 /// The operator's fault points between its steps, which every case passes.
 const ALWAYS: [&str; 5] =
@@ -175,16 +242,41 @@ fn before_and_after(steps: &[&str]) -> impl Iterator<Item = Kill> {
     points.into_iter().map(|point| Kill::At(Program::Operator, point))
 }
 
-/// The kills of an upgrade: none, and the operator before and after each step. An upgrade restores nothing.
+/// No kill, and the operator before and after each of these steps.
+fn operator_kills(steps: &[&str]) -> Vec<Kill> {
+    std::iter::once(Kill::None).chain(before_and_after(steps)).collect()
+}
+
+/// Kills of the operator after each of these steps, together with an old member and with a new one.
+fn with_a_member(steps: &[&str]) -> Vec<Kill> {
+    let points = steps.iter().map(|step| format!("after-{step}"));
+    points.flat_map(|point| [Kill::OldMember(point.clone()), Kill::NewMember(point)]).collect()
+}
+
+/// Changes of the operator from the first release and back to it, at each of these points.
+fn other_release(points: &[&str]) -> Vec<Kill> {
+    let points = points.iter().map(ToString::to_string);
+    points.flat_map(|it| [Kill::FromFirstRelease(it.clone()), Kill::ToFirstRelease(it)]).collect()
+}
+
+/// The kills of an upgrade, which restores nothing.
 fn upgrade_kills() -> Vec<Kill> {
-    std::iter::once(Kill::None).chain(before_and_after(&UPGRADE)).collect()
+    let stages =
+        ["after-try-image", "after-order-backup", "after-set-image", "before-finish-upgrade"];
+    [operator_kills(&UPGRADE), other_release(&stages)].concat()
+}
+
+/// The kills while a change log is written and restored.
+fn log_kills() -> Vec<Kill> {
+    let sidecar = of(Program::Sidecar, &["after-piece", "mid-merge"]);
+    [operator_kills(&["record-restoring"]), sidecar].concat()
 }
 
 /// The kills of a recovery: none, the operator before, after and between these steps, the sidecar, restore-init
 /// at each of its fault points, the node.
 fn kills(steps: &[&[&str]], sidecar: &[&str]) -> Vec<Kill> {
     let steps = steps.iter().flat_map(|steps| before_and_after(steps));
-    let points = Program::RestoreInit.points().into_iter();
+    let points = Program::RestoreInit.points().into_iter().filter(|point| point != MID_BUILD);
     let restore_init = points.map(|point| Kill::At(Program::RestoreInit, point));
     let mut all = vec![Kill::None];
     all.extend(steps);

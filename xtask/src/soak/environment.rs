@@ -2,14 +2,20 @@
 
 use std::time::Duration;
 
-use ::tests::localkube::Node as Machine;
-use ::tests::scenario::{BackupStore, Poll, Sandbox, TestCluster, data, node_of, until};
+use ::tests::localkube::{Node as Machine, workspace};
+use ::tests::scenario::namespaced_operator::{self, Images};
+use ::tests::scenario::{
+    BackupStore, MEMBERS, OldEtcd, Poll, Sandbox, TestCluster, data, node_of, until,
+};
 use anyhow::{Context, Result};
 use fault::Program;
 use serde_json::{Value, json};
+use tokio::sync::SetOnce;
 
-use super::fault_points::{Answer, FaultPoints};
+use super::fault_points::{Answer, FaultPoints, Hit};
 use super::round::Kill;
+use crate::first_release;
+use crate::images::TAG;
 
 /// Time limit of one wait. After a kill the kubelet waits up to 20 s before it restarts the container.
 pub(super) const TIMEOUT: Duration = Duration::from_mins(4);
@@ -24,6 +30,8 @@ pub(super) struct Environment<'a> {
     pub(super) store: &'a BackupStore,
     pub(super) points: &'a FaultPoints,
     pub(super) kill: &'a Kill,
+    /// Is set when [`Environment::complete_kill`] is done.
+    pub(super) killed: SetOnce<()>,
 }
 
 impl Environment<'_> {
@@ -31,21 +39,56 @@ impl Environment<'_> {
     pub(super) fn arm_kill(&self) {
         let (point, answer) = match self.kill {
             Kill::None => return,
-            Kill::At(_, point) => (point.as_str(), Answer::Die),
+            Kill::At(_, point) | Kill::OldMember(point) | Kill::NewMember(point) => {
+                (point.as_str(), Answer::Die)
+            }
+            Kill::FromFirstRelease(point) | Kill::ToFirstRelease(point) => {
+                (point.as_str(), Answer::Wait)
+            }
             Kill::Node => (MID_RESTORE, Answer::Wait),
         };
         self.points.arm(point, answer);
         self.sandbox.say(&format!("from now on: {}", self.kill));
     }
 
-    /// If the kill is a node, waits until the first member reaches the fault point, then stops its node and
-    /// starts it again.
-    pub(super) async fn kill_node_if_armed(&self) -> Result<()> {
-        if *self.kill != Kill::Node {
-            return Ok(());
+    /// Deploys today's operator or that of the first release, in the place of the one that runs.
+    pub(super) async fn deploy_operator(&self, is_first_release: bool) -> Result<()> {
+        let (release, images) = if is_first_release {
+            (first_release::folder()?, first_release::images())
+        } else {
+            (workspace(), Images::tagged(TAG))
+        };
+        let asks = (fault::VARIABLE, self.points.variable());
+        namespaced_operator::deploy_from(self.sandbox, &release, &images, &[asks]).await?;
+        self.sandbox.say(&format!("{} runs", images.operator));
+        Ok(())
+    }
+
+    /// Does the rest of the kill, after a program has reached the fault point.
+    pub(super) async fn complete_kill(&self, hit: &Hit) -> Result<()> {
+        match self.kill {
+            Kill::None | Kill::At(..) => {}
+            Kill::Node => self.restart_node(hit).await?,
+            Kill::OldMember(_) => self.kill_member(OldEtcd::LABELS).await?,
+            Kill::NewMember(_) => self.kill_member(MEMBERS).await?,
+            Kill::FromFirstRelease(_) => self.deploy_operator(false).await?,
+            Kill::ToFirstRelease(_) => self.deploy_operator(true).await?,
         }
-        let hit = self.points.hit_within(TIMEOUT).await;
-        let hit = hit.context("restore-init has not begun a data directory")?;
+        self.points.release();
+        self.killed.set(()).context("a second kill")
+    }
+
+    /// Kills one such member as soon as one runs.
+    async fn kill_member(&self, labels: &str) -> Result<()> {
+        until("a member to kill", TIMEOUT, async || {
+            let killed = self.sandbox.kill_process(labels).await?;
+            Ok(Poll::ready_if(killed.is_some(), || "none runs".into()))
+        })
+        .await
+    }
+
+    /// Stops the node of the pod that waits at the fault point, and starts it again.
+    async fn restart_node(&self, hit: &Hit) -> Result<()> {
         let kube = &self.sandbox.kube;
         let node: Machine = until("the node of the first member", TIMEOUT, async || {
             let pods: kube::Api<k8s_openapi::api::core::v1::Pod> = self.sandbox.api();
@@ -73,10 +116,11 @@ impl Environment<'_> {
         Ok(cluster)
     }
 
-    /// Creates a cluster with a backup policy. If the kill is a node, all members are on that node.
+    /// Creates a cluster whose backup policy names the store. If the kill is a node, all members are on that node.
     pub(super) async fn cluster(&self, name: &str, mut spec: Value) -> Result<TestCluster> {
         if let Some(spec) = spec.as_object_mut() {
-            spec.insert("backup".to_owned(), self.store.policy(&json!({})));
+            let more = spec.remove("backup").unwrap_or_else(|| json!({}));
+            spec.insert("backup".to_owned(), self.store.policy(&more));
             if *self.kill == Kill::Node {
                 spec.insert("pod".to_owned(), json!({"affinity": only_on(NODE)}));
             }
@@ -86,7 +130,10 @@ impl Environment<'_> {
 
     /// Whether the kill is one of the operator.
     pub(super) fn kills_the_operator(&self) -> bool {
-        matches!(self.kill, Kill::At(Program::Operator, _))
+        matches!(
+            self.kill,
+            Kill::At(Program::Operator, _) | Kill::OldMember(_) | Kill::NewMember(_)
+        )
     }
 }
 

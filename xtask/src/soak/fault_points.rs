@@ -34,6 +34,8 @@ pub(super) struct Hit {
 struct State {
     armed: Option<(String, Answer)>,
     passed: BTreeSet<String>,
+    /// The connection of the program that waits at the armed point.
+    held: Option<TcpStream>,
 }
 
 /// The server. It ends when this is dropped.
@@ -66,10 +68,13 @@ impl FaultPoints {
     }
 
     /// Waits until a program has reached the armed point.
-    pub(super) async fn hit_within(&self, limit: Duration) -> Option<Hit> {
-        let mut hit = self.hit.clone();
-        let waiting = tokio::time::timeout(limit, hit.wait_for(Option::is_some)).await;
-        waiting.ok()?.ok()?.clone()
+    pub(super) async fn hit(&self) -> Option<Hit> {
+        self.hit.clone().wait_for(Option::is_some).await.ok()?.clone()
+    }
+
+    /// Lets the program go on that waits at the armed point.
+    pub(super) fn release(&self) {
+        lock(&self.state).held = None;
     }
 
     /// The points that were reached since [`FaultPoints::arm`], sorted.
@@ -91,11 +96,11 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 type HitSender = Arc<watch::Sender<Option<Hit>>>;
 
 async fn serve(listener: TcpListener, state: Arc<Mutex<State>>, sender: HitSender) {
-    // The connections of programs that wait.
-    let mut held = Vec::new();
     while let Ok((stream, _)) = listener.accept().await {
         let answered = tokio::time::timeout(QUESTION, answer(stream, &state, &sender)).await;
-        held.extend(answered.ok().flatten());
+        if let Ok(Some(stream)) = answered {
+            lock(&state).held = Some(stream);
+        }
     }
 }
 

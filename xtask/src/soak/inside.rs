@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use ::tests::scenario::namespaced_operator::{self, Images};
-use ::tests::scenario::{BackupStore, Sandbox};
+use ::tests::scenario::{BackupStore, OPERATORS, Sandbox, namespaced_operator};
 use anyhow::{Context, Result, bail};
+use futures::FutureExt;
 use tokio::io::AsyncReadExt;
+use tokio::sync::{SetOnce, oneshot};
 
 use super::environment::{Environment, TIMEOUT};
 use super::fault_points::FaultPoints;
 use super::round::{Kill, Round, Storage};
 use super::summary::Verdict;
-use crate::images::TAG;
 
 /// Time limit of one round. Each step has its own limit, with a better error.
 pub(super) const LIMIT: Duration = Duration::from_mins(12);
@@ -48,13 +48,18 @@ async fn run_round(round: &Round, namespace: &str) -> Result<Verdict> {
     let mut verdict = Verdict::NotReached;
     let in_sandbox = async |sandbox: &Sandbox| {
         sandbox.say(&format!("{round} in {}", sandbox.namespace()));
-        let (images, asks) = (Images::tagged(TAG), (fault::VARIABLE, points.variable()));
-        namespaced_operator::deploy(sandbox, &images, &[asks]).await?;
         let store = match round.storage {
             Storage::Volume => BackupStore::Volume,
             Storage::Bucket => BackupStore::bucket(sandbox).await?,
         };
-        let env = Environment { sandbox, store: &store, points: &points, kill: &round.kill };
+        let env = Environment {
+            sandbox,
+            store: &store,
+            points: &points,
+            kill: &round.kill,
+            killed: SetOnce::new(),
+        };
+        env.deploy_operator(matches!(round.kill, Kill::FromFirstRelease(_))).await?;
         verdict = Box::pin(run_case(round, &env)).await?;
         Ok(())
     };
@@ -64,11 +69,23 @@ async fn run_round(round: &Round, namespace: &str) -> Result<Verdict> {
 
 /// Runs the case. If a program was killed, it has to be back and the cluster has to be ready.
 async fn run_case(round: &Round, env: &Environment<'_>) -> Result<Verdict> {
-    let (cluster, size) = (round.case.run)(env).await?;
     if round.kill == Kill::None {
-        return Ok(Verdict::Passed);
+        return (round.case.run)(env).await.map(|_| Verdict::Passed);
     }
-    if env.points.hit_within(LATE).await.is_none() {
+    let (running, ended) = oneshot::channel::<()>();
+    let case = async {
+        let outcome = (round.case.run)(env).await;
+        drop(running);
+        outcome
+    };
+    let kill = async {
+        tokio::select! {
+            Some(hit) = env.points.hit() => Box::pin(env.complete_kill(&hit)).await,
+            () = ended.then(|_| tokio::time::sleep(LATE)) => Ok(()),
+        }
+    };
+    let ((cluster, size), ()) = tokio::try_join!(case, kill)?;
+    if !env.killed.initialized() {
         env.sandbox
             .say(&format!("no program reached that point; reached were {}", env.points.passed()));
         return Ok(Verdict::NotReached);
@@ -85,7 +102,7 @@ async fn run_case(round: &Round, env: &Environment<'_>) -> Result<Verdict> {
 
 /// Checks that the operator was restarted, so that no round passes without its kill.
 async fn was_restarted(env: &Environment<'_>) -> Result<()> {
-    let args = ["get", "pods", "-l", "app.kubernetes.io/name=etcd-operator", "-o", RESTARTS];
+    let args = ["get", "pods", "-l", OPERATORS, "-o", RESTARTS];
     let restarts = env.sandbox.kubectl(&args, "").await?;
     if restarts.trim() == "0" {
         bail!("the operator was to be killed and has not restarted");

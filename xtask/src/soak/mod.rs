@@ -15,6 +15,7 @@ mod cases;
 mod environment;
 mod fault_points;
 mod inside;
+mod moving;
 mod outside;
 mod round;
 mod steps;
@@ -32,12 +33,12 @@ use round::Round;
 
 /// Lose clusters in every way, with a kill at every step of the recovery: takes hours
 ///
-/// A round is named CASE/STORAGE/KILL: what happens (all-lost, one-left, two-left, damaged, by-name,
-/// other-name, upgrade, upgrade-on-volumes, other-pods), where the backups are (pv, s3), and what is killed
-/// once during the recovery: operator:POINT, sidecar:POINT, restore-init:POINT, node, or nobody. In each round
-/// a cluster of its own is filled, written to and backed up. Then it is lost, deleted or upgraded, the kill
-/// comes during the recovery or the change, and every key is compared with all that etcd says of it. `--list`
-/// shows all rounds.
+/// A round is named CASE/STORAGE/KILL: what happens, where the backups are (pv, s3), and what is killed once on
+/// the way: operator:POINT, sidecar:POINT, restore-init:POINT, node, or nobody. old-member:POINT and
+/// new-member:POINT kill the operator and a member. from-dbf227e:POINT replaces the operator of the first release
+/// by today's, and to-dbf227e:POINT goes back. In each round a cluster of its own is filled, written to and backed
+/// up. Then it is lost, deleted or changed, and every key is compared with all that etcd says of it. `--list` shows
+/// all cases and rounds.
 ///
 /// The programs are built with fault points. Each round has its own operator, so others can use this
 /// Kubernetes. Only rounds with `node` disturb them: they stop n3 for a while.
@@ -99,7 +100,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode> {
     let time = options.minutes.map(|minutes| Duration::from_secs(minutes.saturating_mul(60)));
     let side_by_side = usize::from(options.parallel);
     let progress = Progress::new();
-    let kube = outside::prepare(options.keep_images, &progress).await?;
+    let kube = outside::prepare(&rounds, options.keep_images, &progress).await?;
     let summary = Box::pin(outside::run(&kube, &rounds, side_by_side, time, &progress)).await?;
     if options.json {
         println!("{}", serde_json::to_string_pretty(&summary)?);

@@ -74,9 +74,16 @@ pub(super) async fn run(
 }
 
 /// Starts the Kubernetes, with the current definitions and images with fault points.
-pub(super) async fn prepare(keep_images: bool, progress: &Progress) -> Result<LocalKube> {
+pub(super) async fn prepare(
+    rounds: &[Round],
+    keep_images: bool,
+    progress: &Progress,
+) -> Result<LocalKube> {
     if !keep_images {
         images::make(Profile::Dev).await?;
+    }
+    if rounds.iter().any(|round| round.kill.needs_first_release()) {
+        Box::pin(crate::first_release::pack(progress)).await?;
     }
     let nodes = LocalKube::attach().map_or(usize::from(MOST_NODES), |kube| kube.nodes().len());
     localkube::up(u8::try_from(nodes).unwrap_or(MOST_NODES), Etcd::All, progress).await?;

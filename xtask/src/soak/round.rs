@@ -5,6 +5,7 @@ use std::fmt::{self, Display};
 use fault::Program;
 
 use super::cases::{CASES, Case};
+use crate::first_release::COMMIT;
 
 /// The store of the backups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +26,20 @@ pub(super) enum Kill {
     /// The node of the first member, while restore-init writes the data directory. The node is then started
     /// again.
     Node,
+    /// The operator at this fault point, and a member of the etcd that it takes over.
+    OldMember(String),
+    /// The operator at this fault point, and a member of the Cluster.
+    NewMember(String),
+    /// The operator of the first release, while a program waits at this fault point. Today's operator replaces it.
+    FromFirstRelease(String),
+    /// The same the other way round.
+    ToFirstRelease(String),
+}
+
+impl Kill {
+    pub(super) fn needs_first_release(&self) -> bool {
+        matches!(self, Self::FromFirstRelease(_) | Self::ToFirstRelease(_))
+    }
 }
 
 #[derive(Clone)]
@@ -67,6 +82,10 @@ impl Display for Kill {
             Self::None => f.write_str("nobody"),
             Self::At(program, point) => write!(f, "{}:{point}", program.name()),
             Self::Node => f.write_str("node"),
+            Self::OldMember(point) => write!(f, "old-member:{point}"),
+            Self::NewMember(point) => write!(f, "new-member:{point}"),
+            Self::FromFirstRelease(point) => write!(f, "from-{COMMIT}:{point}"),
+            Self::ToFirstRelease(point) => write!(f, "to-{COMMIT}:{point}"),
         }
     }
 }
@@ -107,17 +126,9 @@ mod tests {
             "after-abort-recovery",
             "after-parts",
         ];
-        // Steps for lost volumes, for full or mostly free databases, and of a hibernation, which no case has.
-        let others = [
-            "delete-claim",
-            "compact",
-            "defragment",
-            "disarm",
-            "record-hibernation",
-            "freeze",
-            "unfreeze",
-            "unfreeze-source",
-        ];
+        // Steps for lost volumes, for full or mostly free databases, and after a change of mind, which no case has.
+        let others =
+            ["delete-claim", "compact", "defragment", "disarm", "unfreeze", "unfreeze-source"];
         let is_other = |point: &str| {
             let step = point.strip_prefix("before-").or_else(|| point.strip_prefix("after-"));
             step.is_some_and(|step| others.contains(&step))

@@ -1,21 +1,21 @@
 //! What each case does. Each compares every key with what etcd says of it: value, create and mod revision,
 //! version, lease.
 
-use ::tests::keys::{fill, same, unchanged, until_revision};
-use ::tests::localkube::ProcessFault;
+use std::time::Duration;
+
+use ::tests::keys::{same, unchanged, until_revision};
 use ::tests::scenario::data::{
-    all_keys, backup_now, delete_and_wait, kill_all, restore_server_is_gone,
+    all_keys, backup_now, delete_and_wait, is_logged, lose, restore_server_is_gone,
 };
-use ::tests::scenario::{OldEtcd, TestCluster};
-use ::tests::writer::{Writer, check};
+use ::tests::scenario::{TestCluster, fingerprints};
+use ::tests::writer::{Writer, read_back};
 use anyhow::{Context, Result, ensure};
 use api::v1beta1::{ClusterStatus, LastRestoreStatus, RestoreCause};
-use futures::future::try_join_all;
-use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::cases::Outcome;
 use super::environment::{Environment, TIMEOUT};
+use super::round::Kill;
 
 /// Revisions after a recovery are higher than this.
 const LEAP: i64 = 1_000_000_000;
@@ -32,7 +32,7 @@ pub(super) async fn all_lost(env: &Environment<'_>) -> Result<Outcome> {
     drop(writer);
     env.arm_kill();
     env.sandbox.say("all members are killed");
-    lose(env, &cluster, &pods).await?;
+    lose(env.sandbox, &cluster, &pods).await?;
     let last = recovered(env, &cluster, 3).await?;
     ensure!(Some(&last.backup.id) == backup.id.as_ref(), "another backup: {last:?}");
     same(&until_revision(before, last.backup.revision), &all_keys(&cluster).await?)?;
@@ -49,12 +49,50 @@ pub(super) async fn some_left(env: &Environment<'_>, size: usize, left: usize) -
     let lost = pods.get(left..).unwrap_or_default();
     env.arm_kill();
     env.sandbox.say(&format!("{} members are killed, {left} are left", lost.len()));
-    lose(env, &cluster, lost).await?;
+    lose(env.sandbox, &cluster, lost).await?;
     recovered(env, &cluster, size).await?;
     writer.wait_for_puts(20).await?;
     writer.finish().await?;
     unchanged(&before, &all_keys(&cluster).await?)?;
     Ok((cluster, size))
+}
+
+/// With a change log two seconds of writes are missing at most, and none if a member is left.
+pub(super) async fn logged(env: &Environment<'_>, left: usize) -> Result<Outcome> {
+    let cluster = env.filled_with(3, json!({"size": 3, "backup": {"changeLog": {}}})).await?;
+    let before = all_keys(&cluster).await?;
+    let mut writer = Writer::start(cluster.clone());
+    env.arm_kill();
+    cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
+    // Long enough for a sidecar that was killed to be back, and for two seconds to be a small part.
+    writer.wait_for_puts(500, TIMEOUT).await?;
+    let pods = cluster.ready_within(3, TIMEOUT).await?.pods;
+    lose(env.sandbox, &cluster, pods.get(left..).unwrap_or_default()).await?;
+    writer.halt().await?;
+    recovered(env, &cluster, 3).await?;
+    let missing = writer.time_after(read_back(&cluster).await?);
+    env.sandbox.say(&format!("{missing:?} of writes are missing"));
+    let allowed = Duration::from_secs(if left == 0 { 2 } else { 0 });
+    ensure!(missing <= allowed, "{missing:?} of writes are missing");
+    unchanged(&before, &all_keys(&cluster).await?)?;
+    Ok((cluster, 3))
+}
+
+/// Nothing happens but a backup before the kill and one after it. No member may notice.
+pub(super) async fn at_rest(env: &Environment<'_>) -> Result<Outcome> {
+    let cluster = env.filled_with(3, json!({"size": 3, "TLS": {"auto": {}}})).await?;
+    let (pods, before) = (cluster.ready_within(3, TIMEOUT).await?.pods, all_keys(&cluster).await?);
+    env.arm_kill();
+    backup_now(env.sandbox, "before").await?;
+    tokio::time::timeout(TIMEOUT, env.killed.wait()).await.context("nothing was killed")?;
+    backup_now(env.sandbox, "after").await?;
+    // The status of a new generation shows that the operator has nothing left to do.
+    cluster.change(json!({"backup": {"maxBackups": 9}})).await?;
+    let after = cluster.ready_within(3, TIMEOUT).await?.pods;
+    let (were, are) = (fingerprints(&pods), fingerprints(&after));
+    ensure!(were == are, "the members were {were:?} and are {are:?}");
+    same(&before, &all_keys(&cluster).await?)?;
+    Ok((cluster, 3))
 }
 
 /// Test A11 of the 2017 operator.
@@ -68,7 +106,7 @@ pub(super) async fn damaged(env: &Environment<'_>) -> Result<Outcome> {
     env.store.flip_bits(env.sandbox, &cluster, |folder| bad.ends_with(folder)).await?;
     let pods = cluster.ready_within(1, TIMEOUT).await?.pods;
     env.arm_kill();
-    lose(env, &cluster, &pods).await?;
+    lose(env.sandbox, &cluster, &pods).await?;
     let last = recovered(env, &cluster, 1).await?;
     ensure!(Some(&last.backup.id) == good.id.as_ref(), "another backup: {last:?}");
     let message = last.message.unwrap_or_default();
@@ -78,14 +116,21 @@ pub(super) async fn damaged(env: &Environment<'_>) -> Result<Outcome> {
 }
 
 /// Test A14 of the 2017 operator.
-pub(super) async fn by_name(env: &Environment<'_>) -> Result<Outcome> {
+pub(super) async fn by_name(env: &Environment<'_>, kills_in_deletion: bool) -> Result<Outcome> {
     let old = env.filled(3).await?;
+    // Afterwards the next backup is the final one.
+    backup_now(env.sandbox, "first").await?;
     let writer = old.writer();
     writer.wait_for_puts(30).await?;
     writer.finish().await?;
     let before = all_keys(&old).await?;
+    if kills_in_deletion {
+        env.arm_kill();
+    }
     delete_and_wait(env.sandbox, &old).await?;
-    env.arm_kill();
+    if !kills_in_deletion {
+        env.arm_kill();
+    }
     env.sandbox.say("the old one is gone");
     let restore = json!({"backupClusterName": "kv", "storageType": env.store.storage_type()});
     let new = env.cluster("kv", json!({"size": 3, "restore": restore})).await?;
@@ -127,46 +172,7 @@ pub(super) async fn upgraded(env: &Environment<'_>, on_volumes: bool) -> Result<
     Ok((cluster, 3))
 }
 
-/// The old members are not the operator's own, and nothing is lost of what a client writes meanwhile.
-pub(super) async fn adopted(env: &Environment<'_>) -> Result<Outcome> {
-    let old = OldEtcd::start(env.sandbox, "3.6.16", None).await?;
-    fill(&old.client().await?, "fill/").await?;
-    let before = old.client().await?.get_prefix(b"fill/").await?;
-    let writer = Writer::start(old.clone());
-    env.arm_kill();
-    let spec = json!({"size": 3, "adopt": old.endpoints(1)});
-    let cluster = env.cluster("kv", spec).await?;
-    cluster.ready_within(3, TIMEOUT).await?;
-    writer.wait_for_puts(20, TIMEOUT).await?;
-    let written = writer.stop().await?;
-    env.sandbox.say(&format!("{written:?}"));
-    check(&old, written.acknowledged).await?;
-    unchanged(&before, &all_keys(&cluster).await?)?;
-    Ok((cluster, 3))
-}
-
-/// The old etcd refuses writes from before its copy, so that both hold the same.
-pub(super) async fn copied(env: &Environment<'_>) -> Result<Outcome> {
-    let old = OldEtcd::start(env.sandbox, "3.6.16", None).await?;
-    fill(&old.client().await?, "fill/").await?;
-    let writer = Writer::start(old.clone());
-    writer.wait_for_puts(20, TIMEOUT).await?;
-    env.arm_kill();
-    let cluster = env.cluster("kv", json!({"size": 3, "adopt": old.copy()})).await?;
-    let is_frozen = |status: &ClusterStatus| {
-        status.adoption.as_ref().is_some_and(|adoption| adoption.frozen.is_some())
-    };
-    cluster.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
-    // It would go on at the members of the new cluster.
-    let written = writer.stop().await?;
-    cluster.ready_within(3, TIMEOUT).await?;
-    env.sandbox.say(&format!("{written:?}"));
-    check(&old, written.acknowledged).await?;
-    same(&old.old_client().await?.get_prefix(b"").await?, &all_keys(&cluster).await?)?;
-    Ok((cluster, 3))
-}
-
-fn storage() -> Value {
+pub(super) fn storage() -> Value {
     let claim = json!({"resources": {"requests": {"storage": "1Gi"}}});
     json!({"volumeClaimTemplate": {"spec": claim}})
 }
@@ -197,15 +203,6 @@ pub(super) async fn other_pods(env: &Environment<'_>) -> Result<Outcome> {
     Ok((cluster, 3))
 }
 
-/// Kills these members and deletes their pods. The processes are killed first, because a deleted pod runs on
-/// for a moment in which the operator could replace the members one after the other.
-async fn lose(env: &Environment<'_>, cluster: &TestCluster, pods: &[Pod]) -> Result<()> {
-    let kube = &env.sandbox.kube;
-    let ends = pods.iter().map(|pod| cluster.fault(kube, pod, ProcessFault::Kill));
-    try_join_all(ends).await?;
-    kill_all(cluster, pods).await
-}
-
 /// Waits until a recovery is finished and the cluster is ready.
 async fn recovered(
     env: &Environment<'_>,
@@ -214,8 +211,7 @@ async fn recovered(
 ) -> Result<LastRestoreStatus> {
     let is_over =
         |status: &ClusterStatus| status.last_restore.is_some() && status.restore.is_none();
-    let over = async { cluster.until("restored", TIMEOUT, is_over).await.map(drop) };
-    tokio::try_join!(over, env.kill_node_if_armed())?;
+    cluster.until("restored", TIMEOUT, is_over).await?;
     env.sandbox.say("the first member serves");
     let status = cluster.ready_within(size, TIMEOUT).await?.status;
     env.sandbox.say("the cluster is ready");
@@ -227,12 +223,15 @@ async fn recovered(
 
 /// Waits until a restored cluster is ready and its restore server is gone.
 async fn restored(env: &Environment<'_>, cluster: &TestCluster, size: usize) -> Result<()> {
-    let serves =
-        async { cluster.until("it serves", TIMEOUT, |status| status.served).await.map(drop) };
-    tokio::try_join!(serves, env.kill_node_if_armed())?;
+    cluster.until("it serves", TIMEOUT, |status| status.served).await?;
     // The cluster's own backup volume is created once it serves.
     let status = cluster.ready_within(size, TIMEOUT).await?.status;
     let last = status.last_restore.context("the status has no restore")?;
     ensure!(last.cause == RestoreCause::Manual, "{last:?}");
+    if matches!(env.kill, Kill::ToFirstRelease(_)) {
+        // As docs/install.md says: that release knows no such Deployment.
+        let name = api::objects::restore_reader(&cluster.name);
+        env.sandbox.kubectl(&["delete", "deployment", "--ignore-not-found", &name], "").await?;
+    }
     restore_server_is_gone(env.sandbox, &cluster.name, TIMEOUT).await
 }

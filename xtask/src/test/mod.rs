@@ -25,6 +25,8 @@ use tools::Tools;
 const FAST: &str = "not (kind(test) and package(/^(archive|etcd|etcd-backup-sidecar|etcd-restore-init|snapshot|testbed|tests)$/)) and not test(/_on_real_etcd$/)";
 /// All tests but the scenarios, which need a Kubernetes.
 const WITHOUT_KUBERNETES: &str = "not (package(tests) and kind(test))";
+/// Those that run the programs of the first release.
+const WITH_FIRST_RELEASE: &str = "test(/(^|::)released::/)";
 const SCENARIOS: &str = "package(tests) and kind(test)";
 /// Those that also run on a Kubernetes with IPv6 alone: members, services, TLS, backups and restores.
 const WITH_IPV6: &str =
@@ -64,7 +66,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode> {
     let mut stages = Stages::new(match (options.fast, options.all) {
         (true, _) => 9,
         (_, false) => 12,
-        (_, true) => 15,
+        (_, true) => 17,
     });
     let tools = stages.work("tools", "cargo xtask test --fast", Tools::get(&progress)).await?;
     if !options.fast {
@@ -89,6 +91,9 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode> {
     }
     set_etcd_folders(&mut unit, &progress).await?;
     stages.command("tests without Kubernetes", &mut unit, false).await?;
+    if options.all {
+        with_first_release(&mut stages, &tools, &progress).await?;
+    }
     with_kubernetes(&mut stages, &tools, &progress, &options).await?;
     if options.all {
         let name = "the image for arm64, by its Containerfile";
@@ -96,6 +101,14 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode> {
         stages.work(name, "cargo xtask images --try-arm64", check).await?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+async fn with_first_release(stages: &mut Stages, tools: &Tools, progress: &Progress) -> Result<()> {
+    let building = crate::first_release::build(progress);
+    stages.work("the first release", "cargo xtask test --all", building).await?;
+    let mut tests = nextest(tools, "default", WITH_FIRST_RELEASE);
+    set_etcd_folders(tests.args(["--run-ignored", "all"]), progress).await?;
+    stages.command("tests with the first release", &mut tests, false).await
 }
 
 async fn static_checks(stages: &mut Stages, tools: &Tools) -> Result<()> {

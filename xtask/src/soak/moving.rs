@@ -1,0 +1,55 @@
+//! The cases in which data moves on purpose: from a running etcd into a cluster, and through a hibernation.
+
+use ::tests::keys::{have_leases, same, unchanged};
+use ::tests::scenario::OldEtcd;
+use ::tests::scenario::data::all_keys;
+use ::tests::watcher::Watcher;
+use ::tests::writer::{Writer, check};
+use anyhow::Result;
+use api::v1beta1::Phase;
+use serde_json::{Value, json};
+
+use super::cases::Outcome;
+use super::environment::{Environment, TIMEOUT};
+
+/// A writer and a watcher go on at whichever member serves, old or new.
+pub(super) async fn adopted(
+    env: &Environment<'_>,
+    policy: fn(&OldEtcd) -> Value,
+) -> Result<Outcome> {
+    let old = OldEtcd::start(env.sandbox, "3.5.35", None).await?;
+    let before = old.fill(env.sandbox).await?;
+    let (watcher, writer) = (Watcher::start(old.clone()).await?, Writer::start(old.clone()));
+    writer.wait_for_puts(20, TIMEOUT).await?;
+    env.arm_kill();
+    let cluster = env.cluster("kv", json!({"size": 3, "adopt": policy(&old)})).await?;
+    cluster.ready_within(3, TIMEOUT).await?;
+    writer.wait_for_puts(20, TIMEOUT).await?;
+    let written = writer.stop().await?;
+    env.sandbox.say(&format!("{written:?}"));
+    cluster.ready_within(3, TIMEOUT).await?;
+    let after = all_keys(&cluster).await?;
+    check(&old, written.acknowledged).await?;
+    // The member that the writer reaches must be one of the Cluster.
+    same(&old.client().await?.get_prefix(b"").await?, &after)?;
+    unchanged(&before, &after)?;
+    have_leases(&cluster.client().await?, &before).await?;
+    watcher.finish(&cluster, TIMEOUT).await?;
+    Ok((cluster, 3))
+}
+
+/// A client writes all the time.
+pub(super) async fn hibernated(env: &Environment<'_>, spec: Value) -> Result<Outcome> {
+    let cluster = env.filled_with(3, spec).await?;
+    let before = all_keys(&cluster).await?;
+    let writer = cluster.writer();
+    writer.wait_for_puts(20).await?;
+    env.arm_kill();
+    cluster.change(json!({"hibernated": true})).await?;
+    cluster.until("hibernated", TIMEOUT, |it| it.phase == Some(Phase::Hibernated)).await?;
+    cluster.change(json!({"hibernated": false})).await?;
+    cluster.ready_within(3, TIMEOUT).await?;
+    writer.finish().await?;
+    unchanged(&before, &all_keys(&cluster).await?)?;
+    Ok((cluster, 3))
+}
