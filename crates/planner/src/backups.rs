@@ -98,6 +98,19 @@ pub enum OrderState {
     },
 }
 
+impl OrderState {
+    /// What an order that is not stored yet waits for.
+    pub(crate) fn message(&self) -> String {
+        match self {
+            Self::Pending { why: Some(why) } | Self::Failed { why, .. } => {
+                format!("the backup failed and is tried again: {why}")
+            }
+            Self::None | Self::Pending { why: None } => "the backup waits for its turn".into(),
+            Self::Uploading | Self::Stored(_) => "the backup is being stored".into(),
+        }
+    }
+}
+
 /// When a caller orders a backup again after a failure, and when it stops waiting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OrderRetry {

@@ -7,7 +7,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::backups::{Archive, BackupRef, OrderRetry, OrderState, OrderStep};
+use crate::backups::{Archive, BackupRef, OrderRetry, OrderStep};
 use crate::cluster_view::{ClusterView, has_volume};
 use crate::desired::Desired;
 use crate::node::NodeState;
@@ -125,7 +125,7 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
         Archive::NoPolicy if is_on_volumes => return end(None, "ending the members"),
         Archive::NoPolicy => return wait("write spec.backup again, or spec.hibernated: false"),
         Archive::Unknown(why) => (None, format!("the backup sidecar does not answer: {why}")),
-        Archive::Known { order, .. } => (Some(order), state(order)),
+        Archive::Known { order, .. } => (Some(order), order.message()),
     };
     if !is_on_volumes && answer.is_some() && !is_frozen(view) {
         let why = "freezing etcd: it refuses writes from now on, so that its last backup holds everything";
@@ -149,15 +149,6 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
             None => wait("the record does not say which backup is the last"),
         },
         OrderStep::Wait => wait(&why),
-    }
-}
-
-fn state(order: &OrderState) -> String {
-    match order {
-        OrderState::Pending { why: Some(why) } | OrderState::Failed { why, .. } => {
-            format!("the backup failed and is tried again: {why}")
-        }
-        _ => "storing the last backup".into(),
     }
 }
 

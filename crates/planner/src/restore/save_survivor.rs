@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::backups::{Archive, BackupRef, OrderState};
+use crate::backups::{Archive, BackupRef, OrderRetry, OrderState, OrderStep};
 use crate::desired::Desired;
 use crate::observed::Observed;
 use crate::plan::{Phase, Plan, RecordChange, Requeue, Step};
@@ -46,31 +46,20 @@ pub(crate) fn plan(
         let message = format!("recovering: {why}; no member is deleted before {member} is saved");
         Plan::wait(Phase::Recovering, Requeue::Later, message)
     };
+    let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until: None };
     match &observed.archive {
         Archive::NoPolicy => wait("there is no backup policy any more: set spec.backup again"),
         Archive::Unknown(why) => wait(&format!("the backup sidecar does not answer: {why}")),
-        Archive::Known { order, .. } => match order {
-            OrderState::None => order_snapshot(observed, saving, &member)
+        Archive::Known { order, .. } => match OrderStep::next(Some(order), &retry, now) {
+            OrderStep::Order => order_snapshot(observed, saving, &member)
                 .unwrap_or_else(|| wait("the record does not say for which recovery")),
-            OrderState::Pending { why: None } => wait("the snapshot waits for its turn"),
-            OrderState::Pending { why: Some(why) } => {
-                wait(&format!("the snapshot failed and is tried again: {why}"))
-            }
-            OrderState::Uploading => wait("the snapshot is being stored"),
-            OrderState::Failed { at, .. } if is_long_ago(*at, now) => {
+            OrderStep::TryAgain => {
                 again(restore, saving, &format!("ordering the snapshot of {member} again"))
             }
-            OrderState::Failed { why, .. } => {
-                wait(&format!("the snapshot failed and is ordered again: {why}"))
-            }
-            OrderState::Stored(backup) => stored(observed, restore, saving, backup),
+            OrderStep::Wait | OrderStep::GiveUp => wait(&order.message()),
+            OrderStep::Done(backup) => stored(observed, restore, saving, backup),
         },
     }
-}
-
-/// The time comes from the sidecar's clock, which may be ahead.
-fn is_long_ago(at: Timestamp, now: Timestamp) -> bool {
-    now.duration_since(at).abs() >= ORDER_AGAIN_AFTER
 }
 
 /// Waits while the last copy of the survivor's data may still be stored.

@@ -6,7 +6,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::backups::{Archive, OrderState};
+use crate::backups::{Archive, OrderRetry, OrderStep};
 use crate::cluster_view::ClusterView;
 use crate::desired::Desired;
 use crate::observed::{Member, Observed};
@@ -110,8 +110,9 @@ fn backup(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
         }
         Archive::Known { order, .. } => order,
     };
-    match order {
-        OrderState::None => {
+    let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until: None };
+    match OrderStep::next(Some(order), &retry, view.now) {
+        OrderStep::Order => {
             let order = |id| {
                 (
                     Step::OrderBackup { id, member: None },
@@ -120,23 +121,15 @@ fn backup(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
             };
             Ok(view.observed.record.order_id().map(order))
         }
-        OrderState::Stored(stored) => {
+        OrderStep::Done(stored) => {
             roll(Rollout { backup: Some(stored.id.clone()), ..rollout.clone() })
         }
-        OrderState::Failed { at, .. } if is_over_since(*at, view.now) => {
+        OrderStep::TryAgain => {
             let attempt = rollout.attempt.saturating_add(1);
             let step =
                 Step::SaveRecord(RecordChange::Rollout(Rollout { attempt, ..rollout.clone() }));
             Ok(Some((step, "ordering the backup before the upgrade again".to_owned())))
         }
-        OrderState::Pending { why: Some(why) } | OrderState::Failed { why, .. } => {
-            wait(&format!("the backup failed and is tried again: {why}"))
-        }
-        OrderState::Pending { why: None } | OrderState::Uploading => wait("storing a backup"),
+        OrderStep::Wait | OrderStep::GiveUp => wait(&order.message()),
     }
-}
-
-/// The time comes from the sidecar's clock, which may be ahead.
-fn is_over_since(at: Timestamp, now: Timestamp) -> bool {
-    now.duration_since(at).abs() >= ORDER_AGAIN_AFTER
 }
