@@ -106,7 +106,7 @@ impl OrderState {
                 format!("the backup failed and is tried again: {why}")
             }
             Self::None | Self::Pending { why: None } => "the backup waits for its turn".into(),
-            Self::Uploading | Self::Stored(_) => "the backup is being stored".into(),
+            Self::Uploading | Self::Stored(_) => "storing a backup".into(),
         }
     }
 }

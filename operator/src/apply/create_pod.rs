@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn where_both_are_refused_the_first_refusal_is_told() {
+    async fn where_both_are_refused_the_first_refusal_is_reported() {
         let refusal = created(None, true).await.unwrap_err();
         assert!(refusal.contains("minimum cpu usage"), "{refusal}");
     }

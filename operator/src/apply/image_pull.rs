@@ -39,7 +39,7 @@ pub async fn follow_plan(
                 && node(pod) == node(member)
         })
     };
-    for (&number, pod) in &current.trials {
+    for (&number, pod) in &current.image_pulls {
         if !is_needed(number, pod) && pod.metadata.deletion_timestamp.is_none() {
             fault::point("before-end-trial");
             let name = objects::image_trial(&cluster.name.member(number));
@@ -49,7 +49,7 @@ pub async fn follow_plan(
     }
     let Some((wanted, member)) = beside else { return Ok(None) };
     // The next pod gets the name once this one is gone.
-    if current.trials.contains_key(&wanted.number) || !may_ask {
+    if current.image_pulls.contains_key(&wanted.number) || !may_ask {
         return Ok(None);
     }
     fault::point("before-try-image");
@@ -107,7 +107,10 @@ mod tests {
             cluster: Arc::new(cluster),
             pods: BTreeMap::from([(2, read("orders-0002"))]),
             claims: BTreeMap::new(),
-            trials: pulls.iter().map(|it| (*it, read(&format!("orders-000{it}-trial")))).collect(),
+            image_pulls: pulls
+                .iter()
+                .map(|it| (*it, read(&format!("orders-000{it}-trial"))))
+                .collect(),
             copied: None,
             etcd: EtcdState { answers: BTreeMap::new(), ..EtcdState::default() },
             observed: Observed::default(),

@@ -231,7 +231,7 @@ impl CertificateCache {
     }
 
     /// As [`ensure`].
-    pub async fn secure(
+    pub async fn ensure(
         &self,
         client: &Client,
         caches: &Caches,

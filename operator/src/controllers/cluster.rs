@@ -45,7 +45,7 @@ pub async fn reconcile(guarded: Arc<GuardedCluster>, ctx: Arc<Context>) -> Resul
     let memory = ctx.memories.of(&guarded.uid().unwrap_or_default());
     let result = Box::pin(managed(&guarded, &ctx, &mut *memory.lock().await)).await;
     ctx.metrics.reconciled(started.elapsed());
-    ctx.watchdog.reconciled();
+    ctx.progress.reconciled();
     result
 }
 
@@ -57,7 +57,7 @@ async fn managed(
     if is_left_to_another(guarded, ctx).await? {
         let namespace = guarded.namespace().unwrap_or_default();
         ctx.metrics.forget(&namespace, &guarded.name_any());
-        let is_in_doubt = ctx.rivals.is_in_doubt(&namespace);
+        let is_in_doubt = ctx.other_operators.is_in_doubt(&namespace);
         let requeue = if is_in_doubt { Requeue::Soon } else { Requeue::AtRest };
         Ok(Action::requeue(memory.requeue.next(requeue, false)))
     } else if finalizer::is_leaving(guarded) {
@@ -70,14 +70,14 @@ async fn managed(
 /// Whether another operator manages the clusters of this namespace. An Event says so once.
 async fn is_left_to_another(cluster: &GuardedCluster, ctx: &Context) -> Result<bool, Error> {
     let namespace = cluster.namespace().unwrap_or_default();
-    let holder = ctx.rivals.at_work(&ctx.client, &namespace).await?;
-    if ctx.rivals.is_in_doubt(&namespace) {
+    let holder = ctx.other_operators.cached_holder(&ctx.client, &namespace).await?;
+    if ctx.other_operators.is_in_doubt(&namespace) {
         return Ok(holder.is_some());
     }
-    let event = ctx.rivals.event(&cluster.uid().unwrap_or_default(), holder.as_deref());
+    let event = ctx.other_operators.event(&cluster.uid().unwrap_or_default(), holder.as_deref());
     if let (Ok(cluster), Some(event)) = (&cluster.0, event) {
         tracing::warn!(namespace, name = cluster.name_any(), "{}", event.note);
-        ctx.announcer.publish(cluster, &[event]).await;
+        ctx.event_recorder.publish(cluster, &[event]).await;
     }
     Ok(holder.is_some())
 }
@@ -205,7 +205,12 @@ async fn step(
         return Ok((decided, Ok(None)));
     };
     let Some(step) = decided.plan.step.clone() else { return Ok((decided, Ok(None))) };
-    if ctx.rivals.at_work_now(&ctx.client, &decided.current.name.namespace).await?.is_some() {
+    if ctx
+        .other_operators
+        .fresh_holder(&ctx.client, &decided.current.name.namespace)
+        .await?
+        .is_some()
+    {
         return Ok((decided, Ok(None)));
     }
     let sidecar = match &step {

@@ -37,7 +37,7 @@ pub struct Context {
     /// When this replica started to reconcile.
     pub started: Timestamp,
     /// Writes Events.
-    pub announcer: EventRecorder,
+    pub event_recorder: EventRecorder,
     /// The metrics of this process.
     pub metrics: Metrics,
     /// What is remembered of each cluster between reconciles.
@@ -45,9 +45,9 @@ pub struct Context {
     /// Whether each of the pods that wait for their end may end.
     pub waiting: waiting_pods::WaitingPods,
     /// When a reconcile last ended.
-    pub watchdog: Progress,
+    pub progress: Progress,
     /// The namespaces that are left to another operator.
-    pub rivals: OtherOperators,
+    pub other_operators: OtherOperators,
 }
 
 /// The time between two counts of the clusters.
@@ -78,7 +78,7 @@ pub fn forget_deleted(ctx: &Context) {
     ctx.memories.keep(|uid| uids.contains(uid));
     let namespaces: HashSet<_> =
         clusters.iter().filter_map(|cluster| cluster.namespace()).collect();
-    ctx.rivals.keep(|namespace| namespaces.contains(namespace), |uid| uids.contains(uid));
+    ctx.other_operators.keep(|namespace| namespaces.contains(namespace), |uid| uids.contains(uid));
     let there = clusters.iter().map(|cluster| {
         let phase = cluster.0.as_ref().ok().and_then(|cluster| cluster.status.as_ref()?.phase);
         let namespace = cluster.namespace().unwrap_or_default();

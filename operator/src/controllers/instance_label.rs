@@ -71,7 +71,8 @@ impl Unlabelling<'_> {
     {
         let namespace = object.namespace().unwrap_or_default();
         // An operator of an earlier release would add the label again and again.
-        let is_others = self.other_operators.at_work(self.client, &namespace).await?.is_some();
+        let is_others =
+            self.other_operators.cached_holder(self.client, &namespace).await?.is_some();
         if is_others || self.is_paused(object) {
             return Ok(());
         }

@@ -87,16 +87,20 @@ impl OtherOperators {
 
     /// The replica of another operator that manages this namespace. The answer may come from an
     /// earlier read of the Lease.
-    pub async fn at_work(&self, client: &Client, namespace: &str) -> Result<Option<String>, Error> {
+    pub async fn cached_holder(
+        &self,
+        client: &Client,
+        namespace: &str,
+    ) -> Result<Option<String>, Error> {
         let seen = lock(&self.seen).get(namespace).cloned();
         match seen {
             Some(seen) if seen.at.elapsed() < seen.holds_for => Ok(seen.holder),
-            _ => self.at_work_now(client, namespace).await,
+            _ => self.fresh_holder(client, namespace).await,
         }
     }
 
     /// The same, from a new read of the Lease.
-    pub async fn at_work_now(
+    pub async fn fresh_holder(
         &self,
         client: &Client,
         namespace: &str,
@@ -248,17 +252,17 @@ mod tests {
     async fn the_operator_of_all_namespaces_gives_way_and_one_of_a_namespace_does_not() {
         let (client, asked) = client();
         let of_all = OtherOperators::new(None, "etcd-operator");
-        assert_eq!(of_all.at_work(&client, "shop").await.unwrap().as_deref(), Some("theirs"));
-        assert_eq!(of_all.at_work(&client, "shop").await.unwrap().as_deref(), Some("theirs"));
+        assert_eq!(of_all.cached_holder(&client, "shop").await.unwrap().as_deref(), Some("theirs"));
+        assert_eq!(of_all.cached_holder(&client, "shop").await.unwrap().as_deref(), Some("theirs"));
         assert_eq!(asked.lock().unwrap().len(), 1, "it is remembered for a while");
         of_all.keep(|namespace| namespace == "shop", |_| true);
-        of_all.at_work(&client, "shop").await.unwrap();
+        of_all.cached_holder(&client, "shop").await.unwrap();
         assert_eq!(asked.lock().unwrap().len(), 1, "as long as a cluster is there");
-        of_all.at_work_now(&client, "shop").await.unwrap();
+        of_all.fresh_holder(&client, "shop").await.unwrap();
         assert_eq!(asked.lock().unwrap().len(), 2, "and read again before a step");
-        assert_eq!(of_all.at_work(&client, "etcd-operator").await.unwrap(), None, "its own");
+        assert_eq!(of_all.cached_holder(&client, "etcd-operator").await.unwrap(), None, "its own");
         let of_one = OtherOperators::new(Some("shop"), "shop");
-        assert_eq!(of_one.at_work(&client, "shop").await.unwrap(), None);
+        assert_eq!(of_one.cached_holder(&client, "shop").await.unwrap(), None);
         let path = "/apis/coordination.k8s.io/v1/namespaces/shop/leases/etcd-operator";
         assert_eq!(*asked.lock().unwrap(), [path, path]);
     }
@@ -276,13 +280,13 @@ mod tests {
             let answer = Response::builder().status(404);
             send.send_response(answer.body(Body::from(missing.to_string().into_bytes())).unwrap());
         };
-        let (found, ()) = tokio::join!(of_all.at_work(&client, "shop"), answering);
+        let (found, ()) = tokio::join!(of_all.cached_holder(&client, "shop"), answering);
         assert_eq!(found.unwrap(), None);
         // Another request would not be answered.
         tokio::time::advance(NO_LEASE_FOR / 2).await;
-        assert_eq!(of_all.at_work(&client, "shop").await.unwrap(), None);
+        assert_eq!(of_all.cached_holder(&client, "shop").await.unwrap(), None);
         tokio::time::advance(NO_LEASE_FOR / 2).await;
-        assert!(of_all.at_work(&client, "shop").await.is_err(), "the Lease is read again");
+        assert!(of_all.cached_holder(&client, "shop").await.is_err(), "the Lease is read again");
     }
 
     #[test]

@@ -55,7 +55,7 @@ pub async fn report(
         fault::point("after-report");
         written
     };
-    ctx.announcer.publish(cluster.as_ref(), &new_events).await;
+    ctx.event_recorder.publish(cluster.as_ref(), &new_events).await;
     Ok(())
 }
 

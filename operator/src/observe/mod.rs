@@ -91,7 +91,7 @@ pub async fn read(
     let is_held = cluster.spec.paused
         || name_clash::is_held(caches, &cluster)
         || earlier_cluster::is_held(caches, &cluster);
-    let secured = certificates.secure(client, caches, &cluster, is_held, from);
+    let secured = certificates.ensure(client, caches, &cluster, is_held, from);
     let secured = Box::pin(secured).await?;
     let access = secured.connections.as_ref();
     let members = members_of(client, caches, &cluster, &name, access, from);
@@ -103,7 +103,7 @@ pub async fn read(
         _ => etcd,
     };
     let nodes = nodes(client, caches, &cluster, &pods, from).await?;
-    let trials = pull_pods(caches, &cluster, &name);
+    let image_pulls = pull_pods(caches, &cluster, &name);
     let record = votes::with_votes(record::read(&cluster, &name, &nodes), &etcd, &cluster, &name);
     let record = record.await;
     let membership = etcd.membership(&name, &pods);
@@ -119,7 +119,8 @@ pub async fn read(
         history.maintenance.add_to(databases, spec::auto_compaction(&cluster.spec), now);
     let member_pods = member_pods(caches, &name, &pods, &claims, &nodes, &etcd);
     let member_pods = history.crash_loops.date(&pods, member_pods, now);
-    let revisions = revisions::rollout(&pods, &trials, &nodes, &etcd, &secured.next_authorities);
+    let revisions =
+        revisions::rollout(&pods, &image_pulls, &nodes, &etcd, &secured.next_authorities);
     // A lost status is replaced by what the running pods show.
     let lowest = || revisions.values().map(|revision| revision.image.version.clone()).min();
     let observed = Observed {
@@ -155,7 +156,7 @@ pub async fn read(
         name,
         pods,
         claims,
-        trials,
+        image_pulls,
         etcd,
         copied,
         observed,

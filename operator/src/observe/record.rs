@@ -61,7 +61,8 @@ pub fn ids(cluster: &Cluster, name: &ClusterName) -> BTreeMap<MemberId, u32> {
 /// added and has not started may be a voter, and may have started since.
 fn unmanaged(rows: &[MemberStatus], name: &ClusterName) -> BTreeMap<u64, bool> {
     let others = rows.iter().filter(|row| name.number(&row.name).is_none());
-    let one = |row: &MemberStatus| Some((restore::stranger(&row.name)?, row.role != Role::Learner));
+    let one =
+        |row: &MemberStatus| Some((restore::unmanaged_id(&row.name)?, row.role != Role::Learner));
     others.filter_map(one).collect()
 }
 
@@ -107,9 +108,9 @@ mod tests {
         };
         let rows = [
             row("orders-0002", "Leader"),
-            row(&restore::stranger_name(0xf0), "Follower"),
-            row(&restore::stranger_name(0xf1), "Learner"),
-            row(&restore::stranger_name(u64::MAX), "Unstarted"),
+            row(&restore::unmanaged_name(0xf0), "Follower"),
+            row(&restore::unmanaged_name(0xf1), "Learner"),
+            row(&restore::unmanaged_name(u64::MAX), "Unstarted"),
             row("foreign-x", "Follower"),
         ];
         let expected = [(0xf0, true), (0xf1, false), (u64::MAX, true)];

@@ -31,7 +31,7 @@ pub struct ClusterState {
     /// The members' `PersistentVolumeClaims`, by member number.
     pub claims: MemberVolumes,
     /// The pods that pull an image, by the number of the member whose node they are on.
-    pub trials: BTreeMap<u32, Arc<Pod>>,
+    pub image_pulls: BTreeMap<u32, Arc<Pod>>,
     /// What etcd reported.
     pub etcd: EtcdState,
     /// The running etcd that a new cluster copies, or what does not fit. None if it copies none.

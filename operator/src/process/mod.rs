@@ -158,7 +158,7 @@ async fn lead(
     let backups = std::mem::replace(&mut triggers.backups, stream::empty().boxed());
     let filled = CancellationToken::new();
     let context = Arc::new(Context {
-        announcer: EventRecorder::new(&client, &config.pod_name),
+        event_recorder: EventRecorder::new(&client, &config.pod_name),
         client,
         caches: caches.clone(),
         filled: filled.clone(),
@@ -169,8 +169,8 @@ async fn lead(
         metrics,
         memories: Memories::default(),
         waiting: waiting_pods::WaitingPods::default(),
-        watchdog: Progress::new(),
-        rivals: OtherOperators::new(config.namespace.as_deref(), &config.lease_namespace),
+        progress: Progress::new(),
+        other_operators: OtherOperators::new(config.namespace.as_deref(), &config.lease_namespace),
     });
     let (watched, tidied) = (Arc::clone(&context), Arc::clone(&context));
     ready.set(false);
@@ -204,7 +204,7 @@ async fn lead(
         caches.ready().await;
         filled.cancel();
         ready.set(true);
-        instance_label::unlabel(&watched.client, &caches, &watched.rivals).await
+        instance_label::unlabel(&watched.client, &caches, &watched.other_operators).await
     };
     let outcome = tokio::select! {
         _ = &mut controller => bail!("the controller ended by itself"),
@@ -212,7 +212,7 @@ async fn lead(
         never = pod_shutdown::run(&watched) => match never {},
         never = count_clusters(&watched) => match never {},
         () = stop.cancelled() => Ok(()),
-        () = watched.watchdog.barks(|| caches.hold_clusters()) => {
+        () = watched.progress.barks(|| caches.hold_clusters()) => {
             bail!("no reconcile has finished for 3 minutes; the process exits so that Kubernetes restarts it");
         }
         lost = election.lost() => {

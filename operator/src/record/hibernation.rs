@@ -1,4 +1,4 @@
-//! A hibernation as the status keeps it and as decisions read it.
+//! Converts a hibernation between the status and the planner.
 
 use api::v1beta1::HibernationStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -1,5 +1,4 @@
-//! What the spec said of pods when all members last ran in pods made from that. The status remembers it, since the spec
-//! says something else by the time that it is needed.
+//! The last pod template in which all members were healthy. The status keeps it for a rollback.
 
 use api::v1beta1::Cluster;
 use planner::{MemberRevision, Observed, Phase};
@@ -9,8 +8,7 @@ use serde_json::Value;
 use crate::spec::pod_template::template_hash;
 use crate::spec::pod_template::{PodTemplate, without_metadata};
 
-/// What is remembered after this look: what the spec says, once all members are well in pods made from that, whose hash
-/// is `policy`.
+/// The template to record: that of the spec, whose hash is `policy`, once all members are healthy in it.
 pub fn remembered(
     cluster: &Cluster,
     observed: &Observed,
@@ -21,7 +19,7 @@ pub fn remembered(
     let is_known = observed.record.last_good_template.as_deref() == Some(policy);
     let is_so =
         |runs: &MemberRevision| runs.template.as_deref() == Some(policy) && !runs.must_recreate;
-    // Of a pod without a word of what it was made from nothing is known.
+    // The template of a pod without the annotation is unknown.
     let are_known =
         !observed.revisions.is_empty() && observed.revisions.len() >= observed.pods.len();
     let are_all_so = are_known && observed.revisions.values().all(is_so);
@@ -41,7 +39,7 @@ mod tests {
     use super::*;
     use crate::spec::validate;
 
-    /// One that asks for so much memory.
+    /// A cluster whose pods request this much memory.
     fn cluster(memory: &str, proven: Option<&Value>) -> Cluster {
         let pod =
             json!({"labels": {"memory": memory}, "resources": {"limits": {"memory": memory}}});
@@ -80,11 +78,11 @@ mod tests {
         let remember = |policy: &str, phase| {
             remembered(&before, &running(policy), &validate(&before).desired.template, phase)
         };
-        assert_eq!(remember(&policy, Phase::Healing), None);
-        assert_eq!(remember("another", Phase::Running), None);
+        assert_eq!(update_status(&policy, Phase::Healing), None);
+        assert_eq!(update_status("another", Phase::Running), None);
         let untold = Observed::default();
         assert_eq!(remembered(&before, &untold, &policy, Phase::Running), None);
-        let proven = remember(&policy, Phase::Running);
+        let proven = update_status(&policy, Phase::Running);
         assert!(proven.is_some());
 
         let after = cluster("9Ti", proven.as_ref());

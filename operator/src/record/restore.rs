@@ -1,6 +1,6 @@
-//! A restore as the status keeps it and as decisions read it: the same in two forms.
+//! Converts a restore between the status and the planner.
 //!
-//! What is written is read back whole, to the last field: decisions compare backups.
+//! No field may get lost on the way, since the planner compares backups.
 
 use api::v1beta1::{PinnedBackup, RestoreCause, RestoreStage, RestoreStatus};
 use jiff::Timestamp;
@@ -8,8 +8,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use planner::names::ClusterName;
 use planner::{BackupRef, Restore};
 
-/// Reads a restore back. One that cannot be read counts as none: then a recovery is begun anew, which
-/// deletes nothing that the archive does not hold.
+/// A restore that cannot be read counts as none. The recovery then begins again, and deletes nothing that the archive
+/// does not hold.
 pub fn read(status: &RestoreStatus, recoveries: u32, name: &ClusterName) -> Option<Restore> {
     let backup = status.backup.as_ref().map(backup);
     let stage = match status.stage {
@@ -97,20 +97,20 @@ pub fn pinned(backup: &BackupRef) -> PinnedBackup {
     }
 }
 
-/// What comes before the ID in the name of a row about a member that the operator did not add.
-const STRANGER: &str = "foreign-";
+/// The prefix of an unmanaged member's name in the status.
+const UNMANAGED: &str = "foreign-";
 
-/// The name of the row about a member that the operator did not add.
-pub fn stranger_name(id: u64) -> String {
-    format!("{STRANGER}{}", etcd::MemberId(id))
+/// The name of an unmanaged member in the status.
+pub fn unmanaged_name(id: u64) -> String {
+    format!("{UNMANAGED}{}", etcd::MemberId(id))
 }
 
-/// The ID of the member that such a row is about.
-pub fn stranger(row: &str) -> Option<u64> {
-    number(row.strip_prefix(STRANGER)?)
+/// The member ID in such a name.
+pub fn unmanaged_id(row: &str) -> Option<u64> {
+    number(row.strip_prefix(UNMANAGED)?)
 }
 
-/// An ID of etcd's, as all our programs write it.
+/// Parses a hexadecimal ID of etcd.
 pub fn number(hexadecimal: &str) -> Option<u64> {
     u64::from_str_radix(hexadecimal, 16).ok()
 }

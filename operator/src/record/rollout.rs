@@ -1,4 +1,4 @@
-//! An upgrade as the status keeps it and as decisions read it: the same in two forms.
+//! Converts a rollout between the status and the planner.
 
 use api::v1beta1::{ImageStatus, UpgradeStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -7,8 +7,7 @@ use planner::{Image, Rollout};
 
 use crate::record::restore::whole_seconds;
 
-/// Reads an upgrade back. One that cannot be read counts as none: then it is begun anew, from what the
-/// members run.
+/// A rollout that cannot be read counts as none. It then begins again from the images that the members run.
 pub fn read(status: &UpgradeStatus, name: &ClusterName) -> Option<Rollout> {
     Some(Rollout {
         from: image(&status.from)?,

@@ -171,7 +171,7 @@ pub(crate) mod tests {
                 membership: Membership::Known(members),
                 ..Observed::default()
             },
-            trials: BTreeMap::new(),
+            image_pulls: BTreeMap::new(),
             copied: None,
             chosen: None,
             claims: BTreeMap::new(),

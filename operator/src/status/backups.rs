@@ -1,4 +1,4 @@
-//! What a person on call reads of the backups: the status, and the condition `BackupHealthy`. Pure.
+//! `status.backupServiceStatus` and the condition `BackupHealthy`. Pure.
 
 mod change_log;
 #[cfg(test)]
@@ -18,7 +18,7 @@ use crate::spec::backup::ValidatedBackup;
 use crate::spec::backup_age;
 use crate::status::backups;
 
-/// A sidecar that is restarted is silent for seconds, which is nobody's business.
+/// A restarted sidecar is unreachable for seconds, which is not reported.
 const SILENCE: SignedDuration = SignedDuration::from_secs(60);
 /// One failed attempt is tried again by the sidecar itself.
 const ATTEMPTS: u32 = 2;
@@ -76,7 +76,7 @@ pub fn with_backups(
     after
 }
 
-/// What the sidecar said, in the status's form; what it said before while it knows nothing.
+/// The sidecar's report in the form of the status. Without a report the status stays.
 fn service(
     status: Option<&SidecarStatus>,
     before: Option<&BackupServiceStatus>,
@@ -106,7 +106,7 @@ fn service(
     })
 }
 
-/// From the first backup of its own on, a restored cluster goes back to no other.
+/// Once a restored cluster has a backup of its own, it needs that of its source no more.
 fn note_first(after: &mut ClusterStatus) {
     let service = after.backup_service_status.as_ref();
     let is_stored = service.is_some_and(|it| it.recent_backup.is_some() || it.backups > 0);
@@ -115,8 +115,8 @@ fn note_first(after: &mut ClusterStatus) {
     }
 }
 
-/// A sidecar that was restarted knows of what is stored, but not that it found nothing new since: for
-/// the same newest backup the last success does not go back.
+/// A restarted sidecar has forgotten the attempts that found nothing new. So the time of the last success never goes
+/// back while the newest backup is the same.
 fn last_success(status: &SidecarStatus, before: Option<&BackupServiceStatus>) -> Option<Time> {
     let last = status.last_success.map(seconds)?;
     let newest = status.recent_backup.as_ref().map(|recent| &recent.id);
@@ -145,7 +145,7 @@ fn hibernated(known: Option<&BackupServiceStatus>) -> BackupCondition {
     }
 }
 
-/// `None`: as before, for nothing is known that would change it.
+/// `None` leaves the condition as it is.
 fn claim(
     backup: &ValidatedBackup,
     attended: &BackupState,

@@ -59,7 +59,7 @@ fn member_status(
 ) -> MemberStatus {
     let name = member
         .number
-        .map_or_else(|| restore::stranger_name(member.id), |number| current.name.member(number));
+        .map_or_else(|| restore::unmanaged_name(member.id), |number| current.name.member(number));
     let role = match member {
         Member { started: false, .. } => Role::Unstarted,
         Member { learner: true, .. } => Role::Learner,

@@ -242,7 +242,7 @@ mod tests {
                 revisions: [].into(),
                 ..planner::Observed::default()
             },
-            trials: std::collections::BTreeMap::new(),
+            image_pulls: std::collections::BTreeMap::new(),
             copied: None,
             chosen: None,
             claims: std::collections::BTreeMap::new(),

@@ -47,7 +47,7 @@ pub struct RestoreStatus {
     pub raised_by: Option<i64>,
 
     /// A hash of what spec.restore asked for when the backup was chosen: with another one it is
-    /// chosen anew, as long as no client has reached what was made from it.
+    /// chosen again, as long as no client has reached what was made from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked: Option<String>,
 

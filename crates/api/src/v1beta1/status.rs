@@ -24,7 +24,7 @@ pub struct ClusterStatus {
     /// Creating: has not served yet. Running: as the spec says. Scaling: members are being added
     /// or removed. Upgrading: members are brought to another version or image. Healing: a member is down or being replaced; clients are served. NoQuorum: no
     /// majority of members answers, but their data is not known to be gone. QuorumLost: the data
-    /// of a majority is gone, and a person has to act. Recovering: the cluster is made anew from a
+    /// of a majority is gone, and a person has to act. Recovering: the cluster is restored from a
     /// backup. Unrecoverable: the data of a majority is gone, and there is no backup to restore.
     /// Hibernated: the spec says so, and no member runs. Paused: the spec says so. Failed: a person has to change something.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -194,7 +194,7 @@ pub enum Phase {
     NoQuorum,
     /// The data of a majority is gone, and a person has to act.
     QuorumLost,
-    /// It is made anew from a backup, since the data of a majority is gone.
+    /// It is restored from a backup, since the data of a majority is gone.
     Recovering,
     /// The data of a majority is gone and there is no backup to restore. Everything is kept.
     Unrecoverable,

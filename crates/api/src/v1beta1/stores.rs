@@ -184,7 +184,7 @@ pub struct ServerSideEncryption {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct ObjectLock {
-    /// Governance: somebody with the special permission can delete it. Compliance: nobody can.
+    /// Governance: a user with the special permission can delete it. Compliance: nobody can.
     pub mode: ObjectLockMode,
     /// Days from the start of each backup.
     #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::LOCK_DAYS)))]
@@ -195,7 +195,7 @@ pub struct ObjectLock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub enum ObjectLockMode {
-    /// Somebody with the special permission.
+    /// A user with the special permission.
     Governance,
     /// Nobody.
     Compliance,

@@ -52,7 +52,7 @@ fn current(cluster: &Value) -> ClusterState {
         pods: BTreeMap::new(),
         etcd: EtcdState { answers: BTreeMap::new(), ..EtcdState::default() },
         observed: Observed::default(),
-        trials: BTreeMap::new(),
+        image_pulls: BTreeMap::new(),
         copied: None,
         chosen: None,
         claims: BTreeMap::new(),

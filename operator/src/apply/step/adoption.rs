@@ -37,8 +37,8 @@ impl StepRunner<'_> {
             frozen: None,
         };
         // An API server with an earlier definition drops the field, and `served` alone would end the adoption.
-        self.remember(|status| status.adoption = Some(adoption)).await?;
-        self.remember(|status| {
+        self.update_status(|status| status.adoption = Some(adoption)).await?;
+        self.update_status(|status| {
             status.current_version = Some(running.version.to_string());
             status.served = true;
             status.cluster_id = Some(ClusterId(running.cluster_id).to_string());
@@ -77,7 +77,7 @@ impl StepRunner<'_> {
             let since = Time(restore::whole_seconds(clock::now()));
             let frozen = Some(FrozenSource { since, policy });
             let adoption = AdoptionStatus { frozen, ..AdoptionStatus::default() };
-            self.remember(|status| status.adoption = Some(adoption)).await?;
+            self.update_status(|status| status.adoption = Some(adoption)).await?;
             source.freeze().await.map_err(call)?;
         }
         Ok(StepOutcome::Done)
@@ -85,7 +85,7 @@ impl StepRunner<'_> {
 
     /// The finalizer goes last. Without an adoption in the status it is removed at once when the Cluster is deleted.
     pub(crate) async fn finish_adoption(&mut self) -> Result<StepOutcome, Error> {
-        self.remember(|status| status.adoption = None).await?;
+        self.update_status(|status| status.adoption = None).await?;
         self.remove_adoption_finalizer().await.map(|()| StepOutcome::Done)
     }
 

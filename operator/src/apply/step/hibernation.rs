@@ -14,7 +14,7 @@ impl StepRunner<'_> {
         record: Option<&Hibernation>,
     ) -> Result<StepOutcome, Error> {
         let written = record.map(hibernation::write);
-        self.remember(|status| status.hibernation = written).await
+        self.update_status(|status| status.hibernation = written).await
     }
 
     /// Makes etcd refuse writes, or accept them again.

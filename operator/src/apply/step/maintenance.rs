@@ -1,4 +1,4 @@
-//! Steps on the members' databases. What takes long is begun here and goes on by itself.
+//! Steps on the members' databases. A compaction or defragmentation runs on in a task of its own.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::observe::databases::database;
 use crate::status::outcome::StepOutcome;
 
-/// Longer than a member may be silent before its kubelet starts it again.
+/// Longer than the liveness probe waits before the kubelet restarts a member.
 const LIMIT: Duration = Duration::from_mins(5);
 
 impl StepRunner<'_> {
@@ -43,14 +43,13 @@ impl StepRunner<'_> {
         disarmed.map(|()| StepOutcome::Done).map_err(|source| Error::Etcd { what, source })
     }
 
-    /// Alarms come back with the data of a backup, and as long as one is up, etcd refuses writes or everything. The
-    /// program that restores takes out those that are over, and earlier ones did not. What is left is about members of
-    /// the time of the backup and goes before anybody is served, unless it is true of the restored member itself.
-    /// Whether its database was full then.
+    /// Clears the alarms that came back with a backup, since etcd refuses writes while one is active. restore-init of
+    /// earlier releases leaves them in the data. An alarm about the restored member itself stays. Returns whether the
+    /// database was full at the time of the backup.
     pub async fn disarm_restored(&self, number: u32) -> Result<bool, Error> {
         let what = "disarming alarms that came back with the data";
         let failed = |source| Error::Etcd { what, source };
-        // A restore is finished only on a list.
+        // The planner finishes a restore only with a member list.
         let Some((_, etcd)) = &self.current.etcd.list else { return Ok(false) };
         let answer = self.current.etcd.answers.get(&number);
         let status = answer.and_then(|answer| answer.status.as_ref().ok());

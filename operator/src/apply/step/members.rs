@@ -1,7 +1,7 @@
 //! Steps on etcd's membership.
 //!
-//! They go to the member that gave the linearizable list the decision rests on. A timeout is an
-//! error: whether the change was made is found out by the next look.
+//! Each call goes to the member that gave the linearizable list. A timeout is an error, and the next reconcile reads
+//! whether etcd has made the change.
 
 use etcd::{MemberClient, MemberId};
 
@@ -29,13 +29,13 @@ impl StepRunner<'_> {
         let removed = self.reader(what)?.remove(MemberId(id)).await;
         let outcome = outcome(what, removed, |error| matches!(error, etcd::Error::MemberNotFound))?;
         if outcome == StepOutcome::Done {
-            // Its etcd ends by itself a second later.
+            // The etcd of a removed member ends by itself a second later.
             end_members::end(self.current, number).await;
         }
         Ok(outcome)
     }
 
-    /// Its process and its data stay where they are.
+    /// The operator touches neither the process nor the data of an old member.
     pub(crate) async fn remove_old_member(&self, id: u64) -> Result<StepOutcome, Error> {
         let what = "removing an old member";
         let removed = self.reader(what)?.remove(MemberId(id)).await;

@@ -1,4 +1,4 @@
-//! Doing one step of a plan. The decision was made on a fresh look; here is only I/O.
+//! Carries out one step of a plan. The planner has decided it on a fresh read.
 //!
 //! Every step can be repeated: what is there already counts as done. A refusal of etcd that means
 //! "not yet" is an outcome, not an error.
@@ -32,19 +32,19 @@ use crate::sidecar::client::SidecarClient;
 use crate::spec::ValidatedCluster;
 use crate::status::outcome::StepOutcome;
 
-/// What a step is done with.
+/// What a step needs.
 pub struct StepRunner<'a> {
     /// The Kubernetes API.
     pub client: &'a Client,
     /// Image of the guard.
     pub init_image: &'a str,
-    /// The cluster as it shall be.
+    /// The validated spec.
     pub cluster: &'a ValidatedCluster,
-    /// Where what takes long goes on.
+    /// The running compaction or defragmentation.
     pub maintenance: &'a mut MaintenanceTasks,
     /// Calls the cluster's backup sidecar; only an order needs it.
     pub sidecar: Option<Arc<SidecarClient>>,
-    /// What was seen; its cluster object is replaced when the status is written.
+    /// What was read. A write of the status replaces its Cluster object.
     pub current: &'a mut ClusterState,
 }
 
@@ -60,7 +60,7 @@ impl StepRunner<'_> {
     async fn take(&mut self, step: &Step) -> Result<StepOutcome, Error> {
         match step {
             Step::CreatePod { number, data } => self.create_member(*number, data).await,
-            Step::MarkHasData { number } => self.mark_served(*number).await,
+            Step::MarkHasData { number } => self.mark_has_data(*number).await,
             Step::SaveRecord(change) => self.save_record(change).await,
             Step::FinishRestore { cluster_id, number } => {
                 self.finish_restore(*cluster_id, *number).await?;
@@ -71,7 +71,7 @@ impl StepRunner<'_> {
             }
             Step::OrderBackup { id, member } => self.order_backup(id, *member).await,
             Step::DeletePod { number } => self.delete_pod(*number).await,
-            Step::RecreatePod { number, image } => self.renew_pod(*number, image.as_ref()).await,
+            Step::RecreatePod { number, image } => self.recreate_pod(*number, image.as_ref()).await,
             Step::DeleteVolume { number } => self.delete_claim(*number).await,
             Step::AddLearner { number } => self.add_learner(*number).await,
             Step::PromoteLearner { id, .. } => self.promote(*id).await,
@@ -79,7 +79,7 @@ impl StepRunner<'_> {
             Step::RemoveOldMember { id } => self.remove_old_member(*id).await,
             Step::MoveLeader { to, .. } => self.move_leader(*to).await,
             Step::SetImage { number, image, again } => self.set_image(*number, image, *again).await,
-            Step::ConfirmImage { number } => self.settle_image(*number).await,
+            Step::ConfirmImage { number } => self.confirm_image(*number).await,
             Step::Compact { revision } => self.compact(*revision),
             Step::Defragment { number } => Ok(self.defragment(*number)),
             Step::ClearAlarm(alarm) => self.disarm(*alarm).await,
@@ -109,10 +109,12 @@ impl StepRunner<'_> {
             RecordChange::AdoptionFinished => self.finish_adoption().await,
             RecordChange::Restore(restore) => self.record_restore(restore).await,
             RecordChange::Hibernation(record) => self.record_hibernation(record.as_ref()).await,
-            RecordChange::RecoveryCancelled => self.remember(|status| status.restore = None).await,
+            RecordChange::RecoveryCancelled => {
+                self.update_status(|status| status.restore = None).await
+            }
             RecordChange::Rollout(rollout) => self.record_upgrade(rollout).await,
             RecordChange::RolloutFinished(version) => self.finish_upgrade(version).await,
-            RecordChange::FailedTemplate(failed) => self.give_up_pods(failed).await,
+            RecordChange::FailedTemplate(failed) => self.fail_template(failed).await,
         }
     }
 
@@ -122,7 +124,7 @@ impl StepRunner<'_> {
             .pods
             .values()
             .find_map(|pod| pod.annotations().get(annotations::ETCD_VERSION).cloned());
-        self.remember(|status| {
+        self.update_status(|status| {
             // From now on it is kept, whatever the spec says by then.
             status.current_version = runs.or(status.current_version.take());
             status.served = true;
@@ -131,15 +133,14 @@ impl StepRunner<'_> {
         .await
     }
 
-    /// Writes down that a number is used, before it is: a number must never be used twice, whatever
-    /// happens after this.
+    /// Records a member number before it is used, so that no crash lets it be used twice.
     async fn reserve(&mut self, number: u32) -> Result<StepOutcome, Error> {
         let version = self.cluster.version.clone();
         let next = i32::try_from(number).unwrap_or(i32::MAX).saturating_add(1);
         let reserved = self
-            .remember(|status| {
+            .update_status(|status| {
                 status.next_member = status.next_member.max(next);
-                // That of a cluster that serves follows its upgrades alone.
+                // Only a rollout changes the version of a cluster that has served.
                 if !status.served || status.current_version.is_none() {
                     status.current_version = Some(version);
                 }
@@ -149,7 +150,7 @@ impl StepRunner<'_> {
         reserved
     }
 
-    async fn remember(
+    async fn update_status(
         &mut self,
         change: impl FnOnce(&mut ClusterStatus) + Send,
     ) -> Result<StepOutcome, Error> {

@@ -33,7 +33,7 @@ use crate::status::outcome::StepOutcome;
 const EXCEEDED: &str = "exceeded quota";
 
 impl StepRunner<'_> {
-    /// The first member of a cluster that starts empty. It does not, beside the data of one before it.
+    /// Creates the first member of an empty cluster, unless an earlier cluster of this name has left volumes.
     pub async fn create_seed(&mut self, number: u32) -> Result<StepOutcome, Error> {
         self.refuse_kept_volumes().await?;
         self.begin(number, &MemberStart::Seed).await
@@ -46,7 +46,7 @@ impl StepRunner<'_> {
         leaving: Option<u32>,
     ) -> Result<StepOutcome, Error> {
         let ask = self.peer_addresses();
-        // Whose own node is crowded, no other like it will do.
+        // A member that leaves a shared node must not move to another shared node.
         let moving = leaving.filter(|_| leaving == self.current.observed.sharing.moves);
         let off = moving.map_or_else(Vec::new, |old| shared_nodes::crowded(self.current, old));
         let old = self.old_members();
@@ -54,45 +54,45 @@ impl StepRunner<'_> {
         let begun = self.begin(number, &start).await;
         match begun {
             Err(error) if leaving.is_some() && is_unacceptable(&error) => Ok(self.refuse(&error)),
-            begun => self.unless_as_before(begun),
+            begun => self.unless_last_good_template(begun),
         }
     }
 
-    /// A refusal is no failure if there is something else that pods can be made from: the next look decides that.
-    pub fn unless_as_before(
+    /// A refused pod is no error while there is a last good template. The next reconcile decides on that.
+    pub fn unless_last_good_template(
         &mut self,
         made: Result<StepOutcome, Error>,
     ) -> Result<StepOutcome, Error> {
         let (wanted, record) = (&self.cluster.desired.template, &self.current.observed.record);
-        let is_proven = record.last_good_template.as_ref().is_some_and(|proven| proven != wanted);
-        let is_given_up = record.failed_template.as_ref().is_some_and(|it| it.template == *wanted);
+        let has_last_good =
+            record.last_good_template.as_ref().is_some_and(|proven| proven != wanted);
+        let has_failed = record.failed_template.as_ref().is_some_and(|it| it.template == *wanted);
         match made {
             // A quota is counted a moment late.
             Err(error) if message(&error).contains(EXCEEDED) => Err(error),
-            Err(error) if is_proven && !is_given_up && is_unacceptable(&error) => {
+            Err(error) if has_last_good && !has_failed && is_unacceptable(&error) => {
                 Ok(self.refuse(&error))
             }
             made => made,
         }
     }
 
-    /// A member that was to get another pod goes on in the one that it has.
+    /// Reports a refused template. The member keeps its pod.
     fn refuse(&mut self, error: &Error) -> StepOutcome {
         let why = message(error);
         self.current.observed.pod_refusal = Some(why.clone());
         StepOutcome::NotYet(format!("Kubernetes refuses a pod with this template: {why}"))
     }
 
-    /// Uses up a number for the pod of a new member, unless the API server says that it takes no such pod:
-    /// under a quota that is spent, every try would use up another one.
+    /// Reserves a number and creates a new member. A dry run comes first: under a full quota each try would use up a
+    /// number.
     pub async fn begin(&mut self, number: u32, start: &MemberStart) -> Result<StepOutcome, Error> {
         self.try_pod(&member_pod(self.cluster, number, start, self.init_image)).await?;
         self.reserve(number).await?;
         self.create(number, start).await
     }
 
-    /// Fails if the API server takes no such pod. A webhook that cannot be tried passes, and so does a name that is
-    /// taken, which is looked at last: the real call says what there is to say.
+    /// Fails if a dry run refuses the pod. A webhook without dry runs and a name in use are left to the real call.
     async fn try_pod(&self, pod: &Pod) -> Result<(), Error> {
         match create(&self.pods(), pod, MEMBER, true).await {
             Err(error) if is_unacceptable(&error) || is_namespace_ending(&error) => Err(error),
@@ -113,7 +113,7 @@ impl StepRunner<'_> {
             .collect()
     }
 
-    /// Makes the pod of a new member, and before it the claim of its volume.
+    /// Creates the PVC of a new member, and then its pod.
     pub async fn create(&self, number: u32, start: &MemberStart) -> Result<StepOutcome, Error> {
         self.claim(number).await?;
         self.create_pod(&member_pod(self.cluster, number, start, self.init_image)).await
@@ -127,7 +127,7 @@ impl StepRunner<'_> {
         }
     }
 
-    /// There is a pod of that name. If it is ours, an earlier attempt got through.
+    /// A pod of this name exists. If the cluster owns it, an earlier attempt has created it.
     pub async fn taken(&self, name: &str) -> Result<StepOutcome, Error> {
         let there = with_timeout("reading a pod", self.pods().get(name)).await?;
         if is_owned(&there.metadata, &self.cluster.uid) {
@@ -137,13 +137,13 @@ impl StepRunner<'_> {
     }
 
     /// Marks the pod before the volume: nothing is recorded and no client is let in before the guard knows.
-    pub async fn mark_served(&self, number: u32) -> Result<StepOutcome, Error> {
+    pub async fn mark_has_data(&self, number: u32) -> Result<StepOutcome, Error> {
         let pod = self.current.pods.get(&number);
         let Some(pod) = pod.filter(|pod| pod.metadata.deletion_timestamp.is_none()) else {
             return self.mark_claim(number).await.map(|()| StepOutcome::Done);
         };
-        // The API server refuses if another pod bears its name by now. Whatever else changed of this one, as its
-        // status does all the time while it starts, its etcd has started.
+        // The UID protects another pod of this name. A resource version would conflict with each status update of a
+        // starting pod.
         let patch = json!({
             "metadata": {
                 "uid": pod.uid(),
@@ -162,14 +162,14 @@ impl StepRunner<'_> {
         self.mark_claim(number).await.map(|()| StepOutcome::Done)
     }
 
-    /// Deletes a pod and then, if it has one, its volume's claim.
+    /// Deletes a pod, and then its PVC if it has one.
     pub async fn delete_pod(&self, number: u32) -> Result<StepOutcome, Error> {
         self.note_that_it_stays(number).await?;
         self.remove_pod(number).await?;
         self.delete_claim(number).await
     }
 
-    /// Of a new member that found no node: notes at the one whose place it was to take that this one stays where it is.
+    /// If a new member found no node, annotates the pod that it was to replace, so that the move is not tried again.
     async fn note_that_it_stays(&self, number: u32) -> Result<(), Error> {
         let new = self.current.pods.get(&number).filter(|pod| is_unscheduled(pod));
         let old = new.and_then(|pod| pod.annotations().get(annotations::INSTEAD_OF));
@@ -196,10 +196,10 @@ impl StepRunner<'_> {
         }
     }
 
-    /// Deletes the pod of a member that returns on its volume, and notes there with which image if an upgrade
-    /// gives it one. If that note is lost, the member returns with the old image and gets the new one in its pod. Nothing is deleted
-    /// while the API server takes no pod as it is wanted now.
-    pub async fn renew_pod(
+    /// Deletes the pod of a member that returns on its volume, unless the API server refuses the next pod. The PVC gets
+    /// the new image as an annotation. If that write is lost, the member returns with the old image, which is then
+    /// patched.
+    pub async fn recreate_pod(
         &mut self,
         number: u32,
         image: Option<&Image>,
@@ -207,14 +207,14 @@ impl StepRunner<'_> {
         let is_leaving =
             self.current.observed.pods.get(&number).is_some_and(|pod| pod.shutting_down);
         match self.refusal(number).await? {
-            // Somebody else has deleted it already.
+            // A pod that a user or a drain has deleted goes anyway.
             Some(refusal) if !is_leaving => return Ok(self.refuse(&refusal)),
             _ => {}
         }
         if self.current.observed.sharing.moves == Some(number) {
             let node =
                 self.current.pods.get(&number).and_then(|pod| pod.spec.as_ref()?.node_name.clone());
-            self.note_at_claim(number, &json!({annotations::MOVED_FROM: node})).await?;
+            self.annotate_claim(number, &json!({annotations::MOVED_FROM: node})).await?;
         }
         self.remove_pod(number).await?;
         fault::point("pod-gone");
@@ -222,12 +222,12 @@ impl StepRunner<'_> {
         if let Some((pod, image)) = pod.zip(image)
             && let Some(before) = desired_image(pod)
         {
-            self.note_at_claim(number, &notes(pod, before, image, false)).await?;
+            self.annotate_claim(number, &notes(pod, before, image, false)).await?;
         }
         Ok(StepOutcome::Done)
     }
 
-    /// Why the API server would not take the pod in which this member is to return. What it has now is free by then.
+    /// Why the API server would refuse the member's next pod. The quota of the present pod counts as free.
     async fn refusal(&self, number: u32) -> Result<Option<Error>, Error> {
         let Some(pod) = self.current.pods.get(&number) else { return Ok(None) };
         let start = MemberStart::Joiner {
@@ -248,7 +248,7 @@ impl StepRunner<'_> {
     /// Deletes a pod and nothing else. Its etcd does not wait for anything then.
     async fn remove_pod(&self, number: u32) -> Result<StepOutcome, Error> {
         let Some(pod) = self.current.pods.get(&number) else { return Ok(StepOutcome::Done) };
-        // A pod that was marked meanwhile, say, is not the one that may go. One that is being deleted is.
+        // The resource version protects a pod that was marked since it was read. A deleted pod needs no protection.
         let is_leaving =
             self.current.observed.pods.get(&number).is_some_and(|pod| pod.shutting_down);
         let resource_version = pod.resource_version().filter(|_| !is_leaving);

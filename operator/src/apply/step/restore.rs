@@ -1,4 +1,4 @@
-//! Steps of a restore: what is decided is written down, then done.
+//! Steps of a restore. Each decision is recorded before it is carried out.
 
 use api::restore::RestoreReport;
 use api::v1beta1::{
@@ -23,8 +23,8 @@ use crate::resources::member_start::{MemberStart, RestoreOrigin};
 use crate::sidecar::pins;
 use crate::status::outcome::StepOutcome;
 
-/// How far beyond all that is known a restored cluster goes on: further than an etcd writes between
-/// two backups, so that nobody who remembers a revision meets it again with another content.
+/// How far a restore raises the revision. etcd writes less between two backups, so no client sees a known revision with
+/// other content.
 const LEAP: i64 = 1_000_000_000;
 
 /// For users who remember that etcd refused writes when the backup was taken.
@@ -45,7 +45,7 @@ impl StepRunner<'_> {
         written.message = self.current.chosen.as_ref().map(|chosen| chosen.message.clone());
         written.asked = self.current.chosen.as_ref().and_then(|chosen| chosen.asked.clone());
         written.revision = self.current.chosen.as_ref().and_then(|chosen| chosen.revision);
-        self.remember(|status| {
+        self.update_status(|status| {
             if let planner::RestoreCause::Recovery(number) = restore.cause {
                 status.recoveries = i32::try_from(number).unwrap_or(i32::MAX);
             }
@@ -82,7 +82,7 @@ impl StepRunner<'_> {
         };
         let origin = RestoreOrigin { up_to, ..origin };
         let begun = self.begin(number, &MemberStart::Restored(origin)).await;
-        self.unless_as_before(begun)
+        self.unless_last_good_template(begun)
     }
 
     /// The sidecar may have received changes that are not in the store yet. A store that does not take them now must not
@@ -95,8 +95,7 @@ impl StepRunner<'_> {
         }
     }
 
-    /// The reader serves what `spec.restore` names; of several clusters of a name the one that the
-    /// backup's place names.
+    /// The restore server serves the backup of `spec.restore`. The backup's location names the UID of its cluster.
     fn by_reader(&self, backup: &BackupRef, raised_by: Option<i64>) -> RestoreOrigin {
         let (name, namespace) = (&self.cluster.name.name, &self.cluster.name.namespace);
         let host = objects::restore_reader_host(name, namespace);
@@ -124,8 +123,7 @@ impl StepRunner<'_> {
         frozen(&self.current.cluster).map(|frozen| pause(frozen, clock::now()))
     }
 
-    /// From now on the first member is the cluster. One write: whoever reads the status sees either
-    /// what was before or all of this.
+    /// Makes the first member the cluster, in one write of the status.
     pub async fn finish_restore(
         &mut self,
         cluster_id: u64,
@@ -141,7 +139,7 @@ impl StepRunner<'_> {
         let pod = self.current.pods.get(&number);
         let runs = pod.and_then(|pod| pod.annotations().get(annotations::ETCD_VERSION).cloned());
         let node = pod.and_then(|pod| pod.spec.as_ref()?.node_name.clone());
-        self.remember(|status| {
+        self.update_status(|status| {
             status.current_version = runs.or(status.current_version.take());
             status.served = true;
             status.cluster_id = Some(etcd::ClusterId(cluster_id).to_string());
@@ -183,7 +181,7 @@ fn alone(name: String, node: Option<String>) -> MemberStatus {
     }
 }
 
-/// The restore is over: it becomes the last one, and what it used up is remembered.
+/// Moves the restore to `lastRestore`, and records the highest revision.
 fn conclude(status: &mut ClusterStatus, restored: &RestoreReport, is_copy: bool) {
     let has_slept = status.hibernation.take().is_some_and(|hibernation| hibernation.ending);
     let Some(restore) = status.restore.take() else { return };
@@ -223,7 +221,7 @@ fn conclude(status: &mut ClusterStatus, restored: &RestoreReport, is_copy: bool)
         Some(LastRestoreStatus { cause, backup, revision, up_to, time, message, backed_up });
 }
 
-/// The highest revision that is known to have been used, by whoever tells of one.
+/// The highest revision that the status, a backup or a member names.
 fn highest(current: &ClusterState, stage: &planner::RestoreStage) -> i64 {
     let status = current.cluster.status.as_ref();
     let recorded = status.and_then(|status| status.highest_revision);

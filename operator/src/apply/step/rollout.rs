@@ -1,4 +1,4 @@
-//! Steps of an upgrade. What is decided is written down first; a pod's image is changed in place.
+//! Steps of a rollout. Each decision is recorded first. A pod's image is patched.
 
 use api::v1beta1::FailedPods;
 use api::{annotations, image};
@@ -19,29 +19,29 @@ use crate::observe::pod_image::{desired_image, image_change};
 use crate::record::rollout;
 use crate::status::outcome::StepOutcome;
 
-/// How often a container was started again that was never started.
+/// The restart count of a container that has never started.
 pub const BEFORE_THE_FIRST: i32 = -1;
 
 impl StepRunner<'_> {
     /// Replaces the record whole.
     pub async fn record_upgrade(&mut self, upgrade: &Rollout) -> Result<StepOutcome, Error> {
         let written = rollout::write(upgrade, &self.cluster.name);
-        self.remember(|status| {
+        self.update_status(|status| {
             status.target_version = Some(written.to.version.clone());
             status.upgrade = Some(written);
         })
         .await
     }
 
-    /// Pods are made from what is proven from now on.
-    pub async fn give_up_pods(&mut self, given_up: &FailedTemplate) -> Result<StepOutcome, Error> {
+    /// New pods get the last good template from now on.
+    pub async fn fail_template(&mut self, given_up: &FailedTemplate) -> Result<StepOutcome, Error> {
         let FailedTemplate { template: policy, why: message } = given_up.clone();
-        self.remember(|status| status.failed_pods = Some(FailedPods { policy, message })).await
+        self.update_status(|status| status.failed_pods = Some(FailedPods { policy, message })).await
     }
 
     /// One write: from now on the members run this version.
     pub async fn finish_upgrade(&mut self, version: &Version) -> Result<StepOutcome, Error> {
-        self.remember(|status| {
+        self.update_status(|status| {
             status.current_version = Some(version.to_string());
             status.target_version = None;
             status.upgrade = None;
@@ -71,29 +71,29 @@ impl StepRunner<'_> {
             annotations::IMAGE_CHANGE: pod.annotations().get(annotations::IMAGE_CHANGE),
         });
         let annotations = notes(pod, before, image, again);
-        self.note_at_claim(number, &annotations).await?;
+        self.annotate_claim(number, &annotations).await?;
         let changed = self.patch("changing the image of a pod", pod, &annotations, &spec).await;
         if changed.is_ok() {
-            // Its kubelet runs the hook of a pod that ends, too, before it starts the container again.
+            // The kubelet also runs the preStop hook before it restarts the container.
             end_members::end(self.current, number).await;
         }
         if changed.as_ref().is_err_and(is_refusal) {
-            // The member runs on as it was, and may return on its volume long after this upgrade was given up.
-            self.note_at_claim(number, &as_it_was).await?;
+            // The member keeps its image, and may return on its volume long after this rollout has failed.
+            self.annotate_claim(number, &as_it_was).await?;
         }
         changed
     }
 
-    /// Notes at a member's pod that its change is over.
-    pub async fn settle_image(&self, number: u32) -> Result<StepOutcome, Error> {
+    /// Removes the annotation of the image change from a member's pod.
+    pub async fn confirm_image(&self, number: u32) -> Result<StepOutcome, Error> {
         let Some(pod) = self.current.pods.get(&number) else { return Ok(StepOutcome::Done) };
         let annotations = json!({annotations::IMAGE_CHANGE: null});
-        self.note_at_claim(number, &annotations).await?;
+        self.annotate_claim(number, &annotations).await?;
         self.patch("ending the change of a pod", pod, &annotations, &json!({})).await
     }
 
-    /// Lists of containers are merged by name. The API server refuses if the pod is not the one, and as, it
-    /// was decided on.
+    /// A strategic merge patch, which finds containers by name. The API server refuses it if the pod has changed since
+    /// it was read.
     async fn patch(
         &self,
         what: &'static str,
@@ -128,7 +128,7 @@ fn is_refusal(error: &Error) -> bool {
     }
 }
 
-/// What is noted of a member that ran `before` in this pod, and gets `image`.
+/// The annotations of a member whose image changes from `before` to `image`.
 pub fn notes(pod: &Pod, before: Image, image: &Image, again: bool) -> Value {
     let etcd = etcd_of(pod);
     let last = image_change(pod);
@@ -137,7 +137,7 @@ pub fn notes(pod: &Pod, before: Image, image: &Image, again: bool) -> Value {
         from: before.reference,
         from_version: before.version.to_string(),
         since: clock::now(),
-        // Kubelets count none both before the first start and after it.
+        // The restart count is 0 both before and after the first start.
         restarts: etcd
             .filter(|_| !never_ran(pod))
             .map_or(BEFORE_THE_FIRST, |etcd| etcd.restart_count),

@@ -1,7 +1,6 @@
-//! Steps on the claims of members' volumes, and on pods that come and go while those stay.
+//! Steps on the members' PVCs, and on pods that return on them.
 //!
-//! A claim says what runs on its volume, since a pod that is gone says nothing any more: the member returns
-//! with the image that it had, whatever the others run by then and also when no quorum tells.
+//! A PVC has the image of its member as an annotation. So the member returns with that image, also without a quorum.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +25,8 @@ use crate::spec::ValidatedCluster;
 use crate::status::outcome::StepOutcome;
 
 impl StepRunner<'_> {
-    /// Makes the claim of a new member, if members have volumes. One of ours that is there is of an
-    /// earlier attempt: a number is used once.
+    /// Creates the PVC of a new member, if members have volumes. An existing PVC of the cluster comes from an earlier
+    /// attempt, since each number is used once.
     pub async fn claim(&self, number: u32) -> Result<(), Error> {
         let Some(storage) = &self.cluster.storage else { return Ok(()) };
         let claim = member_claim(self.cluster, storage, number);
@@ -47,8 +46,8 @@ impl StepRunner<'_> {
         Err(Error::Clash { kind: "PersistentVolumeClaim", name: name.to_owned() })
     }
 
-    /// Volumes that an earlier cluster of this name left on purpose (`spec.storage.keep`) hold its data. A new
-    /// one does not adopt them, and whoever makes it under that name may think so.
+    /// Refuses to start empty beside volumes that an earlier cluster of this name has kept (`spec.storage.keep`). The
+    /// user may expect their data.
     pub async fn refuse_kept_volumes(&self) -> Result<(), Error> {
         if self.cluster.storage.is_none() {
             return Ok(());
@@ -57,7 +56,7 @@ impl StepRunner<'_> {
         let selector = format!("{}={name},{}={member}", labels::CLUSTER, labels::COMPONENT);
         let list = ListParams::default().labels(&selector);
         let there = with_timeout("listing the claims", self.claims().list(&list)).await?.items;
-        // What has an owner goes with it.
+        // Kubernetes deletes a PVC with its owner.
         let is_kept = |claim: &&PersistentVolumeClaim| {
             let of = claim.labels().get(labels::CLUSTER_UID);
             of.is_some_and(|uid| *uid != self.cluster.uid)
@@ -73,7 +72,7 @@ impl StepRunner<'_> {
         }
     }
 
-    /// Writes at the claim, if there is one, whose data is on its volume from now on.
+    /// Annotates the member's PVC, if any, with the etcd cluster whose data it holds.
     pub async fn mark_claim(&self, number: u32) -> Result<(), Error> {
         let Some(claim) = self.current.claims.get(&number) else { return Ok(()) };
         let Membership::Known(members) = &self.current.observed.membership else { return Ok(()) };
@@ -86,11 +85,11 @@ impl StepRunner<'_> {
             notes.insert(annotations::IMAGE, runs.reference);
             notes.insert(annotations::ETCD_VERSION, runs.version.to_string());
         }
-        self.note_at_claim(number, &json!(notes)).await
+        self.annotate_claim(number, &json!(notes)).await
     }
 
-    /// Writes these annotations at the claim, if there is one.
-    pub async fn note_at_claim(&self, number: u32, notes: &Value) -> Result<(), Error> {
+    /// Adds these annotations to the member's PVC, if any.
+    pub async fn annotate_claim(&self, number: u32, notes: &Value) -> Result<(), Error> {
         let Some(claim) = self.current.claims.get(&number) else { return Ok(()) };
         let patch = json!({"metadata": {"uid": claim.uid(), "annotations": notes}});
         let params = PatchParams {
@@ -103,7 +102,7 @@ impl StepRunner<'_> {
         with_timeout("marking a claim", patched).await.map(drop)
     }
 
-    /// Deletes the claim that was seen; Kubernetes keeps it until no pod uses it.
+    /// Deletes the PVC that was read. Kubernetes keeps it until no pod uses it.
     pub async fn delete_claim(&self, number: u32) -> Result<StepOutcome, Error> {
         let Some(claim) = self.current.claims.get(&number) else { return Ok(StepOutcome::Done) };
         if claim.metadata.deletion_timestamp.is_some() {
@@ -151,9 +150,9 @@ impl StepRunner<'_> {
         }
         let made = self.create_pod(&pod).await;
         if made.is_ok() && moved_from.is_some() {
-            self.note_at_claim(number, &json!({annotations::MOVED_FROM: null})).await?;
+            self.annotate_claim(number, &json!({annotations::MOVED_FROM: null})).await?;
         }
-        self.unless_as_before(made)
+        self.unless_last_good_template(made)
     }
 
     fn claims(&self) -> Api<PersistentVolumeClaim> {
@@ -170,12 +169,12 @@ fn as_noted(cluster: ValidatedCluster, claim: &PersistentVolumeClaim) -> Validat
     }
 }
 
-/// A member that was being changed when its pod went is so still, and is put back if it does not start.
+/// An image change goes on in the new pod, so that the member is rolled back if it does not start.
 fn go_on_changing(pod: &mut Pod, claim: &PersistentVolumeClaim) {
     let noted = claim.annotations().get(annotations::IMAGE_CHANGE);
     let change = noted.and_then(|noted| serde_json::from_str::<image::Change>(noted).ok());
     let change = change.map(|change| image::Change {
-        // Every start of a new pod is one after the change that its volume is noted to be in.
+        // Every start in the new pod comes after the image change.
         restarts: BEFORE_THE_FIRST,
         unheard: false,
         ..change

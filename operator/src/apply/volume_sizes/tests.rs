@@ -52,7 +52,7 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
         claims: BTreeMap::from([(3, Arc::new(claim))]),
         etcd: EtcdState { answers: BTreeMap::new(), ..EtcdState::default() },
         observed: Observed::default(),
-        trials: BTreeMap::new(),
+        image_pulls: BTreeMap::new(),
         copied: None,
         chosen: None,
         secured: Arc::default(),

@@ -203,7 +203,7 @@ async fn a_label_on_the_credentials_restarts_nothing_and_other_contents_do() {
 }
 
 #[tokio::test]
-async fn a_secret_without_credentials_is_told_with_its_keys() {
+async fn a_secret_without_credentials_is_reported_with_its_keys() {
     let table = FakeApiServer::default();
     table.put(KEYS, keys(&json!({"user": "b25l"}), &json!({})));
     let message = ensure(&table, &with_keys(), clock::now()).await.err().unwrap().sentence();
@@ -241,7 +241,7 @@ async fn the_store_s_authorities_are_found_and_their_change_restarts_the_sidecar
 }
 
 #[tokio::test]
-async fn a_secret_of_somebody_else_is_never_overwritten() {
+async fn a_secret_of_another_owner_is_never_overwritten() {
     let foreign = json!({"metadata": {"name": "orders-backup-server-tls", "namespace": "shop"}});
     let table = FakeApiServer::with(&[(SERVER, foreign.clone())]);
     let error = ensure(&table, &on_volume(), clock::now()).await.err().unwrap();

@@ -135,7 +135,7 @@ const HOST: &str = "*.orders.shop.svc";
 
 /// webpki does not check when an authority ends, and etcd refuses every connection from then on.
 #[tokio::test]
-async fn an_authority_that_ends_is_told_of_and_one_that_has_ended_starts_nothing() {
+async fn an_authority_that_ends_is_reported_and_one_that_has_ended_starts_nothing() {
     let (now, year) = (clock::now(), DAY * 365);
     let of = async |left: SignedDuration| {
         let authority = authority::make("a user", year, now + left - year).unwrap();

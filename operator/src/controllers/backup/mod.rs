@@ -52,7 +52,7 @@ pub async fn reconcile(guarded: Arc<GuardedBackup>, ctx: Arc<Context>) -> Result
         return Ok(Action::await_change());
     }
     let namespace = cached.namespace().unwrap_or_default();
-    if ctx.rivals.at_work(&ctx.client, &namespace).await?.is_some() {
+    if ctx.other_operators.cached_holder(&ctx.client, &namespace).await?.is_some() {
         return Ok(Action::requeue(AGAIN));
     }
     Box::pin(one_step(cached, &ctx)).await
@@ -204,7 +204,7 @@ async fn report(backup: &Backup, status: BackupStatus, ctx: &Context) -> Result<
         Some(BackupPhase::Uploading) => return Ok(Action::requeue(AT_ONCE)),
         _ => return Ok(Action::requeue(AGAIN)),
     };
-    ctx.announcer.publish(backup, &[event]).await;
+    ctx.event_recorder.publish(backup, &[event]).await;
     Ok(Action::await_change())
 }
 
@@ -254,7 +254,7 @@ async fn release(
     ctx: &Context,
 ) -> Result<Action, Error> {
     if let Some(event) = event {
-        ctx.announcer.publish(backup, &[event]).await;
+        ctx.event_recorder.publish(backup, &[event]).await;
     }
     finalizer::remove(&ctx.client, backup, finalizers::STORED_BACKUP).await?;
     Ok(Action::await_change())

@@ -103,7 +103,7 @@ async fn ask(
     ctx: &Context,
 ) -> Result<EtcdState, Error> {
     let (client, caches, from) = (&ctx.client, &ctx.caches, ReadFrom::Cached);
-    let secured = ctx.certificates.secure(client, caches, cluster, true, from);
+    let secured = ctx.certificates.ensure(client, caches, cluster, true, from);
     let secured = Box::pin(secured).await?;
     let pods = owned_pods(client, caches, cluster, name, from).await?;
     let known = record::cluster_id(cluster);
@@ -131,7 +131,7 @@ async fn release(
 ) -> Result<Action, Error> {
     if let Some(event) = event {
         tracing::info!(name = cluster.name_any(), reason = event.reason, "{}", event.note);
-        ctx.announcer.publish(cluster, &[event]).await;
+        ctx.event_recorder.publish(cluster, &[event]).await;
     }
     finalizer::remove(&ctx.client, cluster, finalizers::ADOPTION).await?;
     Ok(Action::await_change())

@@ -143,7 +143,7 @@ async fn release(
     let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
     if let Some(event) = event {
         tracing::info!(namespace, name, reason = event.reason, "{}", event.note);
-        ctx.announcer.publish(cluster, &[event]).await;
+        ctx.event_recorder.publish(cluster, &[event]).await;
     }
     finalizer::remove(&ctx.client, cluster, finalizers::FINAL_BACKUP).await?;
     ctx.backup.watches.end(&cluster.uid().unwrap_or_default());
@@ -179,7 +179,10 @@ impl Deletion<'_> {
                 }
                 recorded => {
                     if recorded.is_ok() {
-                        self.ctx.announcer.publish(self.cluster, &[next_step::begun(task)]).await;
+                        self.ctx
+                            .event_recorder
+                            .publish(self.cluster, &[next_step::begun(task)])
+                            .await;
                     }
                     return recorded;
                 }

@@ -161,7 +161,7 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
     let (watches, _triggers) = SidecarWatches::new();
     let mut registry = telemetry::Metrics::new("etcd_operator", "0.0.0");
     let ctx = Context {
-        announcer: EventRecorder::new(&client, "one"),
+        event_recorder: EventRecorder::new(&client, "one"),
         client,
         caches,
         filled: CancellationToken::new(),
@@ -172,8 +172,8 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
         metrics: Metrics::register(registry.registry()),
         memories: crate::controllers::memory::Memories::default(),
         waiting: crate::controllers::waiting_pods::WaitingPods::default(),
-        watchdog: Progress::new(),
-        rivals: other_operator::OtherOperators::new(Some("shop"), "shop"),
+        progress: Progress::new(),
+        other_operators: other_operator::OtherOperators::new(Some("shop"), "shop"),
     };
     let object = table.get(CLUSTER).unwrap();
     let guarded: GuardedCluster = serde_json::from_value(object).unwrap();

@@ -111,7 +111,7 @@ fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
         claims: BTreeMap::new(),
         etcd: EtcdState { answers: BTreeMap::new(), ..EtcdState::default() },
         observed: observed(record),
-        trials: BTreeMap::new(),
+        image_pulls: BTreeMap::new(),
         copied: None,
         chosen: None,
         secured: Arc::new(Certificates {

@@ -61,8 +61,8 @@ fn good(last: &str) -> SidecarStatus {
     }
 }
 
-/// The condition after a look, and the status with it.
-pub fn look(
+/// The condition after a reconcile, and the status with it.
+pub fn reconciled(
     before: &ClusterStatus,
     attended: &BackupState,
     now: Timestamp,
@@ -72,21 +72,21 @@ pub fn look(
 }
 
 fn first(attended: &BackupState) -> Condition {
-    look(&ClusterStatus::default(), attended, now()).0
+    reconciled(&ClusterStatus::default(), attended, now()).0
 }
 
 #[test]
 fn a_young_backup_is_healthy_and_the_message_does_not_age() {
     let seen = attended(Some(good("2026-11-24T09:59:58.7Z")));
-    let (condition, after) = look(&ClusterStatus::default(), &seen, now());
+    let (condition, after) = reconciled(&ClusterStatus::default(), &seen, now());
     assert_eq!((condition.status.as_str(), condition.reason.as_str()), ("True", "BackedUp"));
     assert_eq!(condition.message, "the last good backup is of 2026-11-24T09:59:58Z");
-    let (_, later) = look(&after, &seen, at("2026-11-24T10:30:00Z"));
+    let (_, later) = reconciled(&after, &seen, at("2026-11-24T10:30:00Z"));
     assert_eq!(after, later, "nothing is written while nothing happens");
 }
 
 #[test]
-fn a_backup_that_is_too_old_is_told_with_the_reason() {
+fn a_backup_that_is_too_old_is_reported_with_the_reason() {
     let mut status = good("2026-11-24T06:00:00Z");
     status.failing = Some(Failing {
         since: at("2026-11-24T07:00:00Z"),
@@ -100,7 +100,7 @@ fn a_backup_that_is_too_old_is_told_with_the_reason() {
 }
 
 #[test]
-fn one_failed_attempt_is_nothing_and_two_are_told() {
+fn one_failed_attempt_is_nothing_and_two_are_reported() {
     let failing = |attempts| {
         let mut status = good("2026-11-24T09:30:00Z");
         status.failing = Some(Failing {
@@ -133,15 +133,15 @@ fn a_short_silence_is_nothing_and_a_long_one_is_not_known() {
 }
 
 #[test]
-fn a_sidecar_whose_pod_is_refused_is_told_at_once_in_the_words_of_kubernetes() {
+fn a_sidecar_whose_pod_is_refused_is_reported_at_once_in_the_words_of_kubernetes() {
     let words = "pods \"orders-backup-sidecar-5f\" is forbidden: every pod needs the label team";
     let refused = |seen| BackupState { refusal: Some(words.into()), ..seen };
     let never = first(&refused(attended(None)));
     assert_eq!((never.status.as_str(), never.reason.as_str()), ("False", "FailedCreate"));
     assert!(never.message.contains(words) && never.message.ends_with("no backup was stored yet"));
     let (_, healthy) =
-        look(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
-    let (later, _) = look(&healthy, &refused(attended(None)), now());
+        reconciled(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
+    let (later, _) = reconciled(&healthy, &refused(attended(None)), now());
     assert!(
         later.message.ends_with("the last good backup is of 2026-11-24T09:30:00Z"),
         "{later:?}"
@@ -166,12 +166,12 @@ fn a_short_silence_does_not_take_back_what_was_said_of_the_store() {
 #[test]
 fn after_a_restart_of_the_operator_the_last_word_counts() {
     let (_, before) =
-        look(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
-    let (condition, after) = look(&before, &attended(None), now());
+        reconciled(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
+    let (condition, after) = reconciled(&before, &attended(None), now());
     assert_eq!(condition.status, "True");
     assert_eq!(after, before);
     // Nobody has to answer for a backup to become too old.
-    let (condition, _) = look(&before, &attended(None), at("2026-11-24T12:30:01Z"));
+    let (condition, _) = reconciled(&before, &attended(None), at("2026-11-24T12:30:01Z"));
     assert_eq!(condition.reason, "BackupTooOld");
 }
 
@@ -180,25 +180,25 @@ fn a_restart_of_the_sidecar_takes_nothing_back() {
     let recent = |id: &str| api::sidecar::RecentBackup { id: id.into(), ..Default::default() };
     let looked =
         SidecarStatus { recent_backup: Some(recent("b-1")), ..good("2026-11-24T09:30:00Z") };
-    let (_, before) = look(&ClusterStatus::default(), &attended(Some(looked.clone())), now());
+    let (_, before) = reconciled(&ClusterStatus::default(), &attended(Some(looked.clone())), now());
     let unlisted = SidecarStatus { unlisted: true, ..SidecarStatus::default() };
-    assert_eq!(look(&before, &attended(Some(unlisted)), now()).1, before);
+    assert_eq!(reconciled(&before, &attended(Some(unlisted)), now()).1, before);
     // Only the manifest of three days ago tells of a success now.
     let old = SidecarStatus { last_success: Some(at("2026-11-21T09:30:00Z")), ..looked };
-    assert_eq!(look(&before, &attended(Some(old.clone())), now()).1, before);
+    assert_eq!(reconciled(&before, &attended(Some(old.clone())), now()).1, before);
     // But a newest backup that turned out to be damaged is no success any more.
     let damaged = SidecarStatus { recent_backup: Some(recent("b-0")), ..old };
-    assert_eq!(look(&before, &attended(Some(damaged)), now()).0.reason, "BackupTooOld");
+    assert_eq!(reconciled(&before, &attended(Some(damaged)), now()).0.reason, "BackupTooOld");
 }
 
 #[test]
-fn a_first_backup_that_does_not_come_is_told_in_the_end() {
+fn a_first_backup_that_does_not_come_is_reported_in_the_end() {
     let none = attended(Some(SidecarStatus::default()));
-    let (condition, before) = look(&ClusterStatus::default(), &none, now());
+    let (condition, before) = reconciled(&ClusterStatus::default(), &none, now());
     assert_eq!((condition.status.as_str(), condition.reason.as_str()), ("Unknown", "NoBackupYet"));
-    let (condition, late) = look(&before, &none, at("2026-11-24T13:00:01Z"));
+    let (condition, late) = reconciled(&before, &none, at("2026-11-24T13:00:01Z"));
     assert_eq!(condition.status, "False");
-    let (condition, _) = look(&late, &none, at("2026-11-24T13:00:09Z"));
+    let (condition, _) = reconciled(&late, &none, at("2026-11-24T13:00:09Z"));
     assert_eq!(condition.status, "False", "and it stays so");
 }
 
@@ -213,7 +213,7 @@ fn while_suspended_no_age_is_too_high_and_the_first_backup_afterwards_has_its_ti
     };
     let last = "2026-11-20T10:00:00Z";
     let suspended = with(true, good(last));
-    let (condition, before) = look(&ClusterStatus::default(), &suspended, now());
+    let (condition, before) = reconciled(&ClusterStatus::default(), &suspended, now());
     assert_eq!((&*condition.status, &*condition.reason), ("True", "Suspended"));
     assert!(condition.message.ends_with("the last good backup is of 2026-11-20T10:00:00Z"));
     let service = before.backup_service_status.as_ref();
@@ -227,12 +227,12 @@ fn while_suspended_no_age_is_too_high_and_the_first_backup_afterwards_has_its_ti
         ("2026-11-24T13:01:01Z", ("False", "BackupTooOld")),
         ("2026-11-24T13:02:00Z", ("False", "BackupTooOld")),
     ] {
-        let (condition, after) = look(&before, &with(false, good(last)), at(time));
+        let (condition, after) = reconciled(&before, &with(false, good(last)), at(time));
         assert_eq!((&*condition.status, &*condition.reason), expected, "{time}");
         before = after;
     }
     let (condition, _) =
-        look(&before, &with(false, good("2026-11-24T13:02:30Z")), at("2026-11-24T13:03:00Z"));
+        reconciled(&before, &with(false, good("2026-11-24T13:02:30Z")), at("2026-11-24T13:03:00Z"));
     assert_eq!(condition.reason, "BackedUp");
 }
 
@@ -251,7 +251,7 @@ fn what_cannot_be_done_is_said_and_what_passes_is_not() {
 }
 
 #[test]
-fn a_volume_that_could_not_grow_is_told_beside_what_holds() {
+fn a_volume_that_could_not_grow_is_reported_beside_what_holds() {
     let good = attended(Some(good("2026-11-24T09:30:00Z")));
     let condition =
         first(&BackupState { shortage: Some("the volume stays at 64Mi".into()), ..good });
@@ -262,18 +262,18 @@ fn a_volume_that_could_not_grow_is_told_beside_what_holds() {
 #[test]
 fn without_a_policy_nothing_is_said() {
     let (_, before) =
-        look(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
+        reconciled(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
     let nothing = BackupState { wanted: DesiredBackup::Nothing, ..attended(None) };
     let after = with_backups(ClusterStatus::default(), &before, &nothing, now());
     assert_eq!(after, ClusterStatus::default());
 }
 
 #[test]
-fn trouble_is_told_once_and_so_is_its_end() {
+fn trouble_is_reported_once_and_so_is_its_end() {
     let (_, healthy) =
-        look(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
+        reconciled(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
     assert_eq!(event(&ClusterStatus::default(), &healthy), None, "a good start is no news");
-    let (_, old) = look(&healthy, &attended(None), at("2026-11-24T13:00:00Z"));
+    let (_, old) = reconciled(&healthy, &attended(None), at("2026-11-24T13:00:00Z"));
     assert_eq!(event(&healthy, &old).unwrap().reason, "BackupUnhealthy");
     assert_eq!(event(&old, &old), None);
     assert_eq!(event(&old, &healthy).unwrap().reason, "BackupHealthy");
@@ -297,11 +297,11 @@ fn a_restored_cluster_goes_back_to_no_other_once_a_backup_of_its_own_is_stored()
 }
 
 #[test]
-fn lost_backups_are_told_beside_the_good_ones_and_by_an_event_once() {
+fn lost_backups_are_reported_beside_the_good_ones_and_by_an_event_once() {
     let mut seen = attended(Some(good("2026-11-24T09:59:58Z")));
-    let (_, well) = look(&ClusterStatus::default(), &seen, now());
+    let (_, well) = reconciled(&ClusterStatus::default(), &seen, now());
     seen.shortage = Some(format!("2 earlier backups {}", crate::status::backups::WERE_LOST));
-    let (condition, after) = look(&well, &seen, now());
+    let (condition, after) = reconciled(&well, &seen, now());
     assert_eq!(condition.status, "True", "the new ones are good");
     assert!(
         condition.message.ends_with(crate::status::backups::WERE_LOST),

@@ -64,7 +64,7 @@ fn current() -> ClusterState {
         pods: BTreeMap::from([(2, Arc::new(pod("u-1", "p-2")))]),
         etcd: EtcdState { answers: BTreeMap::new(), ..EtcdState::default() },
         observed: Observed::default(),
-        trials: BTreeMap::new(),
+        image_pulls: BTreeMap::new(),
         copied: None,
         chosen: None,
         claims: BTreeMap::new(),
@@ -421,7 +421,7 @@ async fn only_the_very_pod_that_was_seen_is_marked() {
 }
 
 #[tokio::test]
-async fn a_pod_that_bears_the_name_of_the_one_that_was_seen_is_looked_at_anew() {
+async fn a_pod_that_bears_the_name_of_the_one_that_was_seen_is_read_again() {
     let another = |_: &Call| status(422, "Invalid");
     let (outcome, _) = act(Step::MarkHasData { number: 2 }, &[another]).await;
     assert!(matches!(outcome, Err(Error::Conflict { .. })), "{outcome:?}");
@@ -570,7 +570,7 @@ async fn a_new_member_s_claim_comes_before_its_pod_which_names_it() {
 }
 
 #[tokio::test]
-async fn a_claim_of_somebody_else_is_a_clash_and_no_pod_is_made_on_it() {
+async fn a_claim_of_another_owner_is_a_clash_and_no_pod_is_made_on_it() {
     let foreign: Answer = |_| {
         let labels = json!({api::labels::CLUSTER_UID: "u-0"});
         (StatusCode::OK, json!({"metadata": {"name": "data-orders-0007", "labels": labels}}))
