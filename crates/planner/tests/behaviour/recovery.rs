@@ -354,7 +354,7 @@ fn the_snapshot_is_ordered_once_the_recovery_is_recorded() {
     for (state, expected) in [
         (OrderState::Pending { why: None }, "waits for its turn"),
         (failing, "failed and is tried again: the store is full"),
-        (OrderState::Uploading, "is being stored"),
+        (OrderState::Uploading, "storing a backup"),
     ] {
         let waits = saving().order(state).waits();
         assert!(waits.contains("no member is deleted before orders-0004 is saved"), "{waits}");
