@@ -144,6 +144,15 @@ spec:
                   freeze:
                     description: "With mode Copy: the running etcd refuses writes from before the snapshot, so that the copy holds all of them. That stays so when the new cluster serves; to delete the Cluster before that ends it."
                     type: boolean
+                  freezeTimeout:
+                    description: "With freeze: if the new cluster does not serve after this time, the running etcd accepts writes again and the copy has failed. Absent: 15m."
+                    maxLength: 24
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+                      rule: >-
+                        self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
+                        self.matches('[1-9]')
                   mode:
                     default: Join
                     description: "How the data comes here. Join: new members join the running etcd while clients go on, and the old ones are removed when all new ones vote. Copy: the new cluster starts from a snapshot of it, for an etcd whose members and the new ones cannot reach each other both ways."
@@ -153,7 +162,7 @@ spec:
                     type: string
                   removeOldMembers:
                     default: true
-                    description: "With mode Join: remove the old members when all new ones vote. With false they stay, so that a person can look first and can still go back: to delete the Cluster takes the new members out again."
+                    description: "With mode Join: remove the old members when all new ones vote. With false they stay, so that you can check first and can still go back: to delete the Cluster takes the new members out again."
                     type: boolean
                   tls:
                     description: "With mode Copy: the certificate for the running etcd. Absent: it is reached without TLS. Members that join it use those of spec.TLS.static."
@@ -485,7 +494,7 @@ spec:
                             - message: days must be 1 to 36500, such as 30
                               rule: self >= 1 && self <= 36500
                           mode:
-                            description: "Governance: somebody with the special permission can delete it. Compliance: nobody can."
+                            description: "Governance: a user with the special permission can delete it. Compliance: nobody can."
                             enum:
                             - Governance
                             - Compliance
@@ -2277,7 +2286,7 @@ spec:
                                 - message: days must be 1 to 36500, such as 30
                                   rule: self >= 1 && self <= 36500
                               mode:
-                                description: "Governance: somebody with the special permission can delete it. Compliance: nobody can."
+                                description: "Governance: a user with the special permission can delete it. Compliance: nobody can."
                                 enum:
                                 - Governance
                                 - Compliance
@@ -2608,6 +2617,15 @@ spec:
                           freeze:
                             description: "With mode Copy: the running etcd refuses writes from before the snapshot, so that the copy holds all of them. That stays so when the new cluster serves; to delete the Cluster before that ends it."
                             type: boolean
+                          freezeTimeout:
+                            description: "With freeze: if the new cluster does not serve after this time, the running etcd accepts writes again and the copy has failed. Absent: 15m."
+                            maxLength: 24
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+                              rule: >-
+                                self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
+                                self.matches('[1-9]')
                           mode:
                             default: Join
                             description: "How the data comes here. Join: new members join the running etcd while clients go on, and the old ones are removed when all new ones vote. Copy: the new cluster starts from a snapshot of it, for an etcd whose members and the new ones cannot reach each other both ways."
@@ -2617,7 +2635,7 @@ spec:
                             type: string
                           removeOldMembers:
                             default: true
-                            description: "With mode Join: remove the old members when all new ones vote. With false they stay, so that a person can look first and can still go back: to delete the Cluster takes the new members out again."
+                            description: "With mode Join: remove the old members when all new ones vote. With false they stay, so that you can check first and can still go back: to delete the Cluster takes the new members out again."
                             type: boolean
                           tls:
                             description: "With mode Copy: the certificate for the running etcd. Absent: it is reached without TLS. Members that join it use those of spec.TLS.static."
@@ -2673,6 +2691,9 @@ spec:
                       lost its data.
                     format: int64
                     type: integer
+                  timedOut:
+                    description: The freeze has ended after freezeTimeout, and the copy has failed.
+                    type: boolean
                 required:
                 - oldMembers
                 type: object
@@ -2891,6 +2912,12 @@ spec:
               hibernation:
                 description: "The hibernation that has begun: how far it is, and which backup holds the data. Absent: none has."
                 properties:
+                  authRevision:
+                    description: >-
+                      The revision of etcd's users and roles before the last backup. A later one
+                      needs another backup.
+                    format: int64
+                    type: integer
                   backup:
                     description: The backup with all data, from which members without volumes return.
                     properties:
@@ -3129,7 +3156,7 @@ spec:
                 description: |-
                   The state in one word.
 
-                  Creating: has not served yet. Running: as the spec says. Scaling: members are being added or removed. Upgrading: members are brought to another version or image. Healing: a member is down or being replaced; clients are served. NoQuorum: no majority of members answers, but their data is not known to be gone. QuorumLost: the data of a majority is gone, and a person has to act. Recovering: the cluster is made anew from a backup. Unrecoverable: the data of a majority is gone, and there is no backup to restore. Hibernated: the spec says so, and no member runs. Paused: the spec says so. Failed: a person has to change something.
+                  Creating: has not served yet. Running: as the spec says. Scaling: members are being added or removed. Upgrading: members are brought to another version or image. Healing: a member is down or being replaced; clients are served. NoQuorum: no majority of members answers, but their data is not known to be gone. QuorumLost: the data of a majority is gone, and a person has to act. Recovering: the cluster is restored from a backup. Unrecoverable: the data of a majority is gone, and there is no backup to restore. Hibernated: the spec says so, and no member runs. Paused: the spec says so. Failed: a person has to change something.
                 enum:
                 - Creating
                 - Running
@@ -3169,7 +3196,7 @@ spec:
                 description: "The restore that is under way: which backup, and how far it is. Absent: none is."
                 properties:
                   asked:
-                    description: "A hash of what spec.restore asked for when the backup was chosen: with another one it is chosen anew, as long as no client has reached what was made from it."
+                    description: "A hash of what spec.restore asked for when the backup was chosen: with another one it is chosen again, as long as no client has reached what was made from it."
                     type: string
                   backup:
                     description: The backup that is restored.

@@ -54,7 +54,8 @@ impl Drop for Watcher {
 }
 
 async fn present(target: &impl Connect) -> Result<u64> {
-    Ok(Box::pin(target.connect()).await?.status().await?.revision.unsigned_abs())
+    let client = Box::pin(target.connect()).await?;
+    Ok(Box::pin(client.status()).await?.revision.unsigned_abs())
 }
 
 /// Follows one member for as long as it sends changes.

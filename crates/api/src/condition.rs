@@ -119,6 +119,8 @@ pub mod reason {
     pub const NOT_PAUSED: &str = "NotPaused";
     /// An object with a name that the cluster needs exists and belongs to another owner.
     pub const NAME_CLASH: &str = "NameClash";
+    /// The copy of a frozen etcd did not serve in time, and the freeze has ended.
+    pub const FREEZE_TIMED_OUT: &str = "FreezeTimedOut";
     /// The version is older than the oldest supported one.
     pub const VERSION_TOO_OLD: &str = "VersionTooOld";
     /// The version is newer than the newest known one.

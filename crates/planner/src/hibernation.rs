@@ -133,7 +133,12 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
     }
     let until = it.began.checked_add(BACKUP_TIMEOUT).ok().filter(|_| is_on_volumes);
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until };
+    let are_users_unread =
+        it.auth_revision.is_some() && view.observed.space.auth_revision.is_none();
     match OrderStep::next(answer, &retry, view.now) {
+        OrderStep::Done(_) if !is_on_volumes && are_users_unread => {
+            wait("etcd does not say whether its users have changed")
+        }
         OrderStep::Done(backup) if is_on_volumes || holds_all(view, it, backup) => {
             end(Some(backup), "the last backup is stored: ending the members")
         }
@@ -185,7 +190,10 @@ fn accepts_writes(view: &ClusterView<'_>) -> bool {
 fn holds_all(view: &ClusterView<'_>, it: &Hibernation, backup: &BackupRef) -> bool {
     let is_ours = backup.cluster_id.is_none_or(|id| id == view.members.cluster_id);
     let databases = &view.observed.space;
-    is_ours && backup.revision >= databases.revision && it.auth_revision >= databases.auth_revision
+    // An earlier release or an earlier definition has recorded none.
+    let has_users =
+        it.auth_revision.zip(databases.auth_revision).is_none_or(|(then, now)| then >= now);
+    is_ours && backup.revision >= databases.revision && has_users
 }
 
 /// Ends all members. The data of each is on its volume or in the backup.

@@ -13,7 +13,7 @@ use crate::observe::backups::archive;
 use crate::observe::history::History;
 use crate::observe::missing_pods::with_unconfirmed;
 use crate::observe::state::ClusterState;
-use crate::observe::{adoption, earlier_cluster, name_clash, read};
+use crate::observe::{adoption, copy_source, earlier_cluster, name_clash, read};
 use crate::spec::pod_template::PodTemplate;
 use crate::spec::{SpecProblem, ValidatedCluster, validate};
 use api::condition::TLS_READY;
@@ -80,6 +80,7 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
     let cluster = with_possible_size(cluster, &current.claims);
     let problems = certificate_problems(&current.secured)
         .chain(volume_sizes::problems(&cluster, current, &history.refused_sizes))
+        .chain(copy_source::problem(&current.cluster))
         .chain(name_clash::problem(&ctx.caches, &current.cluster))
         .chain(earlier_cluster::problem(&ctx.caches, &current.cluster));
     let cluster = ValidatedCluster {

@@ -36,26 +36,18 @@ pub async fn write(
 
 /// The first field that the API server dropped although the next steps depend on it.
 fn dropped(sent: &Cluster, written: &Cluster) -> Option<&'static str> {
-    let restore = |it: &Cluster| it.status.as_ref().is_some_and(|status| status.restore.is_some());
-    let last = |it: &Cluster| {
-        let backups = it.status.as_ref().and_then(|it| it.backup_service_status.as_ref());
-        backups.is_some_and(|backups| backups.final_backup.is_some())
-    };
-    let upgrade = |it: &Cluster| it.status.as_ref().is_some_and(|status| status.upgrade.is_some());
-    let is_dropped = |has: &dyn Fn(&Cluster) -> bool| has(sent) && !has(written);
-    if is_dropped(&restore) {
-        return Some("status.restore");
-    }
-    let failed = |it: &Cluster| it.status.as_ref().is_some_and(|it| it.failed_pods.is_some());
-    if is_dropped(&failed) {
-        return Some("status.failedPods");
-    }
-    let adoption = |it: &Cluster| it.status.as_ref().is_some_and(|it| it.adoption.is_some());
-    if is_dropped(&adoption) {
-        return Some("status.adoption");
-    }
-    if is_dropped(&upgrade) {
-        return Some("status.upgrade");
-    }
-    is_dropped(&last).then_some("status.backupServiceStatus.finalBackup")
+    type Has = fn(&ClusterStatus) -> bool;
+    let needed: [(&str, Has); 7] = [
+        ("status.restore", |it| it.restore.is_some()),
+        ("status.failedPods", |it| it.failed_pods.is_some()),
+        ("status.adoption", |it| it.adoption.is_some()),
+        ("status.adoption.timedOut", |it| it.adoption.as_ref().is_some_and(|it| it.timed_out)),
+        ("status.upgrade", |it| it.upgrade.is_some()),
+        ("status.hibernation", |it| it.hibernation.is_some()),
+        ("status.backupServiceStatus.finalBackup", |it| {
+            it.backup_service_status.as_ref().is_some_and(|it| it.final_backup.is_some())
+        }),
+    ];
+    let (sent, written) = (sent.status.as_ref()?, written.status.as_ref());
+    needed.into_iter().find(|(_, has)| has(sent) && !written.is_some_and(has)).map(|it| it.0)
 }

@@ -41,8 +41,10 @@ pub async fn find(
     };
     if let Some(copied) = &current.copied {
         return Some(copied.as_ref().map_err(Clone::clone).and_then(|copied| {
-            let mut owners = copied.list.members.iter().map(|member| owned(member, &is_there));
-            owners.find_map(Result::err).map_or_else(|| Ok(copied.running()), Err)
+            copied.list.members.iter().try_for_each(|member| owned(member, &is_there))?;
+            copied.fits(&current.cluster, cluster)?;
+            has_room(copied.size, cluster)?;
+            Ok(copied.running())
         }));
     }
     cluster.desired.adopts?;
@@ -266,12 +268,16 @@ fn fits(
             }
         }
     }
+    has_room(found.size, cluster)
+}
+
+fn has_room(size: u64, cluster: &ValidatedCluster) -> Result<(), String> {
     let quota = cluster.etcd.settings().quota_backend_bytes;
-    if found.size >= quota {
+    if size >= quota {
         return Err(format!(
             "its database has {} MiB, and spec.etcd.quotaBackendBytes allows {}: raise that, since new members would \
              refuse writes for all",
-            found.size >> 20,
+            size >> 20,
             quota >> 20
         ));
     }

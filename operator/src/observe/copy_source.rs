@@ -4,8 +4,10 @@
 
 use std::collections::BTreeSet;
 
+use api::condition::{DEGRADED, reason};
 use api::v1beta1::{AdoptPolicy, Cluster, FrozenSource};
 use etcd::{AlarmKind, MemberClient, MemberList, MemberStatus};
+use jiff::{SignedDuration, Timestamp};
 use kube::{Client, ResourceExt};
 use planner::RunningCluster;
 use planner::names::UrlScheme;
@@ -15,8 +17,13 @@ use crate::certificates::check::readable;
 use crate::certificates::connection::user;
 use crate::certificates::connections::EtcdConnections;
 use crate::certificates::secrets::{SecretContent, read as read_secret};
+use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer};
 use crate::observe::old_members::{ask_all, read_list, without_slash};
 use crate::spec::tls::{CertificateRole, TlsSecret, TlsSettings};
+use crate::spec::{SpecProblem, ValidatedCluster};
+
+/// The default of `freezeTimeout`: enough for the largest database that etcd recommends, 8 GB, at 20 MB a second.
+const FREEZE_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 
 /// What is known of the running etcd.
 pub struct CopySource {
@@ -30,6 +37,10 @@ pub struct CopySource {
     pub version: Version,
     /// Whether it refuses writes.
     pub is_frozen: bool,
+    /// The size of the largest database.
+    pub size: u64,
+    /// Whether it has asked for a password.
+    needs_login: bool,
 }
 
 /// The operator's connections to the running etcd. They are kept, since etcd writes each login to its log, and since the
@@ -41,11 +52,33 @@ pub struct CopyAccess {
     connections: EtcdConnections,
     /// The Secrets for pods that call the running etcd.
     tls: TlsSettings,
+    /// The connection of the last answer. It stays open when a load balancer takes frozen members for unhealthy.
+    reader: Option<MemberClient>,
 }
 
 /// The etcd that refuses writes for this Cluster.
 pub fn frozen(cluster: &Cluster) -> Option<&FrozenSource> {
     cluster.status.as_ref()?.adoption.as_ref()?.frozen.as_ref()
+}
+
+/// Whether the running etcd has refused writes for longer than `freezeTimeout`.
+pub fn is_overdue(cluster: &Cluster, now: Timestamp) -> bool {
+    frozen(cluster).is_some_and(|it| {
+        let limit = it.policy.freeze_timeout.map_or(FREEZE_TIMEOUT, api::duration::Duration::get);
+        now.duration_since(it.since.0) >= limit
+    })
+}
+
+/// Blocks a Cluster whose freeze has timed out. Another try would stop the writes of the running etcd again.
+pub fn problem(cluster: &Cluster) -> Option<SpecProblem> {
+    cluster.status.as_ref()?.adoption.as_ref()?.timed_out.then(|| SpecProblem {
+        condition: DEGRADED,
+        reason: reason::FREEZE_TIMED_OUT,
+        message: "the copy did not serve within spec.adopt.freezeTimeout, and the running etcd accepts writes again: \
+                  delete this Cluster, and create it without freeze to see what it waits for"
+            .into(),
+        blocks: true,
+    })
 }
 
 /// Asks the running etcd: the one that is frozen, or the one that the spec names. None if there is none to copy, or the
@@ -67,25 +100,37 @@ pub async fn find(
         Err(why) => return Some(Err(why)),
     };
     let same = kept.take().filter(|it| it.policy == new.policy && it.versions == new.versions);
-    Some(Box::pin(ask(kept.insert(same.unwrap_or(new)))).await)
+    let access = kept.insert(same.unwrap_or(new));
+    let found = Box::pin(ask(access)).await;
+    Some(found.inspect(|source| access.reader = Some(source.client.clone())))
 }
 
-/// Asks the etcd that is frozen, by the kept connections if its Secrets cannot be read any more.
+/// Asks the etcd that is frozen, by the kept connections if they still work.
 pub async fn find_frozen(
     client: &Client,
     namespace: &str,
     frozen: &FrozenSource,
     kept: Option<&CopyAccess>,
 ) -> Result<Box<CopySource>, String> {
-    let new = Box::pin(access(client, namespace, &frozen.policy)).await;
-    let kept = kept.filter(|it| it.policy == frozen.policy);
-    Box::pin(ask(new.as_ref().or_else(|why| kept.ok_or(why))?)).await
+    if let Some(kept) = kept.filter(|it| it.policy == frozen.policy)
+        && let Ok(source) = Box::pin(ask(kept)).await
+    {
+        return Ok(source);
+    }
+    let new = Box::pin(access(client, namespace, &frozen.policy)).await?;
+    Box::pin(ask(&new)).await
 }
 
 async fn ask(access: &CopyAccess) -> Result<Box<CopySource>, String> {
     let CopyAccess { policy, connections, tls, .. } = access;
     let urls: BTreeSet<String> = policy.endpoints.iter().map(|url| without_slash(url)).collect();
-    let answers = ask_all(&urls, connections).await;
+    let mut answers = ask_all(&urls, connections).await;
+    if let Some(reader) = &access.reader
+        && answers.iter().all(|one| one.answer.status.is_err())
+    {
+        let answer = MemberAnswer { status: reader.status().await, client: Some(reader.clone()) };
+        answers.push(OldMemberAnswer { url: String::new(), answer });
+    }
     let statuses: Vec<&MemberStatus> =
         answers.iter().filter_map(|one| one.answer.status.as_ref().ok()).collect();
     let ids: BTreeSet<_> = statuses.iter().map(|status| status.cluster_id).collect();
@@ -115,10 +160,50 @@ async fn ask(access: &CopyAccess) -> Result<Box<CopySource>, String> {
         ));
     }
     let is_frozen = statuses.iter().any(|status| status.is_frozen());
-    Ok(Box::new(CopySource { tls: tls.clone(), client: reader, list, version, is_frozen }))
+    let size = statuses.iter().map(|status| status.db_size).max().unwrap_or_default();
+    let needs_login = connections.has_login();
+    Ok(Box::new(CopySource {
+        tls: tls.clone(),
+        client: reader,
+        list,
+        version,
+        is_frozen,
+        size,
+        needs_login,
+    }))
 }
 
 impl CopySource {
+    /// Checks that the Cluster can serve this data, before anything is frozen.
+    pub fn fits(&self, object: &Cluster, cluster: &ValidatedCluster) -> Result<(), String> {
+        let (spec, (old, new)) = (&object.spec, (&self.version, &cluster.version));
+        // etcd reads the data of its own minor version and of the one before.
+        let reads = |new: Version| matches!(new.minor.checked_sub(old.minor), Some(0 | 1));
+        if !new.parse().is_ok_and(reads) {
+            return Err(format!(
+                "it runs etcd {old}, whose data etcd {new} cannot read: write a spec.version of the same minor version \
+                 or the next"
+            ));
+        }
+        // A certificate may be root's.
+        let has_root =
+            spec.tls.is_some() || spec.auth.as_ref().is_some_and(|it| it.root_secret.is_some());
+        if self.needs_login && !has_root {
+            return Err(
+                "its users are copied, and would lock the operator out: write the Secret of \
+                        spec.adopt.auth.rootSecret into spec.auth.rootSecret, too"
+                    .into(),
+            );
+        }
+        // The deletion of this Cluster would end a freeze that another copy relies on.
+        if self.is_frozen && frozen(object).is_none() && spec.copied().is_some_and(|it| it.freeze) {
+            return Err("it is frozen for another copy already: delete that Cluster if it has not served, or write \
+                        freeze: false, or end the freeze with `etcdctl alarm disarm`"
+                .into());
+        }
+        Ok(())
+    }
+
     /// The same in the form that the planner reads.
     pub fn running(&self) -> RunningCluster {
         let name = |member: &etcd::Member| (member.id.0, member.name.clone());
@@ -167,5 +252,5 @@ async fn access(
         settings.user = Some(name.clone());
     }
     let connections = EtcdConnections::new(settings.clients.clone(), certificate, root);
-    Ok(CopyAccess { policy: policy.clone(), versions, connections, tls: settings })
+    Ok(CopyAccess { policy: policy.clone(), versions, connections, tls: settings, reader: None })
 }

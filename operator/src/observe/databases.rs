@@ -42,10 +42,10 @@ pub fn read(
     }
 }
 
-/// The revision of etcd's users and roles, while members without volumes are to hibernate. Each read adds an entry to
+/// The revision of etcd's users and roles, for the last backup of a hibernation. Each read adds an entry to
 /// etcd's log.
 pub async fn auth_revision(spec: &ClusterSpec, etcd: &EtcdState) -> Option<u64> {
-    let is_needed = spec.hibernated && spec.storage.is_none() && spec.backup.is_some();
+    let is_needed = spec.hibernated && spec.backup.is_some();
     let (_, reader) = etcd.list.as_ref().filter(|_| is_needed && !spec.paused)?;
     Some(reader.auth_state().await.ok()?.revision)
 }

@@ -78,11 +78,11 @@ mod tests {
         let remember = |policy: &str, phase| {
             remembered(&before, &running(policy), &validate(&before).desired.template, phase)
         };
-        assert_eq!(update_status(&policy, Phase::Healing), None);
-        assert_eq!(update_status("another", Phase::Running), None);
+        assert_eq!(remember(&policy, Phase::Healing), None);
+        assert_eq!(remember("another", Phase::Running), None);
         let untold = Observed::default();
         assert_eq!(remembered(&before, &untold, &policy, Phase::Running), None);
-        let proven = update_status(&policy, Phase::Running);
+        let proven = remember(&policy, Phase::Running);
         assert!(proven.is_some());
 
         let after = cluster("9Ti", proven.as_ref());

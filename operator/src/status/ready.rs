@@ -92,9 +92,9 @@ fn progress(of: &Condition) -> Option<Progress> {
         UNSUPPORTED_FIELD, UNSUPPORTED_VERSION,
     };
     use reason::{
-        AS_SPECIFIED, CORRUPT, FAILED_CREATE, HIBERNATED, INVALID_POLICY, NAME_CLASH, NO_QUORUM,
-        PAUSED, RESTORE_FAILS, RESTORE_STORE_FAILS, VOLUME_GROWING, VOLUME_NOT_KEPT,
-        VOLUME_PENDING,
+        AS_SPECIFIED, CORRUPT, FAILED_CREATE, FREEZE_TIMED_OUT, HIBERNATED, INVALID_POLICY,
+        NAME_CLASH, NO_QUORUM, PAUSED, RESTORE_FAILS, RESTORE_STORE_FAILS, VOLUME_GROWING,
+        VOLUME_NOT_KEPT, VOLUME_PENDING,
     };
     let progress = match (&*of.type_, &*of.status, &*of.reason) {
         (PROGRESSING, status::FALSE, AS_SPECIFIED | HIBERNATED | PAUSED | NO_QUORUM) => {
@@ -108,7 +108,7 @@ fn progress(of: &Condition) -> Option<Progress> {
         | (STORAGE_READY, status::FALSE, VOLUME_GROWING | VOLUME_NOT_KEPT) => Progress::Working,
         (PROGRESSING | STORAGE_READY, status::FALSE, _)
         | (UNRECOVERABLE | UNSUPPORTED_FIELD | UNSUPPORTED_VERSION, status::TRUE, _)
-        | (DEGRADED, status::TRUE, NAME_CLASH | CORRUPT)
+        | (DEGRADED, status::TRUE, NAME_CLASH | CORRUPT | FREEZE_TIMED_OUT)
         | (BACKUP_HEALTHY, status::FALSE, INVALID_POLICY) => Progress::Stopped,
         _ => return None,
     };

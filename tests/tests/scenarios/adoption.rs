@@ -2,17 +2,20 @@
 
 mod manual;
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
 use api::v1beta1::{ClusterStatus, Phase};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::scenario::namespaced_operator::{self, Images};
-use tests::scenario::{OldEtcd, Poll, Sandbox, TIMEOUT, TestCluster, until};
+use tests::scenario::{OldEtcd, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, until};
 use tests::watcher::Watcher;
 use tests::{keys, writer};
 
 use crate::data::{all_keys, delete_and_wait};
 use crate::tls::user_certificates::{Authority, OPERATOR, put};
+use crate::volumes::storage;
 
 const PREFIX: &str = "fill/";
 
@@ -87,7 +90,9 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
         let old = OldEtcd::start(sandbox, "3.5.35", None).await?;
         let before = old.fill(sandbox).await?;
         let adopt = old.copy();
-        let stuck = frozen_for_nothing(sandbox, &adopt).await?;
+        let stuck = frozen_for_nothing(sandbox, &old, &adopt).await?;
+        let second = json!({"size": 1, "adopt": adopt});
+        refused(sandbox, "second", second, "frozen for another copy").await?;
         delete_and_wait(sandbox, &stuck).await?;
         let watcher = Watcher::start(old.clone()).await?;
         let writer = writer::Writer::start(old.clone());
@@ -133,12 +138,40 @@ async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
             keys::same(&before, &copy.get_prefix(b"").await?)?;
             keys::have_leases(&copy, &before).await
         };
+        let locked_out = json!({"size": 1, "adopt": copy_with_tls(&old)});
+        refused(sandbox, "locked", locked_out, "would lock the operator out").await?;
         Box::pin(copied("trial", 1, false)).await?;
 
         // It does not trust the new cluster, so all that it writes is in the old etcd.
         let writer = writer::Writer::start(old.clone());
         writer.wait_for_puts(20, TIMEOUT).await?;
         Box::pin(copied("kv", 3, true)).await
+    })
+    .await
+}
+
+/// The snapshot is taken, and the first member waits for a volume that never comes.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_freeze_ends_by_itself_if_the_copy_does_not_serve_in_time() -> Result<()> {
+    Sandbox::run("adopt-late", async |sandbox| {
+        let old = OldEtcd::start(sandbox, "3.6.16", None).await?;
+        let (mut adopt, mut storage) = (old.copy(), storage("512Mi"));
+        adopt["freezeTimeout"] = json!("30s");
+        storage["volumeClaimTemplate"]["spec"]["storageClassName"] = json!("misspelt");
+        let cluster =
+            sandbox.cluster("kv", json!({"size": 1, "adopt": adopt, "storage": storage})).await?;
+        cluster.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
+        cluster.condition_that("the timeout", |it| it.reason == "FreezeTimedOut").await?;
+        cluster.phase(Phase::Failed).await?;
+        let source = old.old_client().await?;
+        holds_for("the old etcd alone serves", Duration::from_secs(5), async || {
+            source.put(b"late", b"write").await?;
+            let pods = cluster.pods().await?;
+            ensure!(pods.iter().all(|pod| pod.metadata.deletion_timestamp.is_some()), "a member");
+            Ok(())
+        })
+        .await
     })
     .await
 }
@@ -151,15 +184,10 @@ async fn a_freeze_ends_with_its_cluster_although_the_secrets_went_first() -> Res
         // Other scenarios restart the shared operator.
         namespaced_operator::deploy(sandbox, &Images::tagged("dev"), &[]).await?;
         let old = with_tls_and_root(sandbox).await?;
-        let stuck = frozen_for_nothing(sandbox, &copy_with_tls(&old)).await?;
-        let source = old.old_client().await?;
-        until("the old etcd refuses writes", TIMEOUT, async || {
-            Ok(Poll::ready_if(source.status().await?.is_frozen(), || "it takes them".into()))
-        })
-        .await?;
+        let stuck = frozen_for_nothing(sandbox, &old, &copy_with_tls(&old)).await?;
         sandbox.kubectl(&["delete", "secret", "operators", "etcd-root"], "").await?;
         delete_and_wait(sandbox, &stuck).await?;
-        source.put(b"late", b"write").await?;
+        old.old_client().await?.put(b"late", b"write").await?;
         Ok(())
     })
     .await
@@ -221,20 +249,38 @@ async fn a_running_etcd_that_does_not_fit_is_left_alone() -> Result<()> {
             spec.as_object_mut()
                 .context("a spec")?
                 .extend(more.as_object().cloned().unwrap_or_default());
-            let cluster: TestCluster = sandbox.cluster(name, spec).await?;
-            let says = |status: &ClusterStatus| {
-                let message = status.message.as_deref().unwrap_or_default();
-                status.phase == Some(Phase::Failed) && message.contains(words)
-            };
-            cluster.until(words, TIMEOUT, says).await?;
-            ensure!(cluster.pods().await?.is_empty(), "{name} has pods");
-            delete_and_wait(sandbox, &cluster).await?;
+            refused(sandbox, name, spec, words).await?;
         }
-        let members = old.client().await?.member_list().await?.members;
+        let client = old.client().await?;
+        for number in 0..20_u8 {
+            client.put(&[number], &vec![number; 1 << 20]).await?;
+        }
+        for (field, value, words) in [
+            ("version", json!("3.5.35"), "whose data etcd 3.5.35 cannot read"),
+            ("etcd", json!({"quotaBackendBytes": "16Mi"}), "quotaBackendBytes allows 16"),
+        ] {
+            let spec = json!({"size": 1, "adopt": old.copy(), field: value});
+            let before = client.status().await?.raft_index;
+            refused(sandbox, &format!("copy-{field}"), spec, words).await?;
+            ensure!(client.status().await?.raft_index == before, "the old etcd was changed");
+        }
+        let members = client.member_list().await?.members;
         ensure!(members.len() == 3, "{members:?}");
         Ok(())
     })
     .await
+}
+
+/// Creates a Cluster that must fail with these words and without a member, and deletes it.
+async fn refused(sandbox: &Sandbox, name: &str, spec: Value, words: &str) -> Result<()> {
+    let cluster = sandbox.cluster(name, spec).await?;
+    let says = |status: &ClusterStatus| {
+        let message = status.message.as_deref().unwrap_or_default();
+        status.phase == Some(Phase::Failed) && message.contains(words)
+    };
+    cluster.until(words, TIMEOUT, says).await?;
+    ensure!(cluster.pods().await?.is_empty(), "{name} has pods");
+    delete_and_wait(sandbox, &cluster).await
 }
 
 fn is_frozen(status: &ClusterStatus) -> bool {
@@ -242,10 +288,18 @@ fn is_frozen(status: &ClusterStatus) -> bool {
 }
 
 /// A Cluster that has frozen the old etcd, and whose pods no node takes.
-async fn frozen_for_nothing(sandbox: &Sandbox, adopt: &Value) -> Result<TestCluster> {
+async fn frozen_for_nothing(
+    sandbox: &Sandbox,
+    old: &OldEtcd,
+    adopt: &Value,
+) -> Result<TestCluster> {
     let spec = json!({"size": 1, "adopt": adopt, "pod": {"nodeSelector": {"moon": "yes"}}});
     let stuck = sandbox.cluster("stuck", spec).await?;
-    stuck.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
+    let source = old.old_client().await?;
+    until("the old etcd refuses writes", TIMEOUT, async || {
+        Ok(Poll::ready_if(source.status().await?.is_frozen(), || "it takes them".into()))
+    })
+    .await?;
     Ok(stuck)
 }
 

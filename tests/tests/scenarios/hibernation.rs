@@ -4,13 +4,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use api::condition::{DEGRADED, READY};
-use api::v1beta1::Phase;
+use api::v1beta1::{HibernationStatus, Phase};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::scenario::namespaced_operator::{self, Images};
-use tests::scenario::{BackupStore, MEMBERS, OPERATORS, SIDECARS, Sandbox, TestCluster, restarts};
+use tests::scenario::{
+    BackupStore, MEMBERS, OPERATORS, Poll, SIDECARS, Sandbox, TIMEOUT, TestCluster, restarts, until,
+};
 
-use crate::data::{fill, filled_in, filled_with, keys, same_keys};
+use crate::data::{fill, filled_with, keys, same_keys};
 use crate::volumes::storage;
 
 #[tokio::test]
@@ -33,8 +35,18 @@ async fn a_cluster_on_volumes_returns_with_every_acknowledged_write() -> Result<
 async fn a_cluster_without_volumes_returns_from_its_last_backup_with_every_acknowledged_write()
 -> Result<()> {
     Sandbox::run("hibernate-pods", async |sandbox| {
-        let cluster = filled_in(sandbox, "kv", 3, &BackupStore::Volume).await?;
-        hibernate_and_return(sandbox, &cluster).await
+        let spec = json!({"size": 3, "TLS": {"auto": {}}});
+        let cluster = filled_with(sandbox, "kv", spec, &BackupStore::Volume).await?.as_root();
+        cluster.change(json!({"auth": {"enabled": true}})).await?;
+        let users = async || anyhow::Ok(cluster.client().await?.auth_state().await?);
+        until("authentication", TIMEOUT, async || {
+            Ok(Poll::ready_if(Box::pin(users()).await?.is_enabled, || "it is off".into()))
+        })
+        .await?;
+        let hibernation = hibernate_and_return(sandbox, &cluster).await?;
+        ensure!(hibernation.auth_revision > Some(1), "{hibernation:?}");
+        ensure!(Box::pin(users()).await?.is_enabled, "authentication is off");
+        Ok(())
     })
     .await
 }
@@ -89,7 +101,10 @@ async fn kill_one_within(sandbox: &Sandbox, milliseconds: u64) -> Result<()> {
     bail!("no program runs")
 }
 
-async fn hibernate_and_return(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+async fn hibernate_and_return(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<HibernationStatus> {
     let before = keys(cluster).await?;
     let writer = cluster.writer();
     writer.wait_for_puts(20).await?;
@@ -110,5 +125,6 @@ async fn hibernate_and_return(sandbox: &Sandbox, cluster: &TestCluster) -> Resul
     sandbox.say(&format!("ready again after {:.1?}", since.elapsed()));
     writer.wait_for_puts(5).await?;
     writer.finish().await?;
-    same_keys(cluster, &before).await
+    same_keys(cluster, &before).await?;
+    status.hibernation.context("the status has no hibernation")
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "crd")]
 use super::rules;
+use crate::duration::Duration;
 
 /// A running etcd whose data a new cluster takes over, with its leases and its users. Nothing is changed before a check
 /// of that etcd; the status says what does not fit. It says nothing once the cluster has served.
@@ -31,7 +32,7 @@ pub struct AdoptPolicy {
     #[serde(default)]
     pub mode: AdoptMode,
 
-    /// With mode Join: remove the old members when all new ones vote. With false they stay, so that a person can look
+    /// With mode Join: remove the old members when all new ones vote. With false they stay, so that you can check
     /// first and can still go back: to delete the Cluster takes the new members out again.
     #[serde(default = "yes")]
     pub remove_old_members: bool,
@@ -40,6 +41,11 @@ pub struct AdoptPolicy {
     /// That stays so when the new cluster serves; to delete the Cluster before that ends it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub freeze: bool,
+
+    /// With freeze: if the new cluster does not serve after this time, the running etcd accepts writes again and the
+    /// copy has failed. Absent: 15m.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub freeze_timeout: Option<Duration>,
 
     /// With mode Copy: the certificate for the running etcd. Absent: it is reached without TLS. Members that join it
     /// use those of spec.TLS.static.
@@ -60,6 +66,7 @@ impl AdoptPolicy {
             mode: AdoptMode::Join,
             remove_old_members: true,
             freeze: false,
+            freeze_timeout: None,
             tls: None,
             auth: None,
         }
@@ -123,6 +130,9 @@ pub struct AdoptionStatus {
     /// With mode Copy and freeze: the running etcd that refuses writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub frozen: Option<FrozenSource>,
+    /// The freeze has ended after freezeTimeout, and the copy has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub timed_out: bool,
 }
 
 /// A running etcd that refuses writes while it is copied.

@@ -249,6 +249,9 @@ fn users_that_are_changed_during_the_last_backup_need_another_one() {
     let stored = in_pods().recorded(false, None).frozen(&ALL).ordered(OrderState::Stored(last()));
     assert!(recorded_by(with_users(stored.clone(), 4, 4)).unwrap().ending);
     assert_eq!(with_users(ending(), 4, 4), Some(Step::DeletePod { number: FIRST }));
+    let unread =
+        stored.clone().edit_record(|it| it.hibernation.as_mut().unwrap().auth_revision = Some(4));
+    assert!(unread.waits().contains("whether its users have changed"));
     for cluster in [stored, ending()] {
         let again = recorded_by(with_users(cluster, 4, 5)).unwrap();
         assert_eq!((again.ending, again.order, again.auth_revision), (false, 1, Some(5)));

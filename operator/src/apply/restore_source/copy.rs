@@ -3,7 +3,8 @@
 
 use planner::{BackupRef, Observed};
 
-use crate::observe::copy_source::frozen;
+use crate::clock;
+use crate::observe::copy_source::{frozen, is_overdue};
 use crate::observe::state::ClusterState;
 use crate::spec::restore::{BackupQuery, CopiedEtcd, copy};
 
@@ -14,6 +15,7 @@ pub(super) fn to_freeze(current: &ClusterState) -> Option<bool> {
         return None;
     }
     let wanted = current.cluster.spec.copied().filter(|policy| policy.freeze);
+    let wanted = wanted.filter(|_| !is_overdue(&current.cluster, clock::now()));
     match (frozen(&current.cluster), wanted) {
         (Some(frozen), wanted) if wanted != Some(&frozen.policy) => Some(false),
         // A person may have ended the freeze.

@@ -12,6 +12,7 @@ use crate::apply::step::StepRunner;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::finalizer;
+use crate::observe::copy_source;
 use crate::record::restore;
 use crate::status::outcome::StepOutcome;
 
@@ -34,7 +35,7 @@ impl StepRunner<'_> {
             old_members,
             endpoints: cluster.spec.adoption().map(|it| it.endpoints).unwrap_or_default(),
             raft_index: indexes.min().and_then(|it| i64::try_from(it).ok()).unwrap_or_default(),
-            frozen: None,
+            ..AdoptionStatus::default()
         };
         // An API server with an earlier definition drops the field, and `served` alone would end the adoption.
         self.update_status(|status| status.adoption = Some(adoption)).await?;
@@ -70,7 +71,11 @@ impl StepRunner<'_> {
         let call = |source| Error::Etcd { what, source };
         if !is_frozen {
             source.unfreeze().await.map_err(call)?;
-            return self.finish_adoption().await;
+            let timed_out = copy_source::is_overdue(&self.current.cluster, clock::now());
+            let failed =
+                timed_out.then(|| AdoptionStatus { timed_out, ..AdoptionStatus::default() });
+            self.update_status(|status| status.adoption = failed).await?;
+            return self.remove_adoption_finalizer().await.map(|()| StepOutcome::Done);
         }
         self.add_adoption_finalizer().await?;
         if let Some(policy) = self.current.cluster.spec.copied().cloned() {

@@ -35,7 +35,7 @@ async fn a_stateful_set_moves_by_the_commands_of_the_manual() -> Result<()> {
 #[ignore = "runs with --all"]
 async fn three_machines_move_by_the_commands_of_the_manual() -> Result<()> {
     Sandbox::run("move-machines", async |sandbox| {
-        let (_etcd, url, before) = outside(Version::V3_7, 3).await?;
+        let (_etcd, url, before) = Box::pin(outside(Version::V3_6, 3)).await?;
         let commands = commands(PAGE, "From virtual machines")?;
         let example = "http://etcd-1.example.com:2379";
         ensure!(commands.contains(example), "the manual names another endpoint");
@@ -49,7 +49,7 @@ async fn three_machines_move_by_the_commands_of_the_manual() -> Result<()> {
 #[ignore = "runs with --all"]
 async fn three_machines_are_joined() -> Result<()> {
     Sandbox::run("join-machines", async |sandbox| {
-        let (_etcd, url, before) = outside(Version::V3_7, 3).await?;
+        let (_etcd, url, before) = Box::pin(outside(Version::V3_7, 3)).await?;
         let spec = json!({"size": 3, "adopt": {"endpoints": [url]}});
         sandbox.cluster("kv", spec).await?.ready(3).await?;
         has_moved(sandbox, &before).await
@@ -61,7 +61,7 @@ async fn three_machines_are_joined() -> Result<()> {
 #[tokio::test]
 async fn the_boot_member_of_a_manifest_of_2017_becomes_a_cluster_of_three() -> Result<()> {
     Sandbox::run("boot-member", async |sandbox| {
-        let (_etcd, url, before) = outside(Version::V3_6, 1).await?;
+        let (_etcd, url, before) = Box::pin(outside(Version::V3_6, 1)).await?;
         let spec = json!({"size": 3, "selfHosted": {"bootMemberClientEndpoint": url}});
         sandbox.cluster("kv", spec).await?.ready(3).await?;
         has_moved(sandbox, &before).await
