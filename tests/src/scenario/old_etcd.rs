@@ -202,6 +202,7 @@ fn stateful_set(namespace: &str, version: &str, secret: Option<&str>) -> Value {
         format!("--advertise-client-urls={scheme}://{host}:2379"),
         format!("--initial-cluster={}", (0..MEMBERS).map(url).collect::<Vec<_>>().join(",")),
     ];
+    let prefix = if version.starts_with("3.5.") { "EXPERIMENTAL_" } else { "" };
     let mut volumes = vec![json!({"name": "data", "emptyDir": {}})];
     let mut mounts = vec![json!({"name": "data", "mountPath": "/data"})];
     if let Some(secret) = secret {
@@ -233,10 +234,12 @@ fn stateful_set(namespace: &str, version: &str, secret: Option<&str>) -> Value {
                         "env": [
                             {"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
                             // The local Kubernetes has no reverse DNS.
-                            {"name": "ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION", "value": "true"},
+                            {"name": format!("ETCD_{prefix}PEER_SKIP_CLIENT_SAN_VERIFICATION"), "value": "true"},
                         ],
                         "readinessProbe": {"httpGet": {"path": "/health", "port": 2381}, "periodSeconds": 1},
                         "volumeMounts": mounts,
+                        // Without a request it gets no processor time on a busy machine.
+                        "resources": {"requests": {"cpu": "50m"}},
                     }],
                     "volumes": volumes,
                 },

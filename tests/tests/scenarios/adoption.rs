@@ -94,9 +94,9 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
         let second = json!({"size": 1, "adopt": adopt});
         refused(sandbox, "second", second, "frozen for another copy").await?;
         delete_and_wait(sandbox, &stuck).await?;
-        let watcher = Watcher::start(old.clone()).await?;
         let writer = writer::Writer::start(old.clone());
         writer.wait_for_puts(20, TIMEOUT).await?;
+        let watcher = Watcher::start(old.clone()).await?;
 
         let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": adopt})).await?;
         cluster.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
