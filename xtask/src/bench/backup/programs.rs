@@ -19,7 +19,7 @@ pub(in crate::bench) struct Programs {
     pub(in crate::bench) sidecar: PathBuf,
     pub(in crate::bench) restore_init: PathBuf,
     /// The variables that the image sets.
-    pub(super) environment: Vec<(String, String)>,
+    pub(in crate::bench) environment: Vec<(String, String)>,
     pub(super) stage: PathBuf,
 }
 
