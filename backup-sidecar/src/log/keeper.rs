@@ -77,7 +77,7 @@ impl Keeper {
         let before = now();
         let present = log::now(&*self.store, &self.archive, before).await?;
         self.state.set_clock_ahead(before.duration_since(present));
-        self.delete_old(&runs, &bases, present).await?;
+        log::expired(&runs, &bases, present, self.keep).delete(&*self.store, &self.archive).await?;
         self.merge(&runs, present).await
     }
 
@@ -134,29 +134,6 @@ impl Keeper {
         }
     }
 
-    async fn delete_old(
-        &self,
-        runs: &[Run],
-        bases: &[Base],
-        present: Timestamp,
-    ) -> log::Result<()> {
-        let expired = log::expired(runs, bases, present, self.keep);
-        let pieces = expired.pieces.iter().map(|step| step.run.piece(&self.archive, &step.piece));
-        // What is known about a run goes last.
-        let infos = expired.runs.iter().map(|run| run.info(&self.archive));
-        for keys in
-            [pieces.collect::<archive::Result<Vec<_>>>()?, infos.collect::<archive::Result<_>>()?]
-        {
-            for outcome in self.store.delete_many(&keys).await {
-                match outcome {
-                    Ok(()) | Err(Error::Locked(_)) => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// While a pod is replaced two may write for a moment.
     fn warn_of_rival(&self, other: &Run, runs: &[Run]) {
         let own = runs.iter().find(|run| Some(run.id) == self.state.status().run);
@@ -180,7 +157,8 @@ impl Keeper {
                 self.warn_of_rival(run, runs);
                 continue;
             }
-            for group in merge::plan(run) {
+            let run = merge::delete_merged(&*self.store, &self.archive, run).await?;
+            for group in merge::plan(&run) {
                 let merging = merge::merge(&*self.store, &self.archive, run.id, &group, lock_until);
                 // One damaged piece must not keep all others small.
                 match merging.await {

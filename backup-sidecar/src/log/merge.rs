@@ -1,7 +1,9 @@
 //! Makes one piece of many small ones, so that a restore reads few objects.
 //!
 //! Each byte is read back once. A kill between the large piece and the deletion of the small ones leaves both, which does no
-//! harm: where pieces overlap, the one that reaches furthest is taken.
+//! harm: where pieces overlap, the one that reaches furthest is taken. The next merge deletes the small ones.
+
+use std::cmp::Reverse;
 
 use archive::{
     Error,
@@ -44,6 +46,29 @@ pub(super) fn plan(run: &Run) -> Vec<Vec<Listed>> {
     groups.push(group);
     groups.retain(|group| group.len() > 1);
     groups
+}
+
+/// Deletes the pieces that a kill has left beside the merged one, and gives the run without them.
+pub(super) async fn delete_merged(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    run: &Run,
+) -> log::Result<Run> {
+    let (mut pieces, mut keys, mut end) = (run.pieces.clone(), Vec::new(), 0);
+    // A merged piece comes before its parts.
+    pieces.sort_unstable_by_key(|it| (it.name.first, Reverse((it.name.last, it.name.time))));
+    let mut left = Vec::new();
+    for piece in pieces {
+        if piece.name.last <= end && !piece.name.is_empty() {
+            keys.push(run.id.piece(archive, &piece.name)?);
+        } else {
+            end = end.max(piece.name.last);
+            left.push(piece);
+        }
+    }
+    log::delete(store, &keys).await?;
+    left.sort_unstable();
+    Ok(Run { pieces: left, ..run.clone() })
 }
 
 /// Merges one group. Gives the number of pieces that are gone.
@@ -112,6 +137,7 @@ async fn finish(
             return Err(Error::AlreadyExists(key.to_string()).into());
         }
     }
+    fault::point("mid-merge");
     store.delete_many(&parts).await.into_iter().collect::<archive::Result<()>>()?;
     Ok(parts.len())
 }

@@ -61,6 +61,7 @@ impl Shipper {
                 },
                 Some(shipped) = sending.next() => match shipped {
                     Shipped::Piece { run, revision: last, until, bytes, is_on_disk } => {
+                        fault::point("after-piece");
                         tracing::debug!(stored = last, bytes, "a piece is in the store");
                         revision = last;
                         self.state.stored(run, last, until, bytes);

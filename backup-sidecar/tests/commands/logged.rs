@@ -30,12 +30,12 @@ async fn follow(archive: &Archive, cluster: &Cluster) -> Child {
 }
 
 /// SIGTERM, which stores what has come.
-async fn stop(child: Child) {
+pub async fn stop(child: Child) {
     send_signal(child.id().unwrap(), "TERM");
     assert!(child.wait_with_output().await.unwrap().status.success());
 }
 
-async fn fetch(archive: &Archive, words: &[&str]) -> (Value, std::path::PathBuf) {
+pub async fn fetch(archive: &Archive, words: &[&str]) -> (Value, std::path::PathBuf) {
     let file = archive.scratch("then.db");
     let words = [&["fetch", "--force", "-o", file.to_str().unwrap()], words].concat();
     (archive.json(&words).await, file)

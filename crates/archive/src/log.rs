@@ -36,6 +36,7 @@
 //! - Unknown fields are passed over, an unknown `format` is refused.
 
 mod chain;
+mod delete;
 mod entry;
 mod error;
 mod list;
@@ -50,6 +51,7 @@ mod wire;
 mod writer;
 
 pub use chain::Position;
+pub use delete::delete;
 pub use entry::{Auth, Change, Entry, Lease, Mark, Row};
 pub use error::{Error, Result};
 pub use list::{Listed, Run, list, now};

@@ -1,4 +1,4 @@
-//! Makes the downloaded snapshot anew as it was at another revision, while it is being checked.
+//! Rebuilds the downloaded snapshot as it was at another revision, while it is being checked.
 
 use std::{
     fs::{self, File},
@@ -60,9 +60,10 @@ pub(crate) async fn run(
             return Err(backup.leads_nowhere(error, sound.unwrap_or_default()));
         }
     };
+    fault::point("mid-build");
     fs::rename(&new, &snapshot).map_err(Problem::disk("renaming the new database"))?;
     workspace.remove_log()?;
-    print(format_args!("made it anew as it was at revision {}", backup.revision));
+    print(format_args!("rebuilt it as it was at revision {}", backup.revision));
     let mut remarks = leases(&database);
     remarks.extend(is_opened.then(|| timeline::OPENED.to_owned()));
     Ok(Made { database, remarks })

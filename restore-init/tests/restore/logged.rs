@@ -1,6 +1,6 @@
 //! Restores of a backup with the change log that follows on it.
 
-use std::path::PathBuf;
+use std::{os::unix::process::ExitStatusExt, path::PathBuf};
 
 use api::restore::Fault;
 use archive::{
@@ -167,4 +167,18 @@ async fn a_damaged_log_is_refused_by_who_asks_for_it_and_else_ends_before_the_da
     assert!(report.message.contains("are missing"), "{}", report.message);
     let _restored = target.start(V, &[]).await;
     assert_eq!(keys(V, &target.place, &[]), logged.then(V, revision));
+}
+
+#[tokio::test]
+async fn after_a_kill_within_the_build_the_next_run_restores_all() {
+    let (logged, target) = (Logged::start(V).await, Target::new());
+    let program = || Program::new(&logged.backup, &target, V);
+    let status = program().dying_at("mid-build").start().wait().await.unwrap();
+    assert_eq!(status.signal(), Some(6));
+    assert!(!target.data_dir().exists());
+
+    assert_eq!(program().run().await.restored().revision, Some(logged.last));
+
+    let _restored = target.start(V, &[]).await;
+    assert_eq!(keys(V, &target.place, &[]), logged.then(V, logged.last));
 }

@@ -1,0 +1,83 @@
+//! One member whose change log is written, for tests that use the commands alone.
+
+use std::{fs::File, path::PathBuf, time::Duration};
+
+use archive::log::PieceName;
+use etcd::MemberClient;
+use testbed::{cluster::Cluster, programs::Version, until};
+use tokio::process::{Child, Command};
+
+use crate::{
+    harness::Archive,
+    logged::fetch,
+    moments::{keys, keys_at},
+};
+
+pub struct Followed {
+    pub cluster: Cluster,
+    pub client: MemberClient,
+    pub archive: Archive,
+}
+
+impl Followed {
+    /// An etcd at revision 2.
+    pub async fn new(version: Version, archive: Archive) -> Self {
+        let cluster = Cluster::start(version, 1).await;
+        let client = cluster.client(0).await;
+        client.put(b"/fig", b"before").await.unwrap();
+        Self { cluster, client, archive }
+    }
+
+    pub async fn in_a_folder() -> Self {
+        Self::new(Version::V3_6, Archive::in_a_folder()).await
+    }
+
+    /// `follow`, with pieces that are closed soon.
+    pub fn command(&self) -> Command {
+        let url = &self.cluster.members[0].place.client_url;
+        let words = ["follow", "--cluster=kv", "--max-loss=200ms", "--endpoints", url];
+        let mut follow = self.archive.command(&words);
+        follow.env("TMPDIR", self.archive.scratch("."));
+        follow
+    }
+
+    /// Begins a log, and waits for its backup.
+    pub async fn begin(&self) -> Child {
+        let count = async || self.archive.ids().await.len();
+        let (before, child) = (count().await, self.command().spawn().unwrap());
+        until("the log has its backup", async || (count().await > before).then_some(())).await;
+        child
+    }
+
+    /// Puts a key and waits until the log has it. Gives the revision.
+    pub async fn put(&self, key: &str, value: &str) -> i64 {
+        let revision = self.client.put(key.as_bytes(), value.as_bytes()).await.unwrap();
+        let words = ["keys", "--at", &revision.to_string()];
+        let has_it = async || (self.archive.run(&words).await.code == Some(0)).then_some(());
+        until("the log has the put", has_it).await;
+        revision
+    }
+
+    /// The archive must give what etcd had at this revision.
+    pub async fn check(&self, revision: i64) {
+        let (_, file) = fetch(&self.archive, &["--revision", &revision.to_string()]).await;
+        assert_eq!(keys(&file), keys_at(&self.client, revision).await.unwrap(), "{revision}");
+    }
+
+    /// The files of the pieces that have this revision.
+    pub fn pieces(&self, revision: i64) -> Vec<PathBuf> {
+        let has_it = |file: &PathBuf| {
+            let name = file.file_name().unwrap().to_str().unwrap().parse::<PieceName>();
+            name.is_ok_and(|name| (name.first..=name.last).contains(&revision.unsigned_abs()))
+        };
+        self.archive.files().into_iter().filter(has_it).collect()
+    }
+
+    /// Makes all files of the archive older.
+    pub fn age(&self, hours: u64) {
+        for file in self.archive.files() {
+            let then = file.metadata().unwrap().modified().unwrap() - Duration::from_hours(hours);
+            File::open(file).unwrap().set_modified(then).unwrap();
+        }
+    }
+}
