@@ -14,6 +14,7 @@ use std::time::Duration;
 use archive::{
     attempt::Attempt,
     digest::Digest,
+    keep,
     layout::ArchivePath,
     manifest::{Manifest, Reason},
     store::Store,
@@ -26,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     cluster_info::ClusterInfoSource,
     config::{Members, Owner},
+    log::Snapshots,
     pipeline::{self, Rate, StreamError, Streamed},
     serve::{BackupJob, BackupOutcome, BackupRunner, Problem, Progress},
     source::{self, ConnectOptions, Purpose, ReachableMember, SourceError},
@@ -213,7 +215,7 @@ impl EtcdBackup {
         job: &BackupJob,
         progress: &Progress,
     ) -> Result<(Manifest, Digest), StreamError> {
-        let attempt = Attempt::begin(store, archive.clone(), now()).await?;
+        let attempt = Attempt::begin(store.clone(), archive.clone(), now()).await?;
         fault::point("after-attempt");
         let lock_until = self.lock.and_then(|lock| attempt.start().checked_add(lock).ok());
         let uploading = self.upload(&attempt, lock_until, source, progress, self.rate(job));
@@ -244,6 +246,10 @@ impl EtcdBackup {
             keys_hash,
             spec: self.cluster_info.read().await.spec,
         });
+        // Before the manifest, so that an earlier release never lists the first backup of a log without its note.
+        if job.request.as_deref().is_some_and(Snapshots::is_order) {
+            keep::begin_hold(&*store, archive, manifest.id, now()).await?;
+        }
         let digest = attempt.commit(&manifest).await?;
         fault::point("after-manifest");
         Ok((manifest, digest))

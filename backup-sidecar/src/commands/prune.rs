@@ -14,7 +14,6 @@ use archive::{
     retention::{self, Candidate, Fate, Policy, Verdict},
 };
 use futures::StreamExt;
-use jiff::Timestamp;
 
 use super::{OpenStore, reach};
 use crate::{
@@ -31,7 +30,7 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
         return Ok(());
     };
     let now = now();
-    set_kept(&opened, &mut found, &args, now).await?;
+    set_kept(&opened, &mut found, &args).await?;
     let read = catalogue::read_all(&opened.store, found.clone());
     let facts = |(listed, committed): (Listed, _)| {
         (
@@ -83,7 +82,6 @@ async fn set_kept(
     opened: &OpenStore,
     found: &mut [Listed],
     args: &PruneArgs,
-    now: Timestamp,
 ) -> anyhow::Result<()> {
     let keep = args.keep_ids.iter().map(|id| (id, true));
     for (id, is_kept) in keep.chain(args.unkeep_ids.iter().map(|id| (id, false))) {
@@ -98,7 +96,6 @@ async fn set_kept(
         }
         for one in found.iter_mut().filter(|one| one.id == id && one.archive == archive) {
             one.is_kept = is_kept;
-            one.wanted = one.wanted.or(is_kept.then_some(now));
         }
     }
     Ok(())

@@ -1,15 +1,15 @@
 //! Merges small pieces, deletes old ones, and finds out since when every revision can be had.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{
     Error,
     catalogue::{self, Listed},
+    keep,
     layout::{ArchivePath, BackupId},
     log::{self, Base, LONGEST, Run},
-    retention,
     store::Store,
 };
 use futures::StreamExt;
@@ -70,19 +70,39 @@ impl Keeper {
     }
 
     async fn look_after(&mut self) -> log::Result<()> {
-        let bases = self.bases().await?;
+        let listed = self.backups().await?;
         let runs = log::list(&*self.store, &self.archive).await?;
+        let before = now();
+        // A store that takes no writes still shows what can be had.
+        let present = log::now(&*self.store, &self.archive, before).await;
+        let base = |one| self.base(one, present.clone().unwrap_or(before));
+        let bases: Vec<_> = listed.iter().map(base).collect();
         self.state.set_reach(&log::holes(&runs, &bases));
         self.order_backup(&runs, &bases);
-        let before = now();
-        let present = log::now(&*self.store, &self.archive, before).await?;
+        let present = present?;
         self.state.set_clock_ahead(before.duration_since(present));
         log::expired(&runs, &bases, present, self.keep).delete(&*self.store, &self.archive).await?;
+        self.hold(&listed, log::staying(&runs, &bases, present, self.keep), present).await?;
         self.merge(&runs, present).await
     }
 
-    /// The backups that the log goes on from.
-    async fn bases(&mut self) -> archive::Result<Vec<Base>> {
+    /// Keeps earlier releases from deleting these backups, and the newest one, with which the log may begin later.
+    async fn hold(
+        &self,
+        listed: &[Listed],
+        mut staying: BTreeSet<BackupId>,
+        present: Timestamp,
+    ) -> archive::Result<()> {
+        staying.extend(listed.first().map(|newest| newest.id));
+        for one in listed {
+            keep::hold(&*self.store, one, one.is_kept || staying.contains(&one.id), present)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Lists the backups, and reads the manifests of new ones.
+    async fn backups(&mut self) -> archive::Result<Vec<Listed>> {
         let listed = catalogue::list(&*self.store, &self.archive).await?;
         self.compacted.retain(|id, _| listed.iter().any(|one| one.id == *id));
         let is_new = |one: &&Listed| !self.compacted.contains_key(&one.id);
@@ -97,11 +117,11 @@ impl Keeper {
                 Err(error) => return Err(error),
             }
         }
-        Ok(listed.iter().map(|one| self.base(one)).collect())
+        Ok(listed)
     }
 
     /// One whose manifest cannot be read counts as damaged.
-    fn base(&self, listed: &Listed) -> Base {
+    fn base(&self, listed: &Listed, present: Timestamp) -> Base {
         let compacted = self.compacted.get(&listed.id);
         Base {
             revision: listed.id.revision(),
@@ -110,8 +130,7 @@ impl Keeper {
             committed: listed.committed,
             is_sound: compacted.is_some() && listed.flaw(None).is_none(),
             // A restore that has begun with it may need the log after it.
-            is_read: !listed.is_kept
-                && listed.wanted.is_some_and(|time| now().duration_since(time) < retention::PIN),
+            is_read: listed.is_read(present),
         }
     }
 

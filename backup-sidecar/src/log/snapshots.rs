@@ -14,6 +14,11 @@ impl Snapshots {
         (Self(send), orders)
     }
 
+    /// Whether this is the ID of an order of the log.
+    pub(crate) fn is_order(id: &str) -> bool {
+        id.starts_with("log-")
+    }
+
     /// Orders a backup as soon as possible. The same name again is the same backup.
     pub(super) fn ask(&self, run: RunId) {
         self.order(format!("log-{run}"));

@@ -52,8 +52,9 @@ impl Followed {
     /// Puts a key and waits until the log has it. Gives the revision.
     pub async fn put(&self, key: &str, value: &str) -> i64 {
         let revision = self.client.put(key.as_bytes(), value.as_bytes()).await.unwrap();
-        let words = ["keys", "--at", &revision.to_string()];
-        let has_it = async || (self.archive.run(&words).await.code == Some(0)).then_some(());
+        // By `list`, since reading a backup keeps it from being pruned.
+        let end = format!(" to {revision}\n");
+        let has_it = async || self.archive.run(&["list"]).await.stdout.contains(&end).then_some(());
         until("the log has the put", has_it).await;
         revision
     }

@@ -78,7 +78,12 @@ impl Archive {
     }
 
     pub fn command(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_etcd-backup-sidecar"));
+        self.command_of(Path::new(env!("CARGO_BIN_EXE_etcd-backup-sidecar")), words)
+    }
+
+    /// Any program, with the store and its credentials in the environment.
+    pub fn command_of(&self, program: &Path, words: &[&str]) -> Command {
+        let mut command = Command::new(program);
         command
             .args(words)
             .env_clear()

@@ -24,6 +24,7 @@ mod logged;
 mod moments;
 mod pruning;
 mod put_back;
+mod released;
 mod source;
 mod taking;
 mod tls;

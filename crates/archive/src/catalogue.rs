@@ -17,6 +17,7 @@ use crate::{
     key::Key,
     layout::{ArchivePath, BackupId, FOR_GOOD, Kind, ObjectPath, VERSION},
     manifest::Manifest,
+    retention::PIN,
     store::{Entry, Span, Store},
 };
 
@@ -57,6 +58,11 @@ pub struct Listed {
 }
 
 impl Listed {
+    /// Whether a client has read it within [`PIN`]. `now` is the present time of the store.
+    pub fn is_read(&self, now: Timestamp) -> bool {
+        self.wanted.is_some_and(|time| now.duration_since(time) < PIN)
+    }
+
     /// Why the backup counts as damaged, as far as the list shows it. A restore uses such a backup only if its ID
     /// is given, and retention does not count it as a good one. `said` is the size of the data in the manifest.
     pub fn flaw(&self, said: Option<u64>) -> Option<String> {
@@ -168,7 +174,8 @@ impl Folder {
         };
         let verified = last(|kind| if let Kind::Verified(time) = kind { Some(time) } else { None });
         let damaged = last(|kind| if let Kind::Damaged(time) = kind { Some(time) } else { None });
-        let asked = others().filter(|(kind, _)| matches!(kind, Kind::Wanted(_)));
+        let asked =
+            others().filter(|(kind, _)| matches!(kind, Kind::Wanted(time) if *time != FOR_GOOD));
         let wanted = asked.map(|(_, entry)| entry.modified).max();
         let is_kept = others().any(|(kind, _)| *kind == Kind::Wanted(FOR_GOOD));
         let manifests = self.entries.len().saturating_sub(others().count());

@@ -1,16 +1,19 @@
 //! Keeps a backup for good: retention does not delete it before a person ends that.
 //!
-//! The note `wanted-99990101T000000Z.json` records it, like those that readers leave. Earlier releases do not know that
-//! time and keep a backup for a day after its newest note. So pruning writes a new note twice a day.
+//! The note `wanted-99990101T000000Z.json` records it, like those that readers leave.
+//!
+//! Earlier releases know neither that time nor change logs, but keep a backup for a day after its newest note. So what they
+//! must not delete gets a note of the year 9998, which is replaced every hour and means nothing to this release.
 
 use bytes::Bytes;
 use jiff::Timestamp;
 
 use crate::{
-    catalogue::{self, Listed, WANTED},
+    catalogue::{Listed, WANTED},
     error::Result,
-    layout::{ArchivePath, BackupId, FOR_GOOD, Kind, ObjectPath},
-    retention,
+    key::Key,
+    layout::{ArchivePath, BackupId, FOR_GOOD, HELD, Kind, ObjectPath},
+    log,
     store::Store,
 };
 
@@ -29,30 +32,40 @@ pub async fn end(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Resu
     store.delete(&archive.wanted(id, FOR_GOOD)?).await
 }
 
-/// Replaces the note for earlier releases if it will soon be too old. `now` is the present time of the store.
-pub(crate) async fn renew(store: &dyn Store, one: &Listed, now: Timestamp) -> Result<()> {
-    let is_young = |noted: Timestamp| now.duration_since(noted) < retention::PIN / 2;
-    if !one.is_kept || one.wanted.is_some_and(is_young) {
-        return Ok(());
+/// Renews the note that keeps earlier releases from deleting the backup, or removes it.
+pub async fn hold(store: &dyn Store, one: &Listed, is_held: bool, now: Timestamp) -> Result<()> {
+    let new = note(&one.archive, one.id, now)?;
+    if is_held && !one.others.contains(&new) {
+        begin_hold(store, &one.archive, one.id, now).await?;
     }
-    catalogue::want(store, &one.archive, one.id, now).await?;
-    let new = one.archive.wanted(one.id, now)?;
-    for key in one.others.iter().filter(|key| **key != new) {
-        let kind = ObjectPath::parse(key).map(|path| path.kind);
-        if matches!(kind, Some(Kind::Wanted(time)) if time != FOR_GOOD) {
-            store.delete(key).await?;
-        }
-    }
-    Ok(())
+    let is_note = |key: &Key| ObjectPath::parse(key).is_some_and(|path| path.kind == Kind::Held);
+    let old = one.others.iter().filter(|key| is_note(key) && !(is_held && **key == new));
+    log::delete(store, &old.cloned().collect::<Vec<_>>()).await
+}
+
+/// Keeps earlier releases from deleting a new backup for a day.
+pub async fn begin_hold(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    id: BackupId,
+    now: Timestamp,
+) -> Result<()> {
+    store.put_if_absent(&note(archive, id, now)?, Bytes::from_static(WANTED), None).await.map(drop)
+}
+
+/// Objects are written once, so each hour has a name of its own.
+fn note(archive: &ArchivePath, id: BackupId, now: Timestamp) -> Result<Key> {
+    let time = Timestamp::from_second(HELD.as_second() + now.as_second() / 3600);
+    archive.wanted(id, time.unwrap_or(HELD))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        catalogue::fixture,
+        catalogue::{self, fixture},
         prune,
-        retention::{Fate, Policy},
+        retention::{self, Fate, Policy},
         store::objects::Objects,
     };
 
@@ -99,29 +112,28 @@ mod tests {
         assert_eq!(error.reason(), "NotFound");
     }
 
-    /// Earlier releases look at the newest note alone. The time of a file can be changed, so this test uses files.
     #[tokio::test]
     async fn pruning_renews_the_note_that_earlier_releases_go_by() {
-        let folder = tempfile::tempdir().unwrap();
-        let timeouts = crate::store::Timeouts::default();
-        let store = crate::store::files::Files::open(folder.path(), timeouts).await.unwrap();
+        let store = Objects::memory();
         let id = fixture::store(&store, 5, "10:00:00").await;
         begin(&store, &fixture::archive(), id).await.unwrap();
-        let begun = listed(&store).await[0].wanted.unwrap();
-        let now = fixture::at("12:00:00");
-        catalogue::want(&store, &fixture::archive(), id, now).await.unwrap();
-        for hours in [11, 13] {
-            let age = std::time::Duration::from_hours(hours);
-            for key in &listed(&store).await[0].others {
-                let path = folder.path().join(key.as_str());
-                let file = std::fs::File::options().write(true).open(path).unwrap();
-                file.set_modified(std::time::SystemTime::from(begun) - age).unwrap();
-            }
-            let all = listed(&store).await;
-            assert_eq!(prune::pinned(&store, &all, now).await.unwrap(), [id].into());
-            let renewed = listed(&store).await[0].clone();
-            assert_eq!(renewed.wanted.unwrap() >= begun, hours > 12, "{hours}");
-            assert!(renewed.is_kept && renewed.others.len() == 4, "{:?}", renewed.others);
+        begin_hold(&store, &fixture::archive(), id, Timestamp::UNIX_EPOCH).await.unwrap();
+        let before = listed(&store).await;
+        assert_eq!(prune::pinned(&store, &before, id.start()).await.unwrap(), [id].into());
+        let after = listed(&store).await;
+        assert_ne!(after[0].others, before[0].others);
+        assert!(after[0].is_kept && after[0].others.len() == 4, "{:?}", after[0].others);
+        assert_eq!(after[0].wanted, None, "no client reads it");
+    }
+
+    #[tokio::test]
+    async fn the_note_for_earlier_releases_keeps_nothing_in_this_one() {
+        let (store, now) = (Objects::memory(), fixture::at("12:00:00"));
+        fixture::store(&store, 5, "10:00:00").await;
+        fixture::store(&store, 9, "11:00:00").await;
+        for (is_held, notes) in [(true, 1), (true, 1), (false, 0)] {
+            hold(&store, &listed(&store).await[1], is_held, now).await.unwrap();
+            assert_eq!(judged(&store, now).await, (notes, false));
         }
     }
 }

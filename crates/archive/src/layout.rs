@@ -37,6 +37,8 @@ pub const DATA: &str = "data.db.gz";
 pub const LATEST: &str = "latest";
 /// The time in the name of the note that keeps a backup for good, see [`crate::keep`].
 pub(crate) const FOR_GOOD: Timestamp = Timestamp::constant(253_370_764_800, 0);
+/// Times from here to [`FOR_GOOD`] name the notes for earlier releases: the year 9998.
+pub(crate) const HELD: Timestamp = Timestamp::constant(253_339_228_800, 0);
 /// The object that reserves a folder for one writer.
 pub const ATTEMPT: &str = "attempt.json";
 
@@ -220,6 +222,8 @@ pub(crate) enum Kind {
     Verified(Timestamp),
     Damaged(Timestamp),
     Wanted(Timestamp),
+    /// Earlier releases take it for [`Self::Wanted`], see [`crate::keep`].
+    Held,
     Removing(Timestamp),
     /// Written by a later version, or by hand.
     Unknown,
@@ -257,7 +261,10 @@ impl Kind {
             }
             "verified" => time::parse(number).map(Self::Verified),
             "damaged" => time::parse(number).map(Self::Damaged),
-            "wanted" => time::parse(number).map(Self::Wanted),
+            "wanted" => match time::parse(number)? {
+                time if (HELD..FOR_GOOD).contains(&time) => Some(Self::Held),
+                time => Some(Self::Wanted(time)),
+            },
             "removing" => time::parse(number).map(Self::Removing),
             _ => None,
         }

@@ -59,7 +59,7 @@ pub use name::{PieceName, RunId, folder};
 pub use path::{Step, path, tip};
 pub use piece::PieceReader;
 pub use reader::{Opened, Reader};
-pub use retention::{Base, Expired, Hole, LONGEST, Reach, expired, first, holes, needed};
+pub use retention::{Base, Expired, Hole, LONGEST, Reach, expired, first, holes, needed, staying};
 pub use run::{Place, RunInfo};
 pub use writer::{Piece, Writer, compress};
 

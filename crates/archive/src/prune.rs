@@ -48,11 +48,11 @@ pub async fn pinned(
     backups: &[Listed],
     now: Timestamp,
 ) -> Result<BTreeSet<BackupId>> {
-    let read = backups.iter().find(|one| one.wanted.is_some());
+    let read = backups.iter().find(|one| one.is_kept || one.wanted.is_some());
     let Some(read) = read else { return Ok(BTreeSet::new()) };
     let now = clock::now(store, &read.archive.backup(read.id.start())?, now).await?;
-    for one in backups {
-        keep::renew(store, one, now).await?;
+    for one in backups.iter().filter(|one| one.is_kept) {
+        keep::hold(store, one, true, now).await?;
     }
     Ok(retention::pinned(backups, now))
 }
@@ -104,10 +104,10 @@ async fn find(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Result<
     found.map(|found| Ok((archive.manifest(id)?, found))).transpose()
 }
 
-/// Lists a backup again. Fails if a client has begun to read it meanwhile.
+/// Lists a backup again. Fails if a client has begun to read or to keep it meanwhile.
 async fn find_unread(store: &dyn Store, judged: &Listed) -> Result<Option<Found>> {
     match find(store, &judged.archive, judged.id).await? {
-        Some((_, now)) if now.wanted > judged.wanted => {
+        Some((_, now)) if now.is_kept && !judged.is_kept || now.wanted > judged.wanted => {
             Err(Error::Locked(format!("the backup {}, which a client reads,", judged.id)))
         }
         there => Ok(there),

@@ -72,8 +72,7 @@ impl Candidate {
 /// The pinned backups: those that a client has read within [`PIN`] or that are kept for good. `now` is the present time
 /// of the store.
 pub fn pinned(backups: &[Listed], now: Timestamp) -> BTreeSet<BackupId> {
-    let is_recent = |time: Timestamp| now.duration_since(time) < PIN;
-    let pinned = backups.iter().filter(|one| one.is_kept || one.wanted.is_some_and(is_recent));
+    let pinned = backups.iter().filter(|one| one.is_kept || one.is_read(now));
     pinned.map(|one| one.id).collect()
 }
 

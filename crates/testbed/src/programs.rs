@@ -41,6 +41,13 @@ impl Version {
     }
 }
 
+/// A program of the release before. Panics with instructions if it is missing.
+pub fn released(name: &str) -> PathBuf {
+    let path = cache().join("release-dbf227e").join(name);
+    assert!(path.is_file(), "{} is missing: run `cargo xtask test --all`", path.display());
+    path
+}
+
 /// The project's folder in the user's cache.
 pub(crate) fn cache() -> PathBuf {
     let cache = std::env::var_os("XDG_CACHE_HOME")

@@ -21,6 +21,7 @@ pub(crate) mod network;
 mod original;
 mod program;
 mod refused;
+mod released;
 mod s3;
 mod sidecar;
 mod space;

@@ -96,3 +96,22 @@ async fn what_no_backup_needs_goes_when_its_time_is_over() {
     assert!(path(&runs, 30, 40).is_ok() && path(&runs, 28, 40).is_err(), "{runs:?}");
     assert_eq!(catalogue::list(&*store, &archive()).await.unwrap().len(), 2);
 }
+
+/// A clone that loses its members before its own first backup is restored a second time.
+#[tokio::test]
+async fn a_restore_keeps_the_log_after_a_kept_backup_and_keeping_alone_does_not() {
+    for is_read in [true, false] {
+        let store = Arc::new(Objects::memory());
+        write(&*store, 40).await;
+        back_up(&*store, 20, 19).await;
+        let id = catalogue::list(&*store, &archive()).await.unwrap()[0].id;
+        back_up(&*store, 30, 9).await;
+        keep::begin(&*store, &archive(), id).await.unwrap();
+        if is_read {
+            catalogue::want(&*store, &archive(), id, now()).await.unwrap();
+        }
+        keeper(&store, SignedDuration::ZERO).0.look_after().await.unwrap();
+        let runs = log::list(&*store, &archive()).await.unwrap();
+        assert_eq!(path(&runs, 20, 30).is_ok(), is_read);
+    }
+}

@@ -46,10 +46,7 @@ impl ClusterArchive {
         });
         let bases: Vec<Base> = bases.collect();
         let runs = log::list(&*self.store, &self.path).await?;
-        let stretches = log::holes(&runs, &bases).stretches;
-        let begins = stretches.iter().flat_map(|stretch| &stretch.begins);
-        let needed = log::needed(&bases, now, keep);
-        let all = needed.iter().chain(begins);
-        Ok(all.map(|base| BackupId::new(base.revision, base.start)).collect())
+        let now = log::now(&*self.store, &self.path, now).await?;
+        Ok(log::staying(&runs, &bases, now, keep))
     }
 }

@@ -1,5 +1,7 @@
 //! Which pieces go, and since when every revision can be had: pure functions of lists.
 
+use std::collections::BTreeSet;
+
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
@@ -7,7 +9,9 @@ use super::{
     name::{PieceName, RunId},
     path::{Step, lineage, reach},
 };
-use crate::{catalogue, catalogue::Committed, error::Result, retention::Candidate};
+use crate::{
+    catalogue, catalogue::Committed, error::Result, layout::BackupId, retention::Candidate,
+};
 
 mod stretches;
 
@@ -126,6 +130,19 @@ pub fn needed(bases: &[Base], now: Timestamp, keep: SignedDuration) -> Vec<Base>
         last = *base;
     }
     needed
+}
+
+/// The backups without which the log would not lead to every revision of the time that is kept, or to all that it leads to
+/// now. `now` is the present time of the store.
+pub fn staying(
+    runs: &[Run],
+    bases: &[Base],
+    now: Timestamp,
+    keep: SignedDuration,
+) -> BTreeSet<BackupId> {
+    let begins = stretches::find(runs, bases).into_iter().flat_map(|stretch| stretch.begins);
+    let all = begins.chain(needed(bases, now, keep));
+    all.map(|base| BackupId::new(base.revision, base.start)).collect()
 }
 
 /// Whether the backup has all that is in the piece. Of an earlier history, with higher revisions, only the time tells.
