@@ -1,6 +1,6 @@
 //! One member whose change log is written, for tests that use the commands alone.
 
-use std::{fs::File, path::PathBuf, time::Duration};
+use std::path::PathBuf;
 
 use archive::log::PieceName;
 use etcd::MemberClient;
@@ -72,13 +72,5 @@ impl Followed {
             name.is_ok_and(|name| (name.first..=name.last).contains(&revision.unsigned_abs()))
         };
         self.archive.files().into_iter().filter(has_it).collect()
-    }
-
-    /// Makes all files of the archive older.
-    pub fn age(&self, hours: u64) {
-        for file in self.archive.files() {
-            let then = file.metadata().unwrap().modified().unwrap() - Duration::from_hours(hours);
-            File::open(file).unwrap().set_modified(then).unwrap();
-        }
     }
 }

@@ -3,6 +3,7 @@
 use std::{
     path::{Path, PathBuf},
     process::{Output, Stdio},
+    time::Duration,
 };
 
 use archive::manifest::Manifest;
@@ -66,6 +67,14 @@ impl Archive {
     /// All files of an archive in a folder.
     pub fn files(&self) -> Vec<PathBuf> {
         files_below(&self.folder.path().join("v1"))
+    }
+
+    /// Makes all files of an archive in a folder older.
+    pub fn age(&self, hours: u64) {
+        for file in self.files() {
+            let then = file.metadata().unwrap().modified().unwrap() - Duration::from_hours(hours);
+            std::fs::File::open(file).unwrap().set_modified(then).unwrap();
+        }
     }
 
     /// The one file whose name begins so.

@@ -36,12 +36,12 @@ async fn killed_within_a_merge_nothing_is_lost_and_the_small_pieces_go_later() {
     let (first, second) = (log.put("/fig", "a").await, log.put("/plum", "b").await);
     stop(child).await;
     // The pieces of another process are merged when it has written none for a while.
-    log.age(1);
+    log.archive.age(1);
     die_at(&log, "mid-merge").await;
     assert_eq!(log.pieces(first).len(), 2);
     log.check(second).await;
 
-    log.age(1);
+    log.archive.age(1);
     let _child = log.command().spawn().unwrap();
     until("one piece has both", async || (log.pieces(first) == log.pieces(second)).then_some(()))
         .await;

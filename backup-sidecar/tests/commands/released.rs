@@ -81,7 +81,7 @@ async fn while_the_log_is_written_its_backups_stay_for_more_than_a_day() {
     for note in notes() {
         std::fs::rename(&note, note.with_file_name("wanted-99980101T000000Z.json")).unwrap();
     }
-    log.age(48);
+    log.archive.age(48);
     let stale = notes();
     let _child = log.command().arg("--keep=72h").spawn().unwrap();
     until("the notes are replaced", async || stale.iter().all(|it| !it.exists()).then_some(()))

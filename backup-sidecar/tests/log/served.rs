@@ -76,3 +76,24 @@ async fn without_the_policy_there_is_no_watch_and_no_log() {
     assert!(!site.metrics().await.contains("etcd_backup_log_"));
     running.stop().await;
 }
+
+#[tokio::test]
+async fn a_day_after_it_has_left_the_policy_the_log_is_deleted() {
+    let cluster = Cluster::start(Version::V3_6, 1).await;
+    let archive = Archive::in_a_folder();
+    let site = Site::of(&cluster, &archive, 3600, 5);
+    site.change("policy", json!({"backupIntervalInSecond": 3600, "changeLog": {}}));
+    let running = site.start(&archive, &[]).await;
+    until("a piece is stored", async || site.status().await.log?.until).await;
+    until("a backup is taken", async || site.backups().await.pop()).await;
+    running.stop().await;
+
+    archive.age(25);
+    site.change("policy", json!({"backupIntervalInSecond": 3600}));
+    let running = site.start(&archive, &[]).await;
+
+    let has_log = || archive.files().iter().any(|file| file.to_str().unwrap().contains("/log/"));
+    until("the log is deleted", async || (!has_log()).then_some(())).await;
+    assert!(!site.backups().await.is_empty());
+    running.stop().await;
+}

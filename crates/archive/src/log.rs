@@ -56,10 +56,12 @@ pub use entry::{Auth, Change, Entry, Lease, Mark, Row};
 pub use error::{Error, Result};
 pub use list::{Listed, Run, list, now};
 pub use name::{PieceName, RunId, folder};
-pub use path::{Step, path, tip};
+pub use path::{Step, origin, path, tip};
 pub use piece::PieceReader;
 pub use reader::{Opened, Reader};
-pub use retention::{Base, Expired, Hole, LONGEST, Reach, expired, first, holes, needed, staying};
+pub use retention::{
+    Base, Expired, Hole, LONGEST, Reach, discontinued, expired, first, holes, needed, staying,
+};
 pub use run::{Place, RunInfo};
 pub use writer::{Piece, Writer, compress};
 

@@ -64,7 +64,11 @@ impl ClusterArchive {
             let unwanted = verdicts.iter().filter(|verdict| verdict.fate == Fate::Delete);
             let unwanted: BTreeSet<_> = unwanted.map(|one| one.id).collect();
             let backups: Vec<_> = listed.iter().filter(|one| unwanted.contains(&one.id)).collect();
-            Ok(prune::delete_all(&*self.store, &backups).await)
+            let pruned = prune::delete_all(&*self.store, &backups).await;
+            if log.is_none() {
+                self.delete_discontinued_log(&listed, now).await?;
+            }
+            Ok(pruned)
         })
         .await
     }

@@ -36,17 +36,36 @@ impl ClusterArchive {
         now: Timestamp,
         keep: SignedDuration,
     ) -> Result<BTreeSet<BackupId>> {
-        let bases = listed.iter().map(|one| Base {
+        let runs = log::list(&*self.store, &self.path).await?;
+        let now = log::now(&*self.store, &self.path, now).await?;
+        Ok(log::staying(&runs, &self.bases(listed, now), now, keep))
+    }
+
+    /// Deletes a log that the policy does not have any more, when its time is over.
+    pub(super) async fn delete_discontinued_log(
+        &self,
+        listed: &[Listed],
+        now: Timestamp,
+    ) -> Result<()> {
+        let runs = log::list(&*self.store, &self.path).await?;
+        if runs.is_empty() {
+            return Ok(());
+        }
+        let now = log::now(&*self.store, &self.path, now).await?;
+        log::discontinued(&runs, &self.bases(listed, now), now)
+            .delete(&*self.store, &self.path)
+            .await
+    }
+
+    fn bases(&self, listed: &[Listed], now: Timestamp) -> Vec<Base> {
+        let base = |one: &Listed| Base {
             revision: one.id.revision(),
             compacted: one.id.revision(),
             start: one.id.start(),
             committed: one.committed,
             is_sound: !self.candidate(one).is_damaged,
-            is_read: false,
-        });
-        let bases: Vec<Base> = bases.collect();
-        let runs = log::list(&*self.store, &self.path).await?;
-        let now = log::now(&*self.store, &self.path, now).await?;
-        Ok(log::staying(&runs, &bases, now, keep))
+            is_read: one.is_read(now),
+        };
+        listed.iter().map(base).collect()
     }
 }

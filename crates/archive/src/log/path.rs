@@ -70,6 +70,16 @@ pub(super) fn lineage(runs: &[Run], run: &Run) -> Vec<Step> {
     steps
 }
 
+/// The run with which the chain of this one begins, as far back as that is known. Runs with the same origin have one history.
+pub fn origin(runs: &[Run], run: RunId) -> RunId {
+    let before = |id: &RunId| {
+        let run = runs.iter().find(|run| run.id == *id)?;
+        Some(run.info.as_ref()?.continues.as_ref()?.run)
+    };
+    // Runs may name each other.
+    std::iter::successors(Some(run), before).take(runs.len() + 1).last().unwrap_or(run)
+}
+
 fn own(run: &Run) -> impl Iterator<Item = Step> {
     let steps = run.pieces.iter().map(|listed| Step { piece: listed.name, run: run.id });
     steps.filter(|step| !step.piece.is_empty())

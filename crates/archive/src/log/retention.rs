@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     list::{Listed, Run},
     name::{PieceName, RunId},
-    path::{Step, lineage, reach},
+    path::{Step, lineage, origin, reach},
 };
 use crate::{
     catalogue, catalogue::Committed, error::Result, layout::BackupId, retention::Candidate,
@@ -17,8 +17,8 @@ mod stretches;
 
 pub use stretches::Stretch;
 
-/// A piece has changes of at most so long after its last mark.
-const MARGIN: SignedDuration = SignedDuration::from_mins(10);
+/// How long a log stays that is not written any more.
+const DISCONTINUED: SignedDuration = SignedDuration::from_hours(24);
 
 /// A restore shall not have to read more revisions of a log.
 pub const LONGEST: u64 = 5_000_000;
@@ -84,15 +84,18 @@ pub struct Expired {
 pub fn expired(runs: &[Run], bases: &[Base], now: Timestamp, keep: SignedDuration) -> Expired {
     let border = now.checked_sub(keep).unwrap_or(Timestamp::MIN);
     let (first, newest) = (first(bases, border), newest(runs));
-    let is_over = |listed: &Listed| {
+    let current = first.map(|base| current(runs, &base)).unwrap_or_default();
+    let is_over = |listed: &Listed, has_ended: bool| {
         let piece = &listed.name;
+        let is_in = |base: Base| piece.last <= base.revision && listed.modified < base.committed;
         listed.modified < border
-            && first.is_none_or(|base| is_before(piece, &base))
+            && (has_ended || first.is_none_or(is_in))
             && !bases.iter().any(|base| base.is_read && follows(piece, base, bases))
     };
     let mut expired = Expired::default();
     for run in runs {
-        let over = run.pieces.iter().filter(|listed| is_over(listed));
+        let has_ended = !current.contains(&origin(runs, run.id));
+        let over = run.pieces.iter().filter(|listed| is_over(listed, has_ended));
         let over = over.map(|listed| Step { piece: listed.name, run: run.id });
         let over: Vec<_> = over.filter(|step| Some(*step) != newest).collect();
         let is_last = runs.last().is_some_and(|last| last.id == run.id);
@@ -145,10 +148,27 @@ pub fn staying(
     all.map(|base| BackupId::new(base.revision, base.start)).collect()
 }
 
-/// Whether the backup has all that is in the piece. Of an earlier history, with higher revisions, only the time tells.
-fn is_before(piece: &PieceName, base: &Base) -> bool {
-    let age = base.start.duration_since(piece.time);
-    age.is_positive() && (piece.last <= base.revision || age > MARGIN)
+/// The whole log, if nothing was written for a day, no restore reads it, and a sound backup is as new. Otherwise nothing.
+/// `now` is the present time of the store.
+pub fn discontinued(runs: &[Run], bases: &[Base], now: Timestamp) -> Expired {
+    let all = || runs.iter().flat_map(|run| run.pieces.iter().map(|listed| (run.id, listed)));
+    let written =
+        |run: &Run| run.pieces.iter().map(|it| it.modified).max().unwrap_or(run.id.start());
+    let is_old = runs.iter().map(written).all(|time| now.duration_since(time) > DISCONTINUED);
+    let end = newest(runs).map_or(0, |step| step.piece.last);
+    let is_backed_up = bases.iter().any(|base| base.is_sound && base.revision >= end);
+    if !is_old || !is_backed_up || bases.iter().any(|base| base.is_read) {
+        return Expired::default();
+    }
+    let pieces = all().map(|(run, listed)| Step { piece: listed.name, run }).collect();
+    Expired { pieces, runs: runs.iter().map(|run| run.id).collect() }
+}
+
+/// The origins of the runs that may lead on from this backup. The others ended before it by the clock of the store, and may
+/// have higher revisions of an earlier history.
+fn current(runs: &[Run], base: &Base) -> BTreeSet<RunId> {
+    let later = runs.iter().filter(|run| run.pieces.iter().any(|it| it.modified >= base.committed));
+    later.chain(runs.last()).map(|run| origin(runs, run.id)).collect()
 }
 
 /// Whether the piece leads from this backup to the next sound one.

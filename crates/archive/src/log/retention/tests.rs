@@ -69,6 +69,39 @@ fn the_log_begins_with_the_newest_backup_from_before_the_time_that_is_kept() {
 }
 
 #[test]
+fn the_clock_of_the_pod_that_took_a_backup_does_not_count() {
+    let (runs, exact) = ([run(1, 0..200, None)], base(100, 0));
+    for start in [at(130), at(70)] {
+        let found = expired(&runs, &[Base { start, ..exact }], at(200), HOUR);
+        assert_eq!(found, expired(&runs, &[exact], at(200), HOUR));
+    }
+}
+
+#[test]
+fn an_earlier_history_goes_although_its_revisions_are_higher() {
+    let mut earlier = run(1, 0..50, None);
+    for Listed { name, .. } in &mut earlier.pieces {
+        (name.first, name.last) = (name.first + 9000, name.last + 9000);
+    }
+    let runs = [earlier, run(2, 60..200, None)];
+    assert_eq!(expired(&runs, &[base(100, 0)], at(200), HOUR).runs, [runs[0].id]);
+}
+
+#[test]
+fn a_discontinued_log_goes_after_a_day_unless_it_is_read_or_the_only_copy() {
+    let (runs, later) = ([run(1, 0..10, None)], base(20, 0));
+    assert_eq!(left(&runs, &discontinued(&runs, &[later], at(1451))), []);
+    for (base, minute) in [
+        (later, 1450),
+        (base(5, 0), 1451),
+        (Base { is_read: true, ..later }, 1451),
+        (Base { is_sound: false, ..later }, 1451),
+    ] {
+        assert_eq!(discontinued(&runs, &[base], at(minute)), Expired::default(), "{base:?}");
+    }
+}
+
+#[test]
 fn a_damaged_backup_is_no_beginning() {
     let runs = [run(1, 0..200, None)];
     let damaged = Base { is_sound: false, ..base(100, 0) };
