@@ -137,13 +137,9 @@ pub(crate) struct EtcdArgs {
     pub user: UserArgs,
 }
 
+/// Names the archive that is written.
 #[derive(Debug, clap::Args)]
-pub(crate) struct OnceArgs {
-    #[command(flatten)]
-    pub etcd: EtcdArgs,
-    #[command(flatten)]
-    pub store: StoreArgs,
-
+pub(crate) struct OwnerArgs {
     /// The name of the cluster in the store
     #[arg(long, value_name = "NAME", env = "ETCD_BACKUP_CLUSTER", value_parser = credentials::argument)]
     pub cluster: String,
@@ -156,6 +152,16 @@ pub(crate) struct OnceArgs {
     /// The UID of the Cluster object. Absent: made of etcd's cluster ID
     #[arg(long, value_name = "UID", env = "ETCD_BACKUP_UID", value_parser = credentials::argument)]
     pub uid: Option<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct OnceArgs {
+    #[command(flatten)]
+    pub etcd: EtcdArgs,
+    #[command(flatten)]
+    pub store: StoreArgs,
+    #[command(flatten)]
+    pub owner: OwnerArgs,
 
     /// The reason; `before-recovery` and `final` also back up a single surviving member without quorum,
     /// `scheduled` stores nothing if nothing has changed since the last backup

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use api::sidecar::{SidecarConfig, paths};
 use archive::{
     layout::{ArchivePath, BackupId},
     location::Location,
@@ -11,7 +12,7 @@ use archive::{
 use etcd::{Tls, TlsError, User};
 use thiserror::Error;
 
-use crate::args::{EtcdArgs, KeepArgs, ReasonArg};
+use crate::args::{EtcdArgs, KeepArgs, OwnerArgs, ReasonArg};
 use crate::serve::Problem;
 
 /// The folder in which kubeadm puts the certificates of etcd.
@@ -41,6 +42,20 @@ pub(crate) struct Members {
 }
 
 impl Members {
+    /// The members of a sidecar's cluster. The operator mounts certificates if its clients need them.
+    pub fn of_sidecar(config: &SidecarConfig, user: Option<User>) -> Self {
+        let [authorities, chain, key] =
+            ["ca.crt", "tls.crt", "tls.key"].map(|name| Path::new(paths::ETCD_TLS).join(name));
+        let own = chain.exists().then_some((chain, key));
+        Self {
+            endpoints: config.endpoints.clone(),
+            tls: authorities.exists().then_some(TlsFiles { authorities, own }),
+            user,
+            user_folder: Some(PathBuf::from(paths::ETCD_USER)),
+            server_name: config.etcd_server_name.clone(),
+        }
+    }
+
     /// Reads the user from the folder if none is given.
     pub fn user(&self) -> Result<Option<User>, Problem> {
         let Some(folder) = self.user_folder.as_ref().filter(|_| self.user.is_none()) else {
@@ -145,6 +160,14 @@ pub(crate) enum Owner {
         /// The name under which the backups are kept.
         cluster: String,
     },
+}
+
+impl TryFrom<OwnerArgs> for Owner {
+    type Error = Usage;
+
+    fn try_from(args: OwnerArgs) -> Result<Self, Usage> {
+        Self::new(&args.namespace, &args.cluster, args.uid.as_deref())
+    }
 }
 
 impl Owner {

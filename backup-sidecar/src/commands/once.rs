@@ -26,7 +26,7 @@ use crate::{
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
-    let owner = Owner::new(&args.namespace, &args.cluster, args.uid.as_deref())?;
+    let owner = Owner::try_from(args.owner)?;
     let members = Members::try_from(args.etcd)?;
     let is_tls = members.tls.is_some();
     let member = args.member.map(|url| client_url("--member", &url, is_tls)).transpose()?;

@@ -1,9 +1,9 @@
 //! `serve`: runs the sidecar of a cluster.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use api::sidecar::{SidecarConfig, paths};
+use api::sidecar::SidecarConfig;
 use archive::layout::ArchivePath;
 use etcd::User;
 use tokio_util::sync::CancellationToken;
@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     backup::EtcdBackup,
     cluster_info::ClusterInfoSource,
-    config::{Members, Owner, TlsFiles, Usage},
+    config::{Members, Owner, Usage},
     pipeline::Rate,
     serve::{self, BackupRunner, ServeArgs, ServeError},
 };
@@ -36,13 +36,7 @@ fn runner(
     let archive = ArchivePath::new(&cluster.namespace, &cluster.name, &cluster.uid)?;
     let location = crate::config::location(&config.store)?;
     Ok(Arc::new(EtcdBackup {
-        members: Members {
-            endpoints: config.endpoints.clone(),
-            tls: certificates(),
-            user,
-            user_folder: Some(PathBuf::from(paths::ETCD_USER)),
-            server_name: config.etcd_server_name.clone(),
-        },
+        members: Members::of_sidecar(config, user),
         owner: Owner::Known(archive),
         cluster_info: ClusterInfoSource::ConfigFile { path: config_file, initial: config.into() },
         lock: location.lock(),
@@ -50,15 +44,4 @@ fn runner(
         // Never cancelled: the scheduler drops the future of a backup that it aborts.
         stop: CancellationToken::new(),
     }))
-}
-
-/// The operator mounts this Secret if clients of the cluster need certificates.
-fn certificates() -> Option<TlsFiles> {
-    let folder = Path::new(paths::ETCD_TLS);
-    let authorities = folder.join("ca.crt");
-    let own = [folder.join("tls.crt"), folder.join("tls.key")];
-    authorities.exists().then(|| {
-        let [chain, key] = own;
-        TlsFiles { authorities, own: chain.exists().then_some((chain, key)) }
-    })
 }

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ChangeLog, Limits, Settings, Snapshots, members::find};
 use crate::{
-    args::{EtcdArgs, StoreArgs},
+    args::{EtcdArgs, OwnerArgs, StoreArgs},
     backup::EtcdBackup,
     cluster_info::ClusterInfoSource,
     config::{self, Members, Owner},
@@ -33,19 +33,8 @@ pub(crate) struct FollowArgs {
     pub etcd: EtcdArgs,
     #[command(flatten)]
     pub store: StoreArgs,
-
-    /// The name of the cluster in the store
-    #[arg(long, value_name = "NAME", env = "ETCD_BACKUP_CLUSTER", value_parser = credentials::argument)]
-    pub cluster: String,
-
-    /// The cluster's Kubernetes namespace; _ outside Kubernetes
-    #[arg(long, value_name = "NAMESPACE", env = "ETCD_BACKUP_NAMESPACE", value_parser = credentials::argument,
-          default_value = archive::layout::OUTSIDE_KUBERNETES)]
-    pub namespace: String,
-
-    /// The UID of the Cluster object. Absent: made of etcd's cluster ID
-    #[arg(long, value_name = "UID", env = "ETCD_BACKUP_UID", value_parser = credentials::argument)]
-    pub uid: Option<String>,
+    #[command(flatten)]
+    pub owner: OwnerArgs,
 
     /// What may be lost at most when nothing is left but the store
     #[arg(long, value_name = "TIME", default_value = "2s")]
@@ -62,7 +51,7 @@ pub(crate) struct FollowArgs {
 
 /// Runs until it is stopped, and stores what has come by then.
 pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
-    let owner = Owner::new(&args.namespace, &args.cluster, args.uid.as_deref())?;
+    let owner = Owner::try_from(args.owner)?;
     let members = Members::try_from(args.etcd)?;
     let location = config::location(&args.store.store)?;
     let mut signals = telemetry::StopSignals::new()?;

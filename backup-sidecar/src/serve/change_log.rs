@@ -4,12 +4,10 @@
 //! archive is deleted.
 
 use std::future::pending;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use api::sidecar::{BackupOrder, SidecarConfig, paths};
+use api::sidecar::{BackupOrder, SidecarConfig};
 use archive::layout::ArchivePath;
-use etcd::User;
 use jiff::SignedDuration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
@@ -19,7 +17,7 @@ use super::options::ServeArgs;
 use super::scheduler::{Command, SharedState};
 use super::settings::ChangeLogPolicy;
 use crate::cluster_info::ClusterInfoSource;
-use crate::config::{Members, TlsFiles};
+use crate::config::Members;
 use crate::log::{ChangeLog, Limits, Settings, Snapshots, Work};
 
 /// How often it is looked whether the scheduler has opened the store.
@@ -65,13 +63,7 @@ pub(super) fn settings(
     policy: ChangeLogPolicy,
 ) -> anyhow::Result<Settings> {
     Ok(Settings {
-        members: Members {
-            endpoints: config.endpoints.clone(),
-            tls: certificates(),
-            user: Option::<User>::try_from(args.user.clone())?,
-            user_folder: Some(PathBuf::from(paths::ETCD_USER)),
-            server_name: config.etcd_server_name.clone(),
-        },
+        members: Members::of_sidecar(config, args.user.clone().try_into()?),
         cluster_info: ClusterInfoSource::ConfigFile {
             path: args.config.clone(),
             initial: config.into(),
@@ -82,14 +74,6 @@ pub(super) fn settings(
         lock: crate::config::location(&config.store)?.lock(),
         limits: Limits::default(),
     })
-}
-
-/// The operator mounts this Secret if clients of the cluster need certificates.
-fn certificates() -> Option<TlsFiles> {
-    let [authorities, chain, key] =
-        ["ca.crt", "tls.crt", "tls.key"].map(|name| Path::new(paths::ETCD_TLS).join(name));
-    let own = chain.exists().then_some((chain, key));
-    authorities.exists().then_some(TlsFiles { authorities, own })
 }
 
 /// Writes the log from when the store is open. Ends only if the log crashes.

@@ -21,6 +21,7 @@ use archive::{
     layout::{ArchivePath, BackupId},
     manifest::Manifest,
     store::{Reading, Span, Store},
+    timeline::Snapshot,
 };
 use bytes::Bytes;
 use futures::StreamExt;
@@ -60,6 +61,8 @@ pub(crate) struct KnownBackup {
     pub(crate) backup: StoredBackup,
     /// The end of the object lock, if the manifest names one.
     locked_until: Option<Timestamp>,
+    /// Absent if the manifest cannot be read.
+    snapshot: Option<Snapshot>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -142,6 +145,7 @@ impl ClusterArchive {
                 id: listed.id,
                 backup: stored_backup::unreadable(&self.url, listed, error),
                 locked_until: None,
+                snapshot: None,
             }),
             None => self.known_of(listed)?,
         };
@@ -181,6 +185,7 @@ impl ClusterArchive {
             id: manifest.id,
             backup: stored_backup::stored(&self.url, archive, committed),
             locked_until: manifest.locked_until,
+            snapshot: Some(manifest.into()),
         });
         let mut all = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         all.insert((archive.clone(), manifest.id), known.clone());

@@ -1,15 +1,12 @@
 //! What leads to a moment: a backup of this cluster, or of an earlier one with the same name, and its change log.
 
-use std::collections::BTreeSet;
-
-use api::sidecar::{RestorePoint, StoredBackup};
+use api::sidecar::RestorePoint;
 use archive::{
     Error, Result,
-    manifest::EtcdId,
-    timeline::{Log, Moment, Refusal, Snapshot, StoredLog, Timeline},
+    timeline::{Moment, Refusal, Snapshot, Timeline},
 };
 
-use super::{ClusterArchive, LIST_TIMEOUT, with_timeout};
+use super::{ClusterArchive, KnownBackup, LIST_TIMEOUT, with_timeout};
 
 impl ClusterArchive {
     /// If the moment cannot be had, the last one before it. Fails if there is none, or no change log of that time.
@@ -21,17 +18,11 @@ impl ClusterArchive {
         let listing = self.list().await?;
         let meant =
             listing.all.iter().filter(|it| uid.is_none_or(|uid| it.backup.cluster_uid == uid));
-        let mut timeline = Timeline::default();
-        timeline.snapshots.extend(meant.filter_map(|known| snapshot(&known.backup)));
-        let uids: BTreeSet<String> = timeline.snapshots.iter().map(|it| it.uid.clone()).collect();
-        for uid in uids {
-            let log =
-                StoredLog { store: self.store.clone(), archive: self.archive_of(Some(&uid))? };
-            let reading = Log::read(&log, uid, moment);
-            timeline
-                .logs
-                .push(with_timeout(LIST_TIMEOUT, "reading the change log", reading).await?);
-        }
+        let snapshots: Vec<_> = meant.filter_map(|known| snapshot(known)).collect();
+        let archives =
+            snapshots.iter().map(|it| self.archive_of(Some(&it.uid))).collect::<Result<_>>()?;
+        let reading = Timeline::with_logs(&self.store, snapshots, archives, moment);
+        let timeline = with_timeout(LIST_TIMEOUT, "reading the change log", reading).await?;
         let choice = match timeline.choose(moment) {
             Err(Refusal::Revision { before: Some(before), .. }) => {
                 timeline.choose(Moment::Revision(before))
@@ -55,12 +46,6 @@ impl ClusterArchive {
 }
 
 /// `None` if the manifest cannot be read.
-fn snapshot(backup: &StoredBackup) -> Option<Snapshot> {
-    Some(Snapshot {
-        id: backup.id.parse().ok()?,
-        uid: backup.cluster_uid.clone(),
-        etcd_cluster: backup.etcd_cluster_id.clone().and_then(|id| EtcdId::try_from(id).ok()),
-        compact_revision: u64::try_from(backup.compact_revision).ok()?,
-        is_sound: backup.damaged.is_none(),
-    })
+fn snapshot(known: &KnownBackup) -> Option<Snapshot> {
+    Some(Snapshot { is_sound: known.backup.damaged.is_none(), ..known.snapshot.clone()? })
 }

@@ -10,6 +10,7 @@ use crate::{
     catalogue::{self, Committed, Listed},
     download::persist,
     error::{Error, Result},
+    layout::ArchivePath,
     manifest::Manifest,
     store::Store,
 };
@@ -21,25 +22,37 @@ pub async fn read(
     backups: Vec<Listed>,
     moment: Moment,
 ) -> Result<Timeline> {
-    let mut timeline = Timeline::default();
+    let mut snapshots = Vec::new();
     let archives: BTreeSet<_> = backups.iter().map(|listed| listed.archive.clone()).collect();
     let mut reading = std::pin::pin!(catalogue::read_all(store, backups));
     while let Some((listed, read)) = reading.next().await {
         match read {
             Ok(Committed { manifest, .. }) => {
                 let is_sound = listed.flaw(Some(manifest.stored.size)).is_none();
-                timeline.snapshots.push(Snapshot { is_sound, ..Snapshot::from(&manifest) });
+                snapshots.push(Snapshot { is_sound, ..Snapshot::from(&manifest) });
             }
             Err(Error::Damaged { .. } | Error::NotFound(_)) => {}
             Err(error) => return Err(error),
         }
     }
-    for archive in archives {
-        let uid = archive.uid().to_owned();
-        let log = StoredLog { store: store.clone(), archive };
-        timeline.logs.push(Log::read(&log, uid, moment).await?);
+    Timeline::with_logs(store, snapshots, archives, moment).await
+}
+
+impl Timeline {
+    /// These backups, and what the change logs of their archives have about the moment.
+    pub async fn with_logs(
+        store: &Arc<dyn Store>,
+        snapshots: Vec<Snapshot>,
+        archives: BTreeSet<ArchivePath>,
+        moment: Moment,
+    ) -> Result<Self> {
+        let mut logs = Vec::new();
+        for archive in archives {
+            let uid = archive.uid().to_owned();
+            logs.push(Log::read(&StoredLog { store: store.clone(), archive }, uid, moment).await?);
+        }
+        Ok(Self { snapshots, logs })
     }
-    Ok(timeline)
 }
 
 impl Log {
