@@ -2,14 +2,14 @@
 
 use std::{os::unix::fs::OpenOptionsExt, path::Path};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use archive::{
     catalogue,
     download::Download,
     manifest::{EtcdId, Manifest},
     timeline::{self, Pieces, StoredLog},
 };
-use snapshot::build::{Options, Rebuilt};
+use snapshot::build::{self, Options, Rebuilt};
 use tokio::{
     fs::{self, File},
     io::AsyncWriteExt,
@@ -96,7 +96,8 @@ async fn rebuild(
     let pieces = Pieces::download(&log, pieces, folder.path(), etcd).await?;
     let new = folder.path().join("database");
     let (from, to, revision) = (path.to_owned(), new.clone(), found.revision);
-    let building = spawn_blocking(move || make(&from, &to, &pieces, revision, options));
+    let revisions = [manifest.revision, revision];
+    let building = spawn_blocking(move || make(&from, &to, &pieces, revisions, options));
     let rebuilt = building.await.with_context(failed)??;
     fs::rename(new, path).await.with_context(failed)?;
     Ok(rebuilt)
@@ -106,7 +107,7 @@ fn make(
     from: &Path,
     to: &Path,
     pieces: &Pieces,
-    revision: u64,
+    [backup, revision]: [u64; 2],
     options: Options,
 ) -> anyhow::Result<Rebuilt> {
     let failed = || unwritten(to);
@@ -118,9 +119,14 @@ fn make(
     let written = new.try_clone().with_context(failed)?;
     let rebuilt = timeline::rebuild(file, size, pieces, revision, options, new);
     let cannot = || format!("revision {revision} cannot be had");
-    let (rebuilt, is_opened) = rebuilt.with_context(cannot)?;
+    let (rebuilt, is_opened) = rebuilt
+        .map_err(|error| match error {
+            build::Error::Write(_) | build::Error::Snapshot(_) => error.into(),
+            _ => anyhow!("{error}; the nearest is {}", pieces.nearest(backup, revision)),
+        })
+        .with_context(cannot)?;
     if is_opened {
-        return Err(anyhow::anyhow!(timeline::OPENED).context(cannot()));
+        return Err(anyhow!(timeline::OPENED).context(cannot()));
     }
     written.sync_all().with_context(failed)?;
     Ok(rebuilt)

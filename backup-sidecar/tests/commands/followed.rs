@@ -65,6 +65,25 @@ impl Followed {
         assert_eq!(keys(&file), keys_at(&self.client, revision).await.unwrap(), "{revision}");
     }
 
+    /// The sentence with which `fetch` refuses.
+    pub async fn refusal(&self, words: &[&str]) -> String {
+        let file = self.archive.scratch("refused.db");
+        let run =
+            self.archive.run(&[&["fetch", "-o", file.to_str().unwrap()], words].concat()).await;
+        assert!(!file.exists(), "{run:?}");
+        run.fails(1).to_owned()
+    }
+
+    /// Replaces etcd by an empty one with the same cluster ID.
+    pub async fn wipe(&mut self) {
+        let member = &mut self.cluster.members[0];
+        member.kill();
+        std::fs::remove_dir_all(member.data_dir()).unwrap();
+        member.restart();
+        self.client = self.cluster.client(0).await;
+        until("the new etcd serves", async || self.client.get(b"/fig").await.ok()).await;
+    }
+
     /// The files of the pieces that have this revision.
     pub fn pieces(&self, revision: i64) -> Vec<PathBuf> {
         let has_it = |file: &PathBuf| {

@@ -20,6 +20,7 @@ mod interrupted;
 mod kubeadm;
 mod lagging;
 mod log_kills;
+mod log_refusals;
 mod logged;
 mod moments;
 mod pruning;

@@ -127,12 +127,11 @@ async fn make_or_less(
 ) -> (Result<(), Problem>, SelectedBackup) {
     loop {
         let made = make(config, workspace, etcdutl, &backup, report, signals).await;
-        let Err(problem @ Problem::NoWay { sound, .. }) = &made else { return (made, backup) };
+        let Err(problem @ Problem::NoWay { nearest, .. }) = &made else { return (made, backup) };
         if backup.is_exact {
             return (made, backup);
         }
-        let end = if *sound < backup.revision { *sound } else { 0 };
-        backup = backup.up_to(end);
+        backup = backup.up_to(*nearest);
         let prepared = report.with_less(&backup, problem).and_then(|()| workspace.empty());
         if let Err(problem) = prepared {
             return (Err(problem), backup);
@@ -178,7 +177,7 @@ struct Ready {
     unchecked: Option<u32>,
 }
 
-/// Downloads the snapshot. If another revision is wanted, makes it anew.
+/// Downloads the snapshot. If another revision is wanted, rebuilds it.
 async fn snapshot(
     workspace: &Workspace,
     backup: &SelectedBackup,

@@ -30,15 +30,15 @@ pub(crate) enum Problem {
     Contradiction { backup: String, problem: String },
     /// The revision cannot be made of the backup and the change log.
     #[error(
-        "backup {backup} does not lead to revision {revision}: {source}. A later backup may have it, too; name \
-         that by --backup"
+        "backup {backup} does not lead to revision {revision}: {source}. The nearest is {nearest}. A later backup may \
+         have it, too; name that by --backup"
     )]
     NoWay {
         backup: String,
         revision: u64,
         source: snapshot::build::Error,
-        /// The last revision before damage in the log.
-        sound: u64,
+        /// The last revision before damage in the log, or that of the backup.
+        nearest: u64,
     },
     /// An earlier run has found it damaged, see [`super::refused`].
     #[error("{said} (this was found at {last}; the backup is read again after {again})")]

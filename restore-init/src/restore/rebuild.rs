@@ -56,7 +56,7 @@ pub(crate) async fn run(
         }
         Err(error) => {
             let revision = backup.revision;
-            let sound = spawn_blocking(move || pieces.sound_until(revision)).await;
+            let sound = spawn_blocking(move || pieces.nearest(id.revision(), revision)).await;
             return Err(backup.leads_nowhere(error, sound.unwrap_or_default()));
         }
     };

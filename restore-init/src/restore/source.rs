@@ -86,7 +86,7 @@ impl SelectedBackup {
     /// The problem that the revision cannot be made of the backup and the change log, which is sound up to `sound`.
     pub(crate) fn leads_nowhere(&self, source: build::Error, sound: u64) -> Problem {
         let (backup, revision) = (self.manifest.id.to_string(), self.revision);
-        Problem::NoWay { backup, revision, source, sound }
+        Problem::NoWay { backup, revision, source, nearest: sound.max(self.manifest.revision) }
     }
 
     /// The same backup with what follows on it up to this revision, or without the change log if that ends before.

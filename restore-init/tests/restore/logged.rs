@@ -156,12 +156,13 @@ async fn a_damaged_log_is_refused_by_who_asks_for_it_and_else_ends_before_the_da
 
     let program = Program::new(backup, &target, V).args(["--to", &logged.last.to_string()]);
     let refused = program.run().await.failed(3, "LogDamaged");
+    let nearest = format!("The nearest is {}.", logged.first_half);
+    assert!(refused.message.contains(&nearest), "{}", refused.message);
     assert_eq!(refused.fault, Some(Fault::Backup));
     assert_eq!(target.files(), Vec::<PathBuf>::new());
 
     let report = Program::new(backup, &target, V).run().await.restored();
-    // Of the last revision before the damage something may be missing.
-    let revision = logged.first_half - 1;
+    let revision = logged.first_half;
     assert!(revision > backup.manifest.revision);
     assert_eq!(report.revision, Some(revision));
     assert!(report.message.contains("are missing"), "{}", report.message);

@@ -45,20 +45,30 @@ impl Pieces {
         Ok(Self { folder: folder.to_owned(), steps, etcd_cluster: Some(etcd_cluster) })
     }
 
-    /// The last revision before damage in the pieces. Without any it is the last one up to `until`.
+    /// The last revision before damage in the pieces. Without any it is the last one up to `until`. Nothing of a damaged piece
+    /// counts, since only its end shows whether it is sound.
     pub fn sound_until(&self, until: u64) -> u64 {
-        let (mut whole, mut current) = (0, 0);
-        for entry in self.entries(until, &Rc::default()) {
-            match entry {
-                Ok(build::Entry::Change(change)) if change.revision != current => {
-                    (whole, current) = (current, change.revision);
-                }
-                Ok(_) => {}
-                // Of the last revision something may be missing.
-                Err(_) => return whole,
-            }
-        }
-        current
+        let (sound, mut before) = (Cell::new(0), 0);
+        // The reader takes the next piece when it has found the one before sound.
+        let opened = self.steps.iter().map(|step| {
+            sound.set(std::mem::replace(&mut before, step.piece.last));
+            open(&self.folder, step)
+        });
+        let is_sound =
+            Reader::new(opened, self.after(until), None, until).all(|entry| entry.is_ok());
+        if is_sound { until } else { sound.get() }
+    }
+
+    /// The revision to ask for if `wanted` cannot be rebuilt from the backup of revision `backup`: the last one before damage,
+    /// or that of the backup if sound pieces do not fit it.
+    pub fn nearest(&self, backup: u64, wanted: u64) -> u64 {
+        let sound = self.sound_until(wanted);
+        if sound < wanted { sound.max(backup) } else { backup }
+    }
+
+    /// The revision before the first piece.
+    fn after(&self, until: u64) -> u64 {
+        self.steps.first().map_or(until, |step| step.piece.first.saturating_sub(1))
     }
 
     /// Everything in the pieces up to this revision, from the first change of the first one on: what the backup has, too, is
@@ -68,17 +78,18 @@ impl Pieces {
         until: u64,
         had_passwords: &Rc<Cell<bool>>,
     ) -> impl Iterator<Item = Result<build::Entry, LogError>> + use<> {
-        let after = self.steps.first().map_or(until, |step| step.piece.first.saturating_sub(1));
         let folder = self.folder.clone();
-        let open = move |step: Step| {
-            let path = path(&folder, &step);
-            let bytes = File::open(&path).map_err(|error| failed(&path, &error))?;
-            Ok(Opened { run: step.run, name: step.piece, bytes })
-        };
-        let reader = Reader::new(self.steps.clone().into_iter().map(open), after, None, until);
+        let opened = self.steps.clone().into_iter().map(move |step| open(&folder, &step));
+        let reader = Reader::new(opened, self.after(until), None, until);
         let (of, had_passwords) = (self.etcd_cluster, had_passwords.clone());
         Rows { reader, of, had_passwords, revision: 0, sub: 0 }.flatten()
     }
+}
+
+fn open(folder: &Path, step: &Step) -> log::Result<Opened<File>> {
+    let path = path(folder, step);
+    let bytes = File::open(&path).map_err(|error| failed(&path, &error))?;
+    Ok(Opened { run: step.run, name: step.piece, bytes })
 }
 
 fn path(folder: &Path, step: &Step) -> PathBuf {

@@ -1,0 +1,83 @@
+//! What a change log does not have is refused with the nearest revisions, which can be had.
+
+use testbed::{PATIENCE, programs::Version, s3::Server};
+
+use crate::{
+    followed::Followed,
+    harness::Archive,
+    logged::{fetch, stop},
+};
+
+testbed::on_each_version!(in_a_folder, a_damaged_piece_and_another_history_are_refused);
+
+async fn is_refused(log: &Followed, revision: i64, nearest: &[i64]) -> String {
+    let sentence = log.refusal(&["--revision", &revision.to_string()]).await;
+    let nearest: Vec<_> = nearest.iter().map(ToString::to_string).collect();
+    assert!(sentence.ends_with(&format!(" {}", nearest.join(" and "))), "{nearest:?}: {sentence}");
+    for revision in nearest {
+        fetch(&log.archive, &["--revision", &revision]).await;
+    }
+    sentence
+}
+
+/// Writes and compacts three revisions. Gives the last one.
+async fn compact(log: &Followed) -> i64 {
+    let mut last = 0;
+    for value in 0..3 {
+        last = log.client.put(b"/plum", &[value]).await.unwrap();
+    }
+    log.client.compact(last, PATIENCE).await.unwrap();
+    last
+}
+
+async fn what_is_before_between_and_after_two_runs_is_refused(log: Followed) {
+    let mut ends = Vec::new();
+    for value in ["a", "b"] {
+        ends.push(compact(&log).await);
+        let child = log.begin().await;
+        ends.push(log.put("/fig", value).await);
+        stop(child).await;
+    }
+    is_refused(&log, ends[0] - 1, &ends[..1]).await;
+    is_refused(&log, ends[1] + 1, &ends[1..3]).await;
+    is_refused(&log, ends[3] + 1, &ends[3..]).await;
+}
+
+async fn in_a_folder(version: Version) {
+    let log = Followed::new(version, Archive::in_a_folder()).await;
+    what_is_before_between_and_after_two_runs_is_refused(log).await;
+}
+
+#[tokio::test]
+async fn in_a_bucket() {
+    let server = Server::start().await;
+    let log = Followed::new(Version::V3_6, Archive::on(&server, "plums").await).await;
+    what_is_before_between_and_after_two_runs_is_refused(log).await;
+}
+
+async fn a_damaged_piece_and_another_history_are_refused(version: Version) {
+    let mut log = Followed::new(version, Archive::in_a_folder()).await;
+    let child = log.begin().await;
+    let sound = log.put("/fig", "sound").await;
+    stop(child).await;
+    // One piece, so large that revisions are read from it before its end shows the damage.
+    for _ in 0..5 {
+        log.client.put(b"/plum", &vec![7; 200_000]).await.unwrap();
+    }
+    let child = log.command().spawn().unwrap();
+    let last = log.put("/fig", "last").await;
+    stop(child).await;
+    let piece = log.pieces(sound + 1).remove(0);
+    let bytes = std::fs::read(&piece).unwrap();
+    std::fs::write(&piece, &bytes[..bytes.len() - 1]).unwrap();
+    assert!(is_refused(&log, last, &[sound]).await.contains("is damaged"));
+    std::fs::write(&piece, bytes).unwrap();
+
+    // The same keys and versions with other values.
+    log.wipe().await;
+    for key in ["/fig", "/fig", "/plum"] {
+        log.client.put(key.as_bytes(), b"other").await.unwrap();
+    }
+    log.archive.take(&log.cluster, &["--reason=before-recovery"]).await;
+    assert!(is_refused(&log, last, &[sound + 1]).await.contains("is not of this backup"));
+}
