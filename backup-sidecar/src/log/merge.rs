@@ -129,8 +129,10 @@ async fn finish(
     let piece = writer.finish()?;
     let key = run.piece(archive, &piece.name)?;
     if parts.contains(&key) {
-        // All others have no changes: what their marks say, the last mark before them says, too.
+        // All others have no changes. The first and the last of such pieces stay: they show that nothing changed in between.
         parts.retain(|part| *part != key);
+        parts.truncate(parts.len().saturating_sub(usize::from(!piece.name.is_empty())));
+        parts = parts.into_iter().skip(1).collect();
     } else {
         let put = store.put_if_absent(&key, compress(piece.raw).await?, lock_until).await?;
         if put == Put::AlreadyThere {

@@ -44,6 +44,8 @@ struct Open {
     begun: Instant,
     changed: Option<Instant>,
     time: Timestamp,
+    /// The revision of its last mark.
+    marked: Option<u64>,
     /// How long it is open if nothing changes.
     idle: Duration,
     /// The time of the piece before, in whole seconds, which a piece without changes must exceed.
@@ -53,13 +55,24 @@ struct Open {
 impl Open {
     fn new(run: Arc<Run>, at: Position, time: Timestamp, idle: Duration) -> Self {
         let writer = Writer::new(run.info.run, run.info.cluster.etcd_cluster_id.0, at, time);
-        Self { run, writer, begun: Instant::now(), changed: None, time, idle, last: time }
+        Self {
+            run,
+            writer,
+            begun: Instant::now(),
+            changed: None,
+            time,
+            marked: None,
+            idle,
+            last: time,
+        }
     }
 
     fn add(&mut self, entry: &Entry) -> archive::log::Result<()> {
         match entry {
             Entry::Change(_) => _ = self.changed.get_or_insert_with(Instant::now),
-            Entry::Mark(mark) => self.time = self.time.max(mark.answered),
+            Entry::Mark(mark) => {
+                (self.time, self.marked) = (self.time.max(mark.answered), Some(mark.revision));
+            }
             _ => {}
         }
         self.writer.add(entry)
@@ -159,9 +172,11 @@ impl Packer {
             *open = Some(Open { begun, ..closed });
             return Ok(());
         }
-        let Open { run, writer, time, .. } = closed;
+        let Open { run, writer, time, marked, .. } = closed;
         let piece = writer.finish()?;
-        *open = Some(Open::new(run.clone(), piece.end, time, IDLE));
+        // Until a mark of the last change is stored, no time leads to it.
+        let idle = if marked == Some(piece.end.revision) { IDLE } else { IDLE.min(self.pace) };
+        *open = Some(Open::new(run.clone(), piece.end, time, idle));
         let bytes = compress(piece.raw).await?;
         self.queue.push(Parcel { run, name: piece.name, until: time, bytes }).await;
         Ok(())

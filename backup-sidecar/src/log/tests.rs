@@ -139,6 +139,20 @@ async fn a_piece_is_closed_a_while_after_its_first_change() {
 }
 
 #[tokio::test]
+async fn the_mark_of_a_last_change_is_stored_as_soon_as_a_change_is() {
+    let mut stages = Stages::start(Arc::new(Objects::memory()), Limits::default(), None).await;
+    stages.change(10).await;
+    stages.flush().await.await.unwrap();
+    stages.mark(1).await;
+    tokio::time::pause();
+    tokio::time::sleep(PACE * 3).await;
+    tokio::time::resume();
+    stages.change(10).await;
+    stages.flush().await.await.unwrap();
+    assert_eq!(stages.pieces().await, [(1, 1), (2, 1), (2, 2)]);
+}
+
+#[tokio::test]
 async fn a_full_piece_is_closed_at_once() {
     let mut stages = Stages::start(Arc::new(Objects::memory()), Limits::default(), None).await;
     for _ in 0..10 {

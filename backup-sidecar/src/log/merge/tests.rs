@@ -107,15 +107,15 @@ async fn small_pieces_become_one_and_no_change_is_lost() {
 }
 
 #[tokio::test]
-async fn of_pieces_without_changes_the_last_stays() {
+async fn of_pieces_without_changes_the_first_and_the_last_stay() {
     let (store, run) = (Objects::memory(), RunId::new(at(0), 1));
     let mut end = Position::begin(run, 7);
     for minute in 1..=9 {
         end = piece(&store, run, end, 0, minute * 60).await;
     }
-    assert_eq!(merge_all(&store).await, 8);
+    assert_eq!(merge_all(&store).await, 7);
     let names: Vec<_> = the_run(&store).await.pieces.iter().map(|piece| piece.name).collect();
-    assert_eq!(names, [PieceName { first: 8, last: 7, time: at(540) }]);
+    assert_eq!(names, [60, 540].map(|second| PieceName { first: 8, last: 7, time: at(second) }));
 }
 
 #[tokio::test]
