@@ -235,7 +235,7 @@ impl EtcdBackup {
             }
             _ => None,
         };
-        let manifest = manifest::build(manifest::Parts {
+        let mut manifest = manifest::build(manifest::Parts {
             attempt: &attempt,
             archive,
             source,
@@ -246,6 +246,7 @@ impl EtcdBackup {
             keys_hash,
             spec: self.cluster_info.read().await.spec,
         });
+        manifest.log = manifest::place(&*store, archive, &manifest).await;
         // Before the manifest, so that an earlier release never lists the first backup of a log without its note.
         if job.request.as_deref().is_some_and(Snapshots::is_order) {
             keep::begin_hold(&*store, archive, manifest.id, now()).await?;

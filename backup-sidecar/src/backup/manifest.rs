@@ -1,16 +1,25 @@
 //! Builds the manifest of a new backup.
 
+use std::time::Duration;
+
 use archive::{
+    Error,
     attempt::Attempt,
     digest::Digest,
     layout::{ArchivePath, DATA},
+    log::{self, Place},
     manifest::{Cluster, Counts, EtcdId, FORMAT, GZIP, Manifest, Member, Raw, Source, Stored},
+    store::Store,
 };
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 use snapshot::Contents;
+use tokio::time::timeout;
 
 use crate::{pipeline::Streamed, serve::BackupJob, source::ReachableMember};
+
+/// For a list and one piece.
+const PLACE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Parts<'a> {
     pub(super) attempt: &'a Attempt,
@@ -59,9 +68,24 @@ pub(super) fn build(parts: Parts<'_>) -> Manifest {
         keys_hash,
         auth_enabled: contents.auth_enabled,
         locked_until: lock_until,
+        log: None,
         spec,
         unknown: Map::new(),
     }
+}
+
+/// The place of the backup in the change log. A backup is good without it.
+pub(super) async fn place(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    manifest: &Manifest,
+) -> Option<Place> {
+    let reading = log::place(store, archive, manifest.cluster.etcd_cluster_id, manifest.revision);
+    let late = |_| Err(Error::Timeout("reading the change log".into()).into());
+    timeout(PLACE_TIMEOUT, reading).await.unwrap_or_else(late).unwrap_or_else(|error| {
+        tracing::info!("the manifest names no place in a change log: {error}");
+        None
+    })
 }
 
 fn cluster(archive: &ArchivePath, source: &ReachableMember) -> Cluster {

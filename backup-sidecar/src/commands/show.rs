@@ -2,6 +2,7 @@
 
 use archive::{
     catalogue::{self, Listed},
+    log::Place,
     manifest::Manifest,
     store::Span,
     verification::Verification,
@@ -83,6 +84,9 @@ fn facts(manifest: &Manifest) -> Vec<(&'static str, String)> {
         ("stored", format!("{} bytes, SHA-256 {}", stored.size, stored.sha256)),
         ("encodings", stored.encodings.join(", ")),
     ];
+    let place =
+        |it: &Place| format!("run {}, revision {}, chain {}", it.run, it.revision, it.chain);
+    facts.extend(manifest.log.as_ref().map(|log| ("change log", place(log))));
     facts.extend(manifest.locked_until.map(|time| ("locked until", output::time(time))));
     facts.extend(manifest.request.clone().map(|request| ("request", request)));
     facts

@@ -79,11 +79,20 @@ impl Keeper {
         let bases: Vec<_> = listed.iter().map(base).collect();
         self.state.set_reach(&log::holes(&runs, &bases));
         self.order_backup(&runs, &bases);
+        self.compare(&runs).await;
         let present = present?;
         self.state.set_clock_ahead(before.duration_since(present));
         log::expired(&runs, &bases, present, self.keep).delete(&*self.store, &self.archive).await?;
         self.hold(&listed, log::staying(&runs, &bases, present, self.keep), present).await?;
         self.merge(&runs, present).await
+    }
+
+    /// Reports two writers that disagree. A piece that cannot be read must not stop the rest of the work.
+    async fn compare(&self, runs: &[Run]) {
+        match log::conflict(&*self.store, &self.archive, runs).await {
+            Ok(conflict) => self.state.set_conflict(conflict.inspect(|it| tracing::error!("{it}"))),
+            Err(error) => tracing::warn!("the runs of the change log are not compared: {error}"),
+        }
     }
 
     /// Keeps earlier releases from deleting these backups, and the newest one, with which the log may begin later.

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use archive::log::{Hole, Reach, RunId};
+use archive::log::{Conflict, Hole, Reach, RunId};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 use tokio::sync::Notify;
@@ -37,6 +37,9 @@ pub(crate) struct LogStatus {
     /// What fails at present, and what to do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) problem: Option<String>,
+    /// Two writers have stored different changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) conflict: Option<String>,
     /// The seconds by which the sidecar's clock, and with it all times of the log, is ahead of the store's. Absent: hardly
     /// any.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -100,6 +103,10 @@ impl State {
         status.holes = reach.holes.iter().take(HOLES).map(HoleStatus::from).collect();
         drop(status);
         self.metrics.set_since(reach.since);
+    }
+
+    pub(super) fn set_conflict(&self, conflict: Option<Conflict>) {
+        self.lock().conflict = conflict.map(|conflict| conflict.to_string());
     }
 
     pub(super) fn set_clock_ahead(&self, ahead: SignedDuration) {

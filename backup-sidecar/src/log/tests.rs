@@ -109,6 +109,7 @@ fn begin() -> Event {
         cluster,
         raft_index: 0,
         writer,
+        after: None,
         continues: None,
         unknown,
     };

@@ -234,8 +234,16 @@ impl Watcher {
         };
         let writer = std::env::var("HOSTNAME").unwrap_or_default();
         let (raft_index, unknown) = (written.raft_index, Map::new());
-        let info =
-            RunInfo { format: FORMAT, run: id, cluster, raft_index, writer, continues, unknown };
+        let info = RunInfo {
+            format: FORMAT,
+            run: id,
+            cluster,
+            raft_index,
+            writer,
+            after: Some(written.end.revision),
+            continues,
+            unknown,
+        };
         let run = Arc::new(Run { info, is_stored: AtomicBool::new(false) });
         let begin = Event::Begin { run, at: written.end };
         self.events.send(begin).await.map_err(|_| Trouble::Closed)?;

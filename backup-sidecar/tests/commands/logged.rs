@@ -8,6 +8,7 @@ use testbed::{cluster::Cluster, member::send_signal, programs::Version, until};
 use tokio::process::Child;
 
 use crate::{
+    followed::Followed,
     harness::{Archive, output},
     moments::{keys, keys_at},
     restored::Restored,
@@ -183,4 +184,34 @@ async fn the_backup_that_a_change_log_begins_with_is_listed_and_not_pruned() {
     let (fetched, file) = fetch(&archive, &["--revision", &between.to_string()]).await;
     assert_eq!(fetched["revision"], between);
     assert_eq!(keys(&file)[&b"/fig"[..]].0, b"between");
+}
+
+/// Both runs begin right after their backup, so no row shows which belongs to which.
+#[tokio::test]
+async fn of_two_histories_a_backup_goes_on_with_the_run_in_its_manifest() {
+    let mut log = Followed::in_a_folder().await;
+    let mut backups = Vec::new();
+    for value in ["one", "other"] {
+        let child = log.begin().await;
+        let id = log.archive.ids().await.remove(0);
+        let place = log.archive.json(&["show", &id]).await["manifest"]["log"].take();
+        assert_eq!(place["revision"], 2);
+        backups.push((id, value));
+        log.client.put(b"/fig", value.as_bytes()).await.unwrap();
+        until("the run has it", async || (log.pieces(3).len() == backups.len()).then_some(()))
+            .await;
+        stop(child).await;
+        if backups.len() == 1 {
+            log.wipe().await;
+            log.client.put(b"/fig", b"before").await.unwrap();
+        }
+    }
+    for (id, value) in backups {
+        let (_, file) = fetch(&log.archive, &[&id, "--revision=3"]).await;
+        assert_eq!(keys(&file)[&b"/fig"[..]].0, value.as_bytes());
+    }
+    let place = log.archive.take(&log.cluster, &[]).await.log.unwrap();
+    let piece = output("gunzip", &["-c", log.pieces(3)[1].to_str().unwrap()]);
+    assert_eq!(place.revision, 3);
+    assert!(piece.windows(32).any(|bytes| bytes == place.chain.as_bytes()));
 }

@@ -209,6 +209,8 @@ async fn two_that_write_at_once_have_a_whole_log_each() {
     let begin = runs[0].pieces[0].name.first - 1;
     assert!(path(&runs[..1], begin, both).is_ok() && path(&runs, begin, both).is_ok());
     assert_eq!(runs[1].info.as_ref().unwrap().continues.as_ref().unwrap().run, runs[0].id);
+    let (store, path) = reading::open(archive.url()).await.unwrap();
+    assert_eq!(archive::log::conflict(&*store, &path, &runs).await, Ok(None));
 }
 
 #[tokio::test]

@@ -28,7 +28,7 @@ impl Log {
 }
 
 /// Nothing while the store fails, or has no backup.
-async fn open(url: &str) -> Option<(Arc<dyn Store>, ArchivePath)> {
+pub async fn open(url: &str) -> Option<(Arc<dyn Store>, ArchivePath)> {
     let location: Location = url.parse().unwrap();
     let store: Arc<dyn Store> = location.open(Timeouts::default()).await.ok()?;
     let archives = catalogue::archives(&*store, None).await.ok()?;

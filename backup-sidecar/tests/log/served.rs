@@ -4,7 +4,12 @@ use axum::http::Method;
 use serde_json::{Value, json};
 use testbed::{cluster::Cluster, programs::Version, until};
 
-use crate::{harness::Archive, reading, sidecar::Site};
+use crate::{
+    following::{follow_with, reaches, stop},
+    harness::Archive,
+    reading,
+    sidecar::Site,
+};
 
 /// The number of watches that the member has.
 async fn watches(cluster: &Cluster) -> u64 {
@@ -96,4 +101,40 @@ async fn a_day_after_it_has_left_the_policy_the_log_is_deleted() {
     until("the log is deleted", async || (!has_log()).then_some(())).await;
     assert!(!site.backups().await.is_empty());
     running.stop().await;
+}
+
+/// Each writer sees another value at revision 3, as at two members whose data differs.
+#[tokio::test]
+async fn two_writers_that_disagree_are_reported() {
+    let mut cluster = Cluster::start(Version::V3_6, 1).await;
+    let archive = Archive::in_a_folder();
+    let flags = ["--namespace=shop", "--uid=0e1f-77", "--max-loss=200ms"];
+    let child = follow_with(&archive, &cluster, &flags).await;
+    for (revision, value) in [(2, "same"), (3, "one")] {
+        cluster.client(0).await.put(b"/fig", value.as_bytes()).await.unwrap();
+        reaches(&archive, revision).await;
+    }
+    stop(child).await;
+    // The second writer begins before this piece is in the store.
+    let (piece, late) = (archive.file(&format!("{0:016x}-{0:016x}", 3)), archive.scratch("late"));
+    std::fs::rename(&piece, &late).unwrap();
+    cluster.members[0].kill();
+    std::fs::remove_dir_all(cluster.members[0].data_dir()).unwrap();
+    cluster.members[0].restart();
+    let client = cluster.client(0).await;
+    until("the new etcd serves", async || client.get(b"/fig").await.ok()).await;
+    for value in ["same", "other"] {
+        client.put(b"/fig", value.as_bytes()).await.unwrap();
+    }
+    let child = follow_with(&archive, &cluster, &flags).await;
+    reaches(&archive, 3).await;
+    stop(child).await;
+    std::fs::rename(&late, &piece).unwrap();
+
+    let site = Site::of(&cluster, &archive, 3600, 5);
+    site.change("policy", json!({"backupIntervalInSecond": 3600, "changeLog": {}}));
+    let _running = site.start(&archive, &[]).await;
+
+    let conflict = until("it is reported", async || site.status().await.log?.conflict).await;
+    assert!(conflict.contains("different changes up to revision 3"), "{conflict}");
 }

@@ -135,6 +135,8 @@ pub mod reason {
     pub const BACKUP_TOO_OLD: &str = "BackupTooOld";
     /// Changes do not come into the store in time.
     pub const LOG_BEHIND: &str = "LogBehind";
+    /// Two writers of the change log have stored different changes.
+    pub const LOG_CONFLICT: &str = "LogConflict";
     /// The backup sidecar does not answer.
     pub const SIDECAR_UNREACHABLE: &str = "SidecarUnreachable";
     /// The backup policy is invalid.

@@ -103,6 +103,9 @@ pub struct ChangeLogReport {
     /// What fails at present, and what to do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// Two writers have stored different changes: which, and what to do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conflict: Option<String>,
 }
 
 /// Revisions that cannot be had.

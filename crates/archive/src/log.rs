@@ -43,6 +43,7 @@ mod list;
 mod name;
 mod path;
 mod piece;
+mod places;
 mod reader;
 mod retention;
 mod run;
@@ -58,6 +59,7 @@ pub use list::{Listed, Run, list, now};
 pub use name::{PieceName, RunId, folder};
 pub use path::{Step, origin, path, tip};
 pub use piece::PieceReader;
+pub use places::{Conflict, conflict, place};
 pub use reader::{Opened, Reader};
 pub use retention::{
     Base, Expired, Hole, LONGEST, Reach, discontinued, expired, first, holes, needed, staying,

@@ -15,6 +15,7 @@ use crate::{
     digest::Digest,
     error::{Error, Result},
     layout::{ArchivePath, BackupId},
+    log::Place,
 };
 
 /// The only format that this version reads and writes.
@@ -66,6 +67,9 @@ pub struct Manifest {
     /// The end of the object lock, if the store locks the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub locked_until: Option<Timestamp>,
+    /// How far the change log was stored at the time, up to the last revision of the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<Place>,
     /// The Cluster's spec at the time, without secrets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spec: Option<Value>,

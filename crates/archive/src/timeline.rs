@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     layout::BackupId,
-    log::{self, Mark, Run, Step},
+    log::{self, Mark, Run, RunId, Step},
     manifest::EtcdId,
 };
 
@@ -56,6 +56,8 @@ pub struct Snapshot {
     pub etcd_cluster: Option<EtcdId>,
     /// The revision up to which etcd had compacted.
     pub compact_revision: u64,
+    /// The run of the change log that its manifest names.
+    pub run: Option<RunId>,
     /// Whether nothing bad is known of it.
     pub is_sound: bool,
 }
@@ -184,7 +186,12 @@ impl<'a> History<'a> {
 
     fn lead(&self, revision: u64) -> Option<Choice<'a>> {
         let followed = self.before(revision).and_then(|snapshot| {
-            let pieces = log::path(&self.runs, snapshot.id.revision(), revision).ok()?;
+            // After a restore that kept revisions, runs of another history may have the same ones.
+            let origin = |run| log::origin(&self.runs, run);
+            let of_backup = snapshot.run.map(origin);
+            let own = self.runs.iter().filter(|run| Some(origin(run.id)) == of_backup);
+            let path = |runs: &[Run]| log::path(runs, snapshot.id.revision(), revision).ok();
+            let pieces = path(&own.cloned().collect::<Vec<_>>()).or_else(|| path(&self.runs))?;
             Some(Choice { snapshot, pieces, revision })
         });
         followed.or_else(|| {

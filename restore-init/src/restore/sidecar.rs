@@ -210,6 +210,8 @@ fn snapshot(backup: &StoredBackup) -> Option<Snapshot> {
         uid: backup.cluster_uid.clone(),
         etcd_cluster: backup.etcd_cluster_id.clone().and_then(|id| EtcdId::try_from(id).ok()),
         compact_revision: u64::try_from(backup.compact_revision).ok()?,
+        // The pieces are chosen later, by the manifest.
+        run: None,
         is_sound: backup.damaged.is_none(),
     })
 }

@@ -155,6 +155,7 @@ fn describe(raw: &[u8], stored: &[u8], version: &str, attempt: &Attempt) -> Mani
         reason: Reason::OnDemand,
         request: None,
         keys_hash: None,
+        log: None,
         auth_enabled: contents.auth_enabled,
         locked_until: None,
         spec: None,

@@ -66,7 +66,16 @@ async fn store(backup: &Stored, after: u64, records: &[Record]) -> (PathBuf, u64
     let cluster = Cluster { ..backup.manifest.cluster.clone() };
     let unknown = serde_json::Map::new();
     let (raft_index, writer, continues) = (1, String::new(), None);
-    let info = RunInfo { format: FORMAT, run, cluster, raft_index, writer, continues, unknown };
+    let info = RunInfo {
+        format: FORMAT,
+        run,
+        cluster,
+        raft_index,
+        writer,
+        after: None,
+        continues,
+        unknown,
+    };
     let store = Files::open(backup.folder.path(), Timeouts::default()).await.unwrap();
     info.write(&store, &archive()).await.unwrap();
     let etcd = backup.manifest.cluster.etcd_cluster_id.0;

@@ -26,8 +26,16 @@ async fn write(store: &dyn Store, revisions: i64) -> RunId {
         unknown: Map::new(),
     };
     let (writer, unknown) = (String::new(), Map::new());
-    let info =
-        RunInfo { format: FORMAT, run, cluster, raft_index: 0, writer, continues: None, unknown };
+    let info = RunInfo {
+        format: FORMAT,
+        run,
+        cluster,
+        raft_index: 0,
+        writer,
+        after: None,
+        continues: None,
+        unknown,
+    };
     info.write(store, &archive()).await.unwrap();
     let mut at = Position::begin(run, 0);
     for number in 1..=revisions {

@@ -71,9 +71,10 @@ pub(super) fn lineage(runs: &[Run], run: &Run) -> Vec<Step> {
 }
 
 /// The run with which the chain of this one begins, as far back as that is known. Runs with the same origin have one history.
+/// `runs` are in the order of the list.
 pub fn origin(runs: &[Run], run: RunId) -> RunId {
     let before = |id: &RunId| {
-        let run = runs.iter().find(|run| run.id == *id)?;
+        let run = runs.get(runs.binary_search_by_key(id, |run| run.id).ok()?)?;
         Some(run.info.as_ref()?.continues.as_ref()?.run)
     };
     // Runs may name each other.

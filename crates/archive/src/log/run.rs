@@ -53,6 +53,9 @@ pub struct RunInfo {
     /// Who writes it, such as the name of a pod.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub writer: String,
+    /// The revision before its first change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<u64>,
     /// The end of the earlier run from which it goes on without a gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continues: Option<Place>,

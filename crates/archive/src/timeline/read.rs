@@ -75,6 +75,7 @@ impl From<&Manifest> for Snapshot {
             uid: manifest.cluster.uid.clone(),
             etcd_cluster: Some(manifest.cluster.etcd_cluster_id),
             compact_revision: manifest.compact_revision,
+            run: manifest.log.as_ref().map(|place| place.run),
             is_sound: true,
         }
     }

@@ -12,6 +12,7 @@ fn snapshot(cluster: u64, minute: i64, compacted: u64, revision: u64) -> Snapsho
         uid: "0e1f-77".into(),
         etcd_cluster: Some(EtcdId(cluster)),
         compact_revision: compacted,
+        run: None,
         is_sound: true,
     }
 }

@@ -39,12 +39,15 @@ fn hole(hole: &LogHole) -> LogHoleStatus {
     }
 }
 
-/// The condition if changes have not come into the store for too long.
+/// The condition if changes have not come into the store for too long, or if two writers disagree.
 pub(super) fn behind(
     report: &ChangeLogReport,
     policy: &ChangeLog,
     now: Timestamp,
 ) -> Option<BackupCondition> {
+    if let Some(conflict) = &report.conflict {
+        return Some(unhealthy(reason::LOG_CONFLICT, conflict.clone()));
+    }
     let slow =
         (report.waiting > 0).then(|| "the store takes less than etcd's clients write".to_owned());
     let problem = report.problem.clone().or(slow)?;
@@ -75,6 +78,7 @@ mod tests {
             holes: Vec::new(),
             waiting: 0,
             problem: problem.map(str::to_owned),
+            conflict: None,
         }
     }
 
@@ -88,6 +92,14 @@ mod tests {
         assert_eq!(later.since, Some(seconds(at("03:10:01"))));
         let earlier = status(&report("02:00:00", "04:10:00", None), Some(&later));
         assert_eq!(earlier.since, Some(seconds(at("02:00:00"))));
+    }
+
+    #[test]
+    fn writers_that_disagree_are_reported_at_once() {
+        let conflict = Some("two runs differ".to_owned());
+        let report = ChangeLogReport { conflict, ..report("03:00:00", "04:00:00", None) };
+        let condition = behind(&report, &ChangeLog::default(), at("04:00:00")).unwrap();
+        assert_eq!((&*condition.reason, &*condition.message), ("LogConflict", "two runs differ"));
     }
 
     #[test]

@@ -182,6 +182,7 @@ pub(crate) fn manifest(
         reason: Reason::Scheduled,
         request: None,
         keys_hash: None,
+        log: None,
         auth_enabled: false,
         locked_until: None,
         spec: None,

@@ -36,7 +36,16 @@ fn run(number: u32, minutes: std::ops::Range<u64>, continues: Option<(RunId, u64
         unknown: Map::new(),
     });
     let (writer, unknown) = (String::new(), Map::new());
-    let info = RunInfo { format: 1, run: id, cluster, raft_index: 0, writer, continues, unknown };
+    let info = RunInfo {
+        format: 1,
+        run: id,
+        cluster,
+        raft_index: 0,
+        writer,
+        after: None,
+        continues,
+        unknown,
+    };
     Run { id, info: Some(info), pieces: pieces.collect() }
 }
 

@@ -25,7 +25,16 @@ fn info(run: RunId, continues: Option<Place>) -> RunInfo {
         unknown: Map::new(),
     };
     let writer = "quince-0".to_owned();
-    RunInfo { format: FORMAT, run, cluster, raft_index: 9, writer, continues, unknown: Map::new() }
+    RunInfo {
+        format: FORMAT,
+        run,
+        cluster,
+        raft_index: 9,
+        writer,
+        after: None,
+        continues,
+        unknown: Map::new(),
+    }
 }
 
 async fn put(store: &dyn Store, pieces: &[Stored]) {

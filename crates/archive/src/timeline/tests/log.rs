@@ -46,7 +46,16 @@ fn info(run: RunId) -> RunInfo {
     };
     let writer = "quince-0".to_owned();
     let (raft_index, continues) = (9, None);
-    RunInfo { format: FORMAT, run, cluster, raft_index, writer, continues, unknown: Map::new() }
+    RunInfo {
+        format: FORMAT,
+        run,
+        cluster,
+        raft_index,
+        writer,
+        after: None,
+        continues,
+        unknown: Map::new(),
+    }
 }
 
 fn backup(time: &str, compact_revision: u64, revision: u64) -> Snapshot {
