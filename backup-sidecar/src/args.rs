@@ -1,12 +1,15 @@
 //! The command line before it is checked; [`crate::config`] has the checked types.
 
+mod moments;
+
 use std::path::PathBuf;
 
-use archive::{layout::LATEST, timeline::Moment};
 use clap::{Parser, Subcommand, ValueEnum};
 use jiff::Timestamp;
 
 use crate::{log::FollowArgs, serve::ServeArgs, user::UserArgs};
+
+pub(crate) use moments::{DiffArgs, GetArgs, KeysArgs, PutBackArgs};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -66,7 +69,7 @@ pub(crate) enum Command {
     Once(OnceArgs),
     /// Lists backups, newest first, and before them the time of which a change log has every revision
     List(ListArgs),
-    /// Shows the details of one backup
+    /// Shows the details of one backup, or the changes around a revision or a time
     Show(ShowArgs),
     /// Reads backups from the store, checks every byte and records the result
     Verify(VerifyArgs),
@@ -198,7 +201,21 @@ pub(crate) struct ListArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct ShowArgs {
     /// The backup, as `list` shows it, or `latest`
-    pub id: String,
+    #[arg(required_unless_present_any = ["revision", "time"])]
+    pub id: Option<String>,
+
+    /// The changes around this revision, from the change log
+    #[arg(long, value_name = "N", conflicts_with = "time")]
+    pub revision: Option<u64>,
+
+    /// The changes around this time, such as 2026-11-24T03:00:00Z
+    #[arg(long, value_name = "TIME", conflicts_with = "id")]
+    pub time: Option<Timestamp>,
+
+    /// How many revisions are shown up to that moment, and after it
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=1000))]
+    pub around: u64,
+
     #[command(flatten)]
     pub store: StoreArgs,
     #[command(flatten)]
@@ -296,84 +313,6 @@ pub(crate) struct FetchArgs {
     #[arg(long)]
     pub force: bool,
 
-    #[command(flatten)]
-    pub store: StoreArgs,
-    #[command(flatten)]
-    pub scope: ScopeArgs,
-}
-
-/// `latest`, a revision or a time.
-fn moment(text: &str) -> Result<Moment, archive::Error> {
-    if text == LATEST { Ok(Moment::Latest) } else { text.parse() }
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct KeysArgs {
-    /// A revision of etcd, a time such as 2026-11-24T03:00:00Z, or `latest`
-    #[arg(long, value_name = "REVISION|TIME", default_value = LATEST, value_parser = moment)]
-    pub at: Moment,
-
-    /// Only keys that begin with this
-    #[arg(long, value_name = "TEXT", default_value = "")]
-    pub prefix: String,
-
-    #[command(flatten)]
-    pub store: StoreArgs,
-    #[command(flatten)]
-    pub scope: ScopeArgs,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct GetArgs {
-    /// The key
-    pub key: String,
-
-    /// A revision of etcd, a time such as 2026-11-24T03:00:00Z, or `latest`
-    #[arg(long, value_name = "REVISION|TIME", default_value = LATEST, value_parser = moment)]
-    pub at: Moment,
-
-    #[command(flatten)]
-    pub store: StoreArgs,
-    #[command(flatten)]
-    pub scope: ScopeArgs,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct DiffArgs {
-    /// A revision of etcd, or a time such as 2026-11-24T03:00:00Z
-    #[arg(long, value_name = "REVISION|TIME", value_parser = moment)]
-    pub from: Moment,
-
-    /// A later one, or `latest`
-    #[arg(long, value_name = "REVISION|TIME", default_value = LATEST, value_parser = moment)]
-    pub to: Moment,
-
-    /// Only keys that begin with this
-    #[arg(long, value_name = "TEXT", default_value = "")]
-    pub prefix: String,
-
-    #[command(flatten)]
-    pub store: StoreArgs,
-    #[command(flatten)]
-    pub scope: ScopeArgs,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct PutBackArgs {
-    /// A revision of etcd, a time such as 2026-11-24T03:00:00Z, or `latest`
-    #[arg(long, value_name = "REVISION|TIME", value_parser = moment)]
-    pub at: Moment,
-
-    /// Only keys that begin with this; '' means all
-    #[arg(long, value_name = "TEXT")]
-    pub prefix: String,
-
-    /// Write and delete. Otherwise it is only printed what would be
-    #[arg(long)]
-    pub yes: bool,
-
-    #[command(flatten)]
-    pub etcd: EtcdArgs,
     #[command(flatten)]
     pub store: StoreArgs,
     #[command(flatten)]

@@ -1,10 +1,14 @@
 //! `show`: prints everything that is known about one backup.
 
+mod changes;
+
 use archive::{
     catalogue::{self, Listed},
+    layout::LATEST,
     log::Place,
     manifest::Manifest,
     store::Span,
+    timeline::Moment,
     verification::Verification,
 };
 
@@ -16,7 +20,10 @@ const MAX_VERIFICATION_SIZE: u64 = 1 << 16;
 
 pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
     let opened = OpenStore::new(&args.store).await?;
-    let listed = opened.find(&args.id, &args.scope).await?;
+    if let Some(moment) = args.revision.map(Moment::Revision).or(args.time.map(Moment::Time)) {
+        return changes::show(&opened, &args, moment).await;
+    }
+    let listed = opened.find(args.id.as_deref().unwrap_or(LATEST), &args.scope).await?;
     let committed = catalogue::read(&*opened.store, &listed.archive, listed.id).await?;
     let manifest = &committed.manifest;
     let store_url = opened.location.to_string();

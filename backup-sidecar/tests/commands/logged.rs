@@ -215,3 +215,35 @@ async fn of_two_histories_a_backup_goes_on_with_the_run_in_its_manifest() {
     assert_eq!(place.revision, 3);
     assert!(piece.windows(32).any(|bytes| bytes == place.chain.as_bytes()));
 }
+
+#[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "the time is what is tested")]
+async fn the_changes_around_a_moment_are_shown_without_values() {
+    let log = Followed::in_a_folder().await;
+    log.archive.take(&log.cluster, &[]).await;
+    assert!(log.archive.run(&["show", "--revision=2"]).await.fails(1).contains("`diff` finds"));
+    let _child = log.begin().await;
+    for number in 10..22 {
+        log.client.put(format!("/plum/{number}").as_bytes(), b"secret").await.unwrap();
+    }
+    let url = &log.cluster.members[0].place.client_url;
+    output(Version::V3_6.program("etcdctl"), &["--endpoints", url, "del", "--prefix", "/plum"]);
+    assert_eq!(log.put("/fig", "secret").await, 16);
+
+    let shown = log.archive.run(&["show", "--revision=15", "--around=2"]).await.stdout;
+    let without_time = |row: &str| {
+        let mut cells: Vec<_> = row.split_whitespace().collect();
+        cells.remove(1).parse::<Timestamp>().unwrap();
+        cells.join(" ")
+    };
+    let rows: Vec<_> = shown.lines().skip(1).map(without_time).collect();
+    assert_eq!(rows[..2], ["14 created /plum/21", "15 deleted /plum/10"], "{shown}");
+    assert_eq!(rows[11..], ["15 and 2 more", "16 changed /fig"], "{shown}");
+    let shown = until("the present means the last revision", async || {
+        let shown = log.archive.json(&["show", "--time", &Timestamp::now().to_string()]).await;
+        (shown["revision"] == 16).then_some(shown)
+    })
+    .await;
+    assert_eq!(shown["around"][0]["revision"], 7);
+    assert!(!shown.to_string().contains("secret"));
+}

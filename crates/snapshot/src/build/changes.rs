@@ -3,7 +3,10 @@
 use std::iter::Fuse;
 
 use super::{Error, Result};
-use crate::revision::Revision;
+use crate::{
+    Record,
+    revision::{self, Revision},
+};
 
 /// Why the log cannot be read, in the words of who reads it.
 pub type LogError = Box<dyn std::error::Error + Send + Sync>;
@@ -36,6 +39,11 @@ pub struct Change {
 }
 
 impl Change {
+    /// The row, field by field. `None` if it is none.
+    pub fn record(&self) -> Option<Record> {
+        revision::record(&self.at().to_key(self.deletes), &self.value)
+    }
+
     pub(super) fn at(&self) -> Revision {
         Revision { main: self.revision, sub: self.sub }
     }
