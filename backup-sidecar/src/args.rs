@@ -233,6 +233,9 @@ pub(crate) struct VerifyArgs {
     /// Also compute the hash that `etcdutl snapshot status` prints; needs space for the database in TMPDIR
     #[arg(long)]
     pub hash: bool,
+    /// Also rebuild the backup from the one before it and the change log, and compare all rows; needs space for both in TMPDIR
+    #[arg(long)]
+    pub change_log: bool,
     #[command(flatten)]
     pub store: StoreArgs,
     #[command(flatten)]

@@ -2,7 +2,7 @@
 
 use std::{os::unix::fs::OpenOptionsExt, path::Path};
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use archive::{
     catalogue,
     download::Download,
@@ -26,6 +26,8 @@ pub(super) struct Written {
     pub unknown_leases: u64,
     /// The cluster that was backed up.
     pub etcd_cluster: EtcdId,
+    /// See [`timeline::OPENED`].
+    is_opened: bool,
 }
 
 /// Writes, checks and syncs a new file.
@@ -40,17 +42,36 @@ pub(super) async fn write(
     if let Err(error) = catalogue::want(&*opened.store, &listed.archive, listed.id, now()).await {
         tracing::warn!(%error, "the backup could not be marked as being read, so do not prune now");
     }
+    let written = write_rows(opened, found, path, options, is_quiet).await?;
+    ensure!(!written.is_opened, "revision {} cannot be had: {}", found.revision, timeline::OPENED);
+    Ok(written)
+}
+
+/// The same for a file that is not restored: the backup may be pruned meanwhile, and users do not matter.
+pub(super) async fn write_rows(
+    opened: &OpenStore,
+    found: &Found,
+    path: &Path,
+    options: Options,
+    is_quiet: bool,
+) -> anyhow::Result<Written> {
+    let Found { listed, .. } = found;
     let manifest = catalogue::read(&*opened.store, &listed.archive, listed.id).await?.manifest;
     let work = async {
         let download = Download::open(opened.store.clone(), &listed.archive, &manifest)?;
         fetch(download, path, is_quiet).await?;
         let etcd_cluster = manifest.cluster.etcd_cluster_id;
         if found.revision == manifest.revision {
-            return Ok(Written { size: manifest.raw.size, unknown_leases: 0, etcd_cluster });
+            return Ok(Written {
+                size: manifest.raw.size,
+                unknown_leases: 0,
+                etcd_cluster,
+                is_opened: false,
+            });
         }
-        let Rebuilt { checked, unknown_leases, .. } =
+        let (Rebuilt { checked, unknown_leases, .. }, is_opened) =
             rebuild(opened, found, &manifest, path, options).await?;
-        Ok(Written { size: checked.size, unknown_leases, etcd_cluster })
+        Ok(Written { size: checked.size, unknown_leases, etcd_cluster, is_opened })
     };
     tokio::select! {
         written = work => written,
@@ -86,7 +107,7 @@ async fn rebuild(
     manifest: &Manifest,
     path: &Path,
     options: Options,
-) -> anyhow::Result<Rebuilt> {
+) -> anyhow::Result<(Rebuilt, bool)> {
     let failed = || unwritten(path);
     let beside = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     // Only this user can read it.
@@ -109,7 +130,7 @@ fn make(
     pieces: &Pieces,
     [backup, revision]: [u64; 2],
     options: Options,
-) -> anyhow::Result<Rebuilt> {
+) -> anyhow::Result<(Rebuilt, bool)> {
     let failed = || unwritten(to);
     let file = std::fs::File::open(from).with_context(failed)?;
     let size = file.metadata().with_context(failed)?.len();
@@ -119,15 +140,12 @@ fn make(
     let written = new.try_clone().with_context(failed)?;
     let rebuilt = timeline::rebuild(file, size, pieces, revision, options, new);
     let cannot = || format!("revision {revision} cannot be had");
-    let (rebuilt, is_opened) = rebuilt
+    let rebuilt = rebuilt
         .map_err(|error| match error {
             build::Error::Write(_) | build::Error::Snapshot(_) => error.into(),
             _ => anyhow!("{error}; the nearest is {}", pieces.nearest(backup, revision)),
         })
         .with_context(cannot)?;
-    if is_opened {
-        return Err(anyhow!(timeline::OPENED).context(cannot()));
-    }
     written.sync_all().with_context(failed)?;
     Ok(rebuilt)
 }

@@ -1,7 +1,9 @@
 //! `verify`: reads backups back, checks every byte and stores the results.
 
-use anyhow::{Context, bail};
-use archive::catalogue::Listed;
+mod change_log;
+
+use anyhow::{Context, bail, ensure};
+use archive::{catalogue::Listed, layout::BackupId};
 
 use super::OpenStore;
 use crate::{
@@ -20,26 +22,55 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     if backups.is_empty() {
         bail!("no backups of that in {}, so nothing was verified", opened.store.name());
     }
-    let mut findings = Vec::new();
+    let all = if args.change_log { opened.list(&args.scope).await? } else { Vec::new() };
+    let (mut results, mut bad, mut logs) = (Vec::new(), 0, Vec::new());
     for listed in &backups {
         let finding = verify(&opened, listed, &args).await?;
-        if !args.store.json {
-            output::line(result_line(listed, &finding))?;
+        bad += usize::from(!finding.is_success());
+        let (mut line, mut result) = (result_line(listed, &finding), json(listed, &finding));
+        if args.change_log && matches!(finding, Finding::Good { .. }) {
+            let compared =
+                Box::pin(change_log::compare(&opened, &all, listed, args.store.json)).await;
+            let (found, message) = log_result(&compared);
+            line = format!("{line}; {message}");
+            if let Some(fields) = result.as_object_mut() {
+                fields.insert(
+                    "changeLog".into(),
+                    serde_json::json!({"found": found, "message": message}),
+                );
+            }
+            logs.extend(compared.transpose());
         }
-        findings.push((listed, finding));
+        if !args.store.json {
+            output::line(line)?;
+        }
+        results.push(result);
     }
     if args.store.json {
-        let all: Vec<_> = findings.iter().map(|(listed, finding)| json(listed, finding)).collect();
-        output::json(&all)?;
+        output::json(&results)?;
     }
-    let bad = findings.iter().filter(|(_, finding)| !finding.is_success()).count();
-    if bad > 0 {
-        bail!(
-            "{bad} of {} backups could not be found good; keep the others and look at these",
-            findings.len()
-        );
-    }
+    let count = results.len();
+    ensure!(
+        bad == 0,
+        "{bad} of {count} backups could not be found good; keep the others and look at these"
+    );
+    ensure!(
+        logs.iter().all(Result::is_ok),
+        "the change log could not be found good; restore backups and no revisions between them"
+    );
+    ensure!(
+        !args.change_log || !logs.is_empty(),
+        "no change log leads from one backup to the next, so none was verified"
+    );
     Ok(())
+}
+
+fn log_result(compared: &anyhow::Result<Option<BackupId>>) -> (&'static str, String) {
+    match compared {
+        Ok(Some(before)) => ("good", format!("the change log leads to it from {before}")),
+        Ok(None) => ("none", "no change log leads to it".to_owned()),
+        Err(error) => ("failed", format!("{error:#}")),
+    }
 }
 
 async fn verify(opened: &OpenStore, listed: &Listed, args: &VerifyArgs) -> anyhow::Result<Finding> {

@@ -117,6 +117,9 @@ async fn any_revision_comes_back_from_backup_and_log(version: Version) {
         restored.client.hash_of_keys(last, LIMIT).await.unwrap(),
         client.hash_of_keys(last, LIMIT).await.unwrap()
     );
+    archive.take(&cluster, &[]).await;
+    let verified = archive.json(&["verify", "--all", "--change-log"]).await;
+    assert_eq!([0, 1].map(|index| &verified[index]["changeLog"]["found"]), ["good", "none"]);
 }
 
 #[expect(clippy::disallowed_methods, reason = "the time is what is tested")]
@@ -246,4 +249,27 @@ async fn the_changes_around_a_moment_are_shown_without_values() {
     .await;
     assert_eq!(shown["around"][0]["revision"], 7);
     assert!(!shown.to_string().contains("secret"));
+}
+
+/// The log lacks the second key of a revision, which no hash and no version shows.
+#[tokio::test]
+async fn a_change_that_the_log_lacks_is_found_by_the_next_backup() {
+    let mut log = Followed::in_a_folder().await;
+    let child = log.begin().await;
+    log.put("/fig", "leaf").await;
+    stop(child).await;
+    let words = ["verify", "latest", "--change-log"];
+    assert!(log.archive.run(&words).await.fails(1).ends_with("none was verified"));
+    log.wipe().await;
+    log.client.put(b"/fig", b"before").await.unwrap();
+    let mut both = log.client.transaction();
+    both.put(b"/fig", b"leaf", 2);
+    both.put(b"/plum", b"lost", 0);
+    both.commit().await.unwrap();
+    log.archive.take(&log.cluster, &[]).await;
+
+    let run = log.archive.run(&words).await;
+
+    assert!(run.fails(1).starts_with("the change log could not be found good"), "{run:?}");
+    assert!(run.stdout.contains("other rows, first at revision 3"), "{run:?}");
 }

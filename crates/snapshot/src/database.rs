@@ -2,6 +2,7 @@
 
 mod alarms;
 mod crc32c;
+mod difference;
 mod walk;
 
 use std::collections::HashMap;

@@ -134,6 +134,19 @@ proptest! {
     }
 
     #[test]
+    fn a_compaction_is_no_difference_and_a_missing_revision_is_one(revisions in revisions(), at: Index, seed: u64) {
+        let whole = History::new(&revisions, 0);
+        let last = whole.last;
+        let compact = u64::try_from(at.index(usize::try_from(last + 1).unwrap())).unwrap();
+        let (all, few) = (written(&whole, seed), written(&History::new(&revisions, compact), seed));
+        prop_assert_eq!(open(&all).difference(&open(&few), compact).unwrap(), None);
+        let short = written(&whole.until(last - 1), seed);
+        for (one, other) in [(&short, &few), (&few, &short)] {
+            prop_assert_eq!(open(one).difference(&open(other), compact).unwrap().is_some(), last > 1);
+        }
+    }
+
+    #[test]
     fn a_gap_in_the_log_always_shows(
         revisions in revisions(), cuts: [Index; 4], seed: u64, at: Index, kind in 0..4,
     ) {

@@ -1,0 +1,58 @@
+//! `verify --change-log`: rebuilds a backup from the one before it and the change log, and compares the two row by row.
+//!
+//! Only this shows that a watch has lost the last change of a key within a revision.
+
+use std::fs::File;
+
+use anyhow::{Context, bail};
+use archive::{
+    catalogue::Listed,
+    layout::BackupId,
+    timeline::{self, Moment},
+};
+use snapshot::{Database, build::Options};
+use tokio::task::spawn_blocking;
+
+use crate::commands::{OpenStore, database, moment::Found};
+
+/// Gives the backup from which the log leads to the same rows; `None` if no log leads there. `all` are newest first.
+pub(super) async fn compare(
+    opened: &OpenStore,
+    all: &[Listed],
+    listed: &Listed,
+    is_quiet: bool,
+) -> anyhow::Result<Option<BackupId>> {
+    let revision = listed.id.revision();
+    let is_before = |one: &&Listed| {
+        one.archive == listed.archive && one.id.revision() < revision && one.flaw(None).is_none()
+    };
+    let Some(before) = all.iter().find(is_before) else { return Ok(None) };
+    let moment = Moment::Revision(revision);
+    let mut timeline =
+        timeline::read(&opened.store, vec![listed.clone(), before.clone()], moment).await?;
+    let compacted = match &timeline.snapshots[..] {
+        [own, other] if own.etcd_cluster == other.etcd_cluster => {
+            own.compact_revision.max(other.compact_revision)
+        }
+        _ => return Ok(None),
+    };
+    timeline.snapshots.retain(|snapshot| snapshot.id == before.id);
+    let Ok(choice) = timeline.choose(moment) else { return Ok(None) };
+    let open = async |listed: &Listed, pieces| {
+        let folder = tempfile::tempdir()
+            .context("no temporary folder can be made; set TMPDIR to a folder with write access")?;
+        let (found, path) =
+            (Found { listed: listed.clone(), pieces, revision }, folder.path().join("kv.db"));
+        let options = Options { keep_revisions: true };
+        let written = database::write_rows(opened, &found, &path, options, is_quiet).await?;
+        anyhow::Ok(Database::open(File::open(path)?, written.size)?)
+    };
+    let (rebuilt, taken) = (open(before, choice.pieces).await?, open(listed, Vec::new()).await?);
+    if let Some(differs) = spawn_blocking(move || taken.difference(&rebuilt, compacted)).await?? {
+        bail!(
+            "backup {} and the change log lead to other rows, first at revision {differs}",
+            before.id
+        );
+    }
+    Ok(Some(before.id))
+}
