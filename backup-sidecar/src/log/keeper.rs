@@ -82,7 +82,13 @@ impl Keeper {
         self.compare(&runs).await;
         let present = present?;
         self.state.set_clock_ahead(before.duration_since(present));
-        log::expired(&runs, &bases, present, self.keep).delete(&*self.store, &self.archive).await?;
+        let expired = log::expired(&runs, &bases, present, self.keep);
+        expired.delete(&*self.store, &self.archive).await?;
+        let runs = if expired.pieces.is_empty() {
+            runs
+        } else {
+            log::list(&*self.store, &self.archive).await?
+        };
         self.hold(&listed, log::staying(&runs, &bases, present, self.keep), present).await?;
         self.merge(&runs, present).await
     }

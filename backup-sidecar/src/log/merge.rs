@@ -145,4 +145,4 @@ async fn finish(
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -67,8 +67,22 @@ async fn work(version: Version, cluster: &Cluster, rounds: u32) -> i64 {
 }
 
 async fn any_revision_comes_back_from_backup_and_log(version: Version) {
+    any_revision(version, Archive::in_a_folder()).await;
+}
+
+async fn a_time_is_what_was_written_by_then(version: Version) {
+    any_time(version, Archive::in_a_folder()).await;
+}
+
+#[tokio::test]
+async fn any_revision_and_any_time_come_back_from_a_bucket() {
+    let server = testbed::s3::Server::start().await;
+    any_revision(Version::V3_7, Archive::on(&server, "plums").await).await;
+    any_time(Version::V3_5, Archive::on(&server, "figs").await).await;
+}
+
+async fn any_revision(version: Version, archive: Archive) {
     let mut cluster = Cluster::start(version, 1).await;
-    let archive = Archive::in_a_folder();
     let begun = work(version, &cluster, 2).await;
     let child = follow(&archive, &cluster).await;
     let last = work(version, &cluster, 8).await;
@@ -123,9 +137,9 @@ async fn any_revision_comes_back_from_backup_and_log(version: Version) {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the time is what is tested")]
-async fn a_time_is_what_was_written_by_then(version: Version) {
+async fn any_time(version: Version, archive: Archive) {
     let cluster = Cluster::start(version, 1).await;
-    let (archive, client) = (Archive::in_a_folder(), cluster.client(0).await);
+    let client = cluster.client(0).await;
     client.put(b"/fig", b"before").await.unwrap();
     let child = follow(&archive, &cluster).await;
     let (start, mut writes) = (Timestamp::now(), Vec::new());

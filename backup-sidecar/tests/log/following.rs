@@ -141,18 +141,30 @@ async fn the_log_holds_etcd_s_own_rows(version: Version) {
 }
 
 async fn what_was_acknowledged_two_seconds_before_a_kill_is_in_the_log(version: Version) {
-    let cluster = Cluster::start(version, 1).await;
-    let archive = Archive::in_a_folder();
-    let mut child = follow(&archive, &cluster).await;
+    kill_all(version, Archive::in_a_folder()).await;
+}
+
+#[tokio::test]
+async fn what_was_acknowledged_two_seconds_before_a_kill_is_in_the_bucket() {
+    let server = testbed::s3::Server::start().await;
+    kill_all(Version::V3_6, Archive::on(&server, "plums").await).await;
+}
+
+async fn kill_all(version: Version, archive: Archive) {
+    let mut cluster = Cluster::start(version, 1).await;
+    let mut child = spawn(&archive, &cluster, &[]);
+    until("the log has its backup", async || archive.ids().await.pop()).await;
     let writer = Writer::start(vec![cluster.client(0).await]);
     let moment = Instant::now() + Duration::from_millis(2500 + fastrand::u64(..2000));
     until("a random moment comes", async || (Instant::now() > moment).then_some(())).await;
     child.kill().await.unwrap();
     let killed = Instant::now();
+    cluster.members[0].kill();
     let acknowledged = writer.stop();
 
-    let last = reading::read(archive.url()).await.last();
+    let changes = archive.json(&["diff", "--from=1"]).await;
 
+    let last = changes.as_array().unwrap().last().expect("changes")["revision"].as_u64().unwrap();
     let missing = acknowledged.iter().filter(|(revision, _)| *revision > last);
     let oldest = missing.map(|(_, time)| killed.saturating_duration_since(*time)).max();
     assert!(last > 0 && oldest.is_none_or(|age| age < Duration::from_secs(2)), "{oldest:?}");

@@ -1,14 +1,19 @@
 //! What is old goes from the store, and what is small is merged.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use archive::{
-    log::{Change, Entry, FORMAT, Mark, Position, Row, RunId, RunInfo, Writer, compress, path},
+    log::{
+        Change, Entry, FORMAT, Mark, Opened, Place, Position, Reader, Row, RunId, RunInfo, Writer,
+        compress, path,
+    },
     manifest::{Cluster, EtcdId},
-    store::objects::Objects,
+    store::{Span, objects::Objects},
 };
 use serde_json::Map;
 
 use super::*;
-use crate::{metrics::LogMetrics, serve::world};
+use crate::{log::merge::tests::Mortal, metrics::LogMetrics, serve::world};
 
 fn archive() -> ArchivePath {
     ArchivePath::new("shop", "kv", "u1").unwrap()
@@ -16,8 +21,13 @@ fn archive() -> ArchivePath {
 
 /// Writes a run whose pieces have one revision each, a second apart, and end now.
 async fn write(store: &dyn Store, revisions: i64) -> RunId {
+    write_from(store, None, revisions).await.run
+}
+
+/// The same after a place of another run. Gives the place in the middle.
+async fn write_from(store: &dyn Store, continues: Option<Place>, revisions: i64) -> Place {
     let time = |revision| now() - SignedDuration::from_secs(revisions - revision);
-    let run = RunId::new(time(0), 7);
+    let run = RunId::new(time(0), fastrand::u32(..));
     let cluster = Cluster {
         namespace: "shop".into(),
         name: "kv".into(),
@@ -33,11 +43,13 @@ async fn write(store: &dyn Store, revisions: i64) -> RunId {
         raft_index: 0,
         writer,
         after: None,
-        continues: None,
+        continues,
         unknown,
     };
     info.write(store, &archive()).await.unwrap();
-    let mut at = Position::begin(run, 0);
+    let from =
+        info.continues.map(|place| Position { revision: place.revision, chain: place.chain });
+    let (mut at, mut places) = (from.unwrap_or(Position::begin(run, 0)), Vec::new());
     for number in 1..=revisions {
         let mut writer = Writer::new(run, 7, at, time(number));
         let (revision, asked) = (at.revision + 1, time(number));
@@ -48,8 +60,9 @@ async fn write(store: &dyn Store, revisions: i64) -> RunId {
         let key = run.piece(&archive(), &piece.name).unwrap();
         store.put_if_absent(&key, compress(piece.raw).await.unwrap(), None).await.unwrap();
         at = piece.end;
+        places.push(Place::new(run, &at));
     }
-    run
+    places.remove(places.len() / 2)
 }
 
 /// A backup that was begun so many seconds ago.
@@ -60,7 +73,7 @@ async fn back_up(store: &dyn Store, revision: u64, age: i64) {
 }
 
 fn keeper(
-    store: &Arc<Objects>,
+    store: &Arc<impl Store + 'static>,
     keep: SignedDuration,
 ) -> (Keeper, tokio::sync::mpsc::Receiver<String>) {
     let (snapshots, orders) = Snapshots::new();
@@ -121,5 +134,50 @@ async fn a_restore_keeps_the_log_after_a_kept_backup_and_keeping_alone_does_not(
         keeper(&store, SignedDuration::ZERO).0.look_after().await.unwrap();
         let runs = log::list(&*store, &archive()).await.unwrap();
         assert_eq!(path(&runs, 20, 30).is_ok(), is_read);
+    }
+}
+
+/// The revisions that a restore reads.
+async fn read(store: &dyn Store, after: u64, until: u64) -> Vec<u64> {
+    let (runs, mut pieces) = (log::list(store, &archive()).await.unwrap(), Vec::new());
+    for log::Step { run, piece } in path(&runs, after, until).unwrap() {
+        let reading = store.get(&run.piece(&archive(), &piece).unwrap(), Span::ALL).await.unwrap();
+        let bytes = std::io::Cursor::new(reading.bytes(1 << 20).await.unwrap());
+        pieces.push(Ok(Opened { run, name: piece, bytes }));
+    }
+    let entries = Reader::new(pieces.into_iter(), after, None, until).map(Result::unwrap);
+    entries
+        .filter_map(|it| if let Entry::Change(it) = it { Some(it.revision) } else { None })
+        .collect()
+}
+
+/// The first writer has the revisions 1 to 8, the second 6 to 11, and a backup has 3.
+#[tokio::test(start_paused = true)]
+async fn two_writers_that_are_killed_between_any_two_calls_lose_nothing_that_is_kept() {
+    for keep in [SignedDuration::ZERO, SignedDuration::from_hours(1)] {
+        for calls in 0.. {
+            let store =
+                Arc::new(Mortal { store: Objects::memory(), left: AtomicUsize::new(usize::MAX) });
+            let first = write_from(&*store, None, 8).await;
+            let runs = [first.run, write_from(&*store, Some(first), 6).await.run];
+            back_up(&*store, 3, 5).await;
+            let mut is_killed = false;
+            for (left, run) in
+                [calls, calls, usize::MAX, usize::MAX].into_iter().zip(runs.repeat(2))
+            {
+                let (mut keeper, _orders) = keeper(&store, keep);
+                keeper.state.stored(run, 0, now(), 1);
+                store.left.store(left, Ordering::SeqCst);
+                is_killed |= keeper.look_after().await.is_err() && left == calls;
+                assert_eq!(read(&store.store, 3, 11).await, Vec::from_iter(4..=11), "{calls}");
+                assert_eq!(keeper.state.status().conflict, None);
+            }
+            let runs = log::list(&*store, &archive()).await.unwrap();
+            assert!(runs.iter().all(|run| run.pieces.len() == 1), "{calls}: {runs:?}");
+            if !is_killed {
+                assert!(calls > 8, "{calls}");
+                break;
+            }
+        }
     }
 }

@@ -8,7 +8,7 @@ use archive::{
 };
 
 use super::*;
-use mortal::Mortal;
+pub(in crate::log) use mortal::Mortal;
 
 mod mortal;
 

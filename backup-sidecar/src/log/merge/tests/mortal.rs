@@ -13,9 +13,9 @@ use futures::stream::BoxStream;
 use jiff::Timestamp;
 
 #[derive(Debug)]
-pub(super) struct Mortal {
-    pub(super) store: Objects,
-    pub(super) left: AtomicUsize,
+pub(in crate::log) struct Mortal {
+    pub(in crate::log) store: Objects,
+    pub(in crate::log) left: AtomicUsize,
 }
 
 impl Mortal {
