@@ -1,15 +1,15 @@
 //! Merges small pieces, deletes old ones, and finds out since when every revision can be had.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{
     Error,
     catalogue::{self, Listed},
+    keep,
     layout::{ArchivePath, BackupId},
     log::{self, Base, LONGEST, Run},
-    retention,
     store::Store,
 };
 use futures::StreamExt;
@@ -70,19 +70,54 @@ impl Keeper {
     }
 
     async fn look_after(&mut self) -> log::Result<()> {
-        let bases = self.bases().await?;
+        let listed = self.backups().await?;
         let runs = log::list(&*self.store, &self.archive).await?;
+        let before = now();
+        // A store that takes no writes still shows what can be had.
+        let present = log::now(&*self.store, &self.archive, before).await;
+        let base = |one| self.base(one, present.clone().unwrap_or(before));
+        let bases: Vec<_> = listed.iter().map(base).collect();
         self.state.set_reach(&log::holes(&runs, &bases));
         self.order_backup(&runs, &bases);
-        let before = now();
-        let present = log::now(&*self.store, &self.archive, before).await?;
+        self.compare(&runs).await;
+        let present = present?;
         self.state.set_clock_ahead(before.duration_since(present));
-        self.delete_old(&runs, &bases, present).await?;
+        let expired = log::expired(&runs, &bases, present, self.keep);
+        expired.delete(&*self.store, &self.archive).await?;
+        let runs = if expired.pieces.is_empty() {
+            runs
+        } else {
+            log::list(&*self.store, &self.archive).await?
+        };
+        self.hold(&listed, log::staying(&runs, &bases, present, self.keep), present).await?;
         self.merge(&runs, present).await
     }
 
-    /// The backups that the log goes on from.
-    async fn bases(&mut self) -> archive::Result<Vec<Base>> {
+    /// Reports two writers that disagree. A piece that cannot be read must not stop the rest of the work.
+    async fn compare(&self, runs: &[Run]) {
+        match log::conflict(&*self.store, &self.archive, runs).await {
+            Ok(conflict) => self.state.set_conflict(conflict.inspect(|it| tracing::error!("{it}"))),
+            Err(error) => tracing::warn!("the runs of the change log are not compared: {error}"),
+        }
+    }
+
+    /// Keeps earlier releases from deleting these backups, and the newest one, with which the log may begin later.
+    async fn hold(
+        &self,
+        listed: &[Listed],
+        mut staying: BTreeSet<BackupId>,
+        present: Timestamp,
+    ) -> archive::Result<()> {
+        staying.extend(listed.first().map(|newest| newest.id));
+        for one in listed {
+            keep::hold(&*self.store, one, one.is_kept || staying.contains(&one.id), present)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Lists the backups, and reads the manifests of new ones.
+    async fn backups(&mut self) -> archive::Result<Vec<Listed>> {
         let listed = catalogue::list(&*self.store, &self.archive).await?;
         self.compacted.retain(|id, _| listed.iter().any(|one| one.id == *id));
         let is_new = |one: &&Listed| !self.compacted.contains_key(&one.id);
@@ -97,11 +132,11 @@ impl Keeper {
                 Err(error) => return Err(error),
             }
         }
-        Ok(listed.iter().map(|one| self.base(one)).collect())
+        Ok(listed)
     }
 
     /// One whose manifest cannot be read counts as damaged.
-    fn base(&self, listed: &Listed) -> Base {
+    fn base(&self, listed: &Listed, present: Timestamp) -> Base {
         let compacted = self.compacted.get(&listed.id);
         Base {
             revision: listed.id.revision(),
@@ -110,8 +145,7 @@ impl Keeper {
             committed: listed.committed,
             is_sound: compacted.is_some() && listed.flaw(None).is_none(),
             // A restore that has begun with it may need the log after it.
-            is_read: !listed.is_kept
-                && listed.wanted.is_some_and(|time| now().duration_since(time) < retention::PIN),
+            is_read: listed.is_read(present),
         }
     }
 
@@ -132,29 +166,6 @@ impl Keeper {
         if last.saturating_sub(newest.revision) > LONGEST || bytes > LARGEST {
             self.snapshots.order(format!("log-{}-{last:x}", run.id));
         }
-    }
-
-    async fn delete_old(
-        &self,
-        runs: &[Run],
-        bases: &[Base],
-        present: Timestamp,
-    ) -> log::Result<()> {
-        let expired = log::expired(runs, bases, present, self.keep);
-        let pieces = expired.pieces.iter().map(|step| step.run.piece(&self.archive, &step.piece));
-        // What is known about a run goes last.
-        let infos = expired.runs.iter().map(|run| run.info(&self.archive));
-        for keys in
-            [pieces.collect::<archive::Result<Vec<_>>>()?, infos.collect::<archive::Result<_>>()?]
-        {
-            for outcome in self.store.delete_many(&keys).await {
-                match outcome {
-                    Ok(()) | Err(Error::Locked(_)) => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
-        }
-        Ok(())
     }
 
     /// While a pod is replaced two may write for a moment.
@@ -180,7 +191,8 @@ impl Keeper {
                 self.warn_of_rival(run, runs);
                 continue;
             }
-            for group in merge::plan(run) {
+            let run = merge::delete_merged(&*self.store, &self.archive, run).await?;
+            for group in merge::plan(&run) {
                 let merging = merge::merge(&*self.store, &self.archive, run.id, &group, lock_until);
                 // One damaged piece must not keep all others small.
                 match merging.await {

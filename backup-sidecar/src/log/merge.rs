@@ -1,7 +1,9 @@
 //! Makes one piece of many small ones, so that a restore reads few objects.
 //!
 //! Each byte is read back once. A kill between the large piece and the deletion of the small ones leaves both, which does no
-//! harm: where pieces overlap, the one that reaches furthest is taken.
+//! harm: where pieces overlap, the one that reaches furthest is taken. The next merge deletes the small ones.
+
+use std::cmp::Reverse;
 
 use archive::{
     Error,
@@ -44,6 +46,29 @@ pub(super) fn plan(run: &Run) -> Vec<Vec<Listed>> {
     groups.push(group);
     groups.retain(|group| group.len() > 1);
     groups
+}
+
+/// Deletes the pieces that a kill has left beside the merged one, and gives the run without them.
+pub(super) async fn delete_merged(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    run: &Run,
+) -> log::Result<Run> {
+    let (mut pieces, mut keys, mut end) = (run.pieces.clone(), Vec::new(), 0);
+    // A merged piece comes before its parts.
+    pieces.sort_unstable_by_key(|it| (it.name.first, Reverse((it.name.last, it.name.time))));
+    let mut left = Vec::new();
+    for piece in pieces {
+        if piece.name.last <= end && !piece.name.is_empty() {
+            keys.push(run.id.piece(archive, &piece.name)?);
+        } else {
+            end = end.max(piece.name.last);
+            left.push(piece);
+        }
+    }
+    log::delete(store, &keys).await?;
+    left.sort_unstable();
+    Ok(Run { pieces: left, ..run.clone() })
 }
 
 /// Merges one group. Gives the number of pieces that are gone.
@@ -104,17 +129,20 @@ async fn finish(
     let piece = writer.finish()?;
     let key = run.piece(archive, &piece.name)?;
     if parts.contains(&key) {
-        // All others have no changes: what their marks say, the last mark before them says, too.
+        // All others have no changes. The first and the last of such pieces stay: they show that nothing changed in between.
         parts.retain(|part| *part != key);
+        parts.truncate(parts.len().saturating_sub(usize::from(!piece.name.is_empty())));
+        parts = parts.into_iter().skip(1).collect();
     } else {
         let put = store.put_if_absent(&key, compress(piece.raw).await?, lock_until).await?;
         if put == Put::AlreadyThere {
             return Err(Error::AlreadyExists(key.to_string()).into());
         }
     }
+    fault::point("mid-merge");
     store.delete_many(&parts).await.into_iter().collect::<archive::Result<()>>()?;
     Ok(parts.len())
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -109,6 +109,7 @@ fn begin() -> Event {
         cluster,
         raft_index: 0,
         writer,
+        after: None,
         continues: None,
         unknown,
     };
@@ -136,6 +137,20 @@ async fn a_piece_is_closed_a_while_after_its_first_change() {
     assert!(start.elapsed() >= PACE, "{:?}", start.elapsed());
     assert_eq!(stages.pieces().await, [(1, 0), (1, 3)]);
     assert_eq!(stages.state.status().revision, Some(3));
+}
+
+#[tokio::test]
+async fn the_mark_of_a_last_change_is_stored_as_soon_as_a_change_is() {
+    let mut stages = Stages::start(Arc::new(Objects::memory()), Limits::default(), None).await;
+    stages.change(10).await;
+    stages.flush().await.await.unwrap();
+    stages.mark(1).await;
+    tokio::time::pause();
+    tokio::time::sleep(PACE * 3).await;
+    tokio::time::resume();
+    stages.change(10).await;
+    stages.flush().await.await.unwrap();
+    assert_eq!(stages.pieces().await, [(1, 1), (2, 1), (2, 2)]);
 }
 
 #[tokio::test]

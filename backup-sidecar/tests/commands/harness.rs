@@ -3,6 +3,7 @@
 use std::{
     path::{Path, PathBuf},
     process::{Output, Stdio},
+    time::Duration,
 };
 
 use archive::manifest::Manifest;
@@ -68,6 +69,14 @@ impl Archive {
         files_below(&self.folder.path().join("v1"))
     }
 
+    /// Makes all files of an archive in a folder older.
+    pub fn age(&self, hours: u64) {
+        for file in self.files() {
+            let then = file.metadata().unwrap().modified().unwrap() - Duration::from_hours(hours);
+            std::fs::File::open(file).unwrap().set_modified(then).unwrap();
+        }
+    }
+
     /// The one file whose name begins so.
     pub fn file(&self, name: &str) -> PathBuf {
         let is_meant =
@@ -78,7 +87,12 @@ impl Archive {
     }
 
     pub fn command(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_etcd-backup-sidecar"));
+        self.command_of(Path::new(env!("CARGO_BIN_EXE_etcd-backup-sidecar")), words)
+    }
+
+    /// Any program, with the store and its credentials in the environment.
+    pub fn command_of(&self, program: &Path, words: &[&str]) -> Command {
+        let mut command = Command::new(program);
         command
             .args(words)
             .env_clear()

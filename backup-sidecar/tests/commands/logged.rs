@@ -8,6 +8,7 @@ use testbed::{cluster::Cluster, member::send_signal, programs::Version, until};
 use tokio::process::Child;
 
 use crate::{
+    followed::Followed,
     harness::{Archive, output},
     moments::{keys, keys_at},
     restored::Restored,
@@ -30,12 +31,12 @@ async fn follow(archive: &Archive, cluster: &Cluster) -> Child {
 }
 
 /// SIGTERM, which stores what has come.
-async fn stop(child: Child) {
+pub async fn stop(child: Child) {
     send_signal(child.id().unwrap(), "TERM");
     assert!(child.wait_with_output().await.unwrap().status.success());
 }
 
-async fn fetch(archive: &Archive, words: &[&str]) -> (Value, std::path::PathBuf) {
+pub async fn fetch(archive: &Archive, words: &[&str]) -> (Value, std::path::PathBuf) {
     let file = archive.scratch("then.db");
     let words = [&["fetch", "--force", "-o", file.to_str().unwrap()], words].concat();
     (archive.json(&words).await, file)
@@ -66,8 +67,22 @@ async fn work(version: Version, cluster: &Cluster, rounds: u32) -> i64 {
 }
 
 async fn any_revision_comes_back_from_backup_and_log(version: Version) {
+    any_revision(version, Archive::in_a_folder()).await;
+}
+
+async fn a_time_is_what_was_written_by_then(version: Version) {
+    any_time(version, Archive::in_a_folder()).await;
+}
+
+#[tokio::test]
+async fn any_revision_and_any_time_come_back_from_a_bucket() {
+    let server = testbed::s3::Server::start().await;
+    any_revision(Version::V3_7, Archive::on(&server, "plums").await).await;
+    any_time(Version::V3_5, Archive::on(&server, "figs").await).await;
+}
+
+async fn any_revision(version: Version, archive: Archive) {
     let mut cluster = Cluster::start(version, 1).await;
-    let archive = Archive::in_a_folder();
     let begun = work(version, &cluster, 2).await;
     let child = follow(&archive, &cluster).await;
     let last = work(version, &cluster, 8).await;
@@ -116,12 +131,15 @@ async fn any_revision_comes_back_from_backup_and_log(version: Version) {
         restored.client.hash_of_keys(last, LIMIT).await.unwrap(),
         client.hash_of_keys(last, LIMIT).await.unwrap()
     );
+    archive.take(&cluster, &[]).await;
+    let verified = archive.json(&["verify", "--all", "--change-log"]).await;
+    assert_eq!([0, 1].map(|index| &verified[index]["changeLog"]["found"]), ["good", "none"]);
 }
 
 #[expect(clippy::disallowed_methods, reason = "the time is what is tested")]
-async fn a_time_is_what_was_written_by_then(version: Version) {
+async fn any_time(version: Version, archive: Archive) {
     let cluster = Cluster::start(version, 1).await;
-    let (archive, client) = (Archive::in_a_folder(), cluster.client(0).await);
+    let client = cluster.client(0).await;
     client.put(b"/fig", b"before").await.unwrap();
     let child = follow(&archive, &cluster).await;
     let (start, mut writes) = (Timestamp::now(), Vec::new());
@@ -183,4 +201,89 @@ async fn the_backup_that_a_change_log_begins_with_is_listed_and_not_pruned() {
     let (fetched, file) = fetch(&archive, &["--revision", &between.to_string()]).await;
     assert_eq!(fetched["revision"], between);
     assert_eq!(keys(&file)[&b"/fig"[..]].0, b"between");
+}
+
+/// Both runs begin right after their backup, so no row shows which belongs to which.
+#[tokio::test]
+async fn of_two_histories_a_backup_goes_on_with_the_run_in_its_manifest() {
+    let mut log = Followed::in_a_folder().await;
+    let mut backups = Vec::new();
+    for value in ["one", "other"] {
+        let child = log.begin().await;
+        let id = log.archive.ids().await.remove(0);
+        let place = log.archive.json(&["show", &id]).await["manifest"]["log"].take();
+        assert_eq!(place["revision"], 2);
+        backups.push((id, value));
+        log.client.put(b"/fig", value.as_bytes()).await.unwrap();
+        until("the run has it", async || (log.pieces(3).len() == backups.len()).then_some(()))
+            .await;
+        stop(child).await;
+        if backups.len() == 1 {
+            log.wipe().await;
+            log.client.put(b"/fig", b"before").await.unwrap();
+        }
+    }
+    for (id, value) in backups {
+        let (_, file) = fetch(&log.archive, &[&id, "--revision=3"]).await;
+        assert_eq!(keys(&file)[&b"/fig"[..]].0, value.as_bytes());
+    }
+    let place = log.archive.take(&log.cluster, &[]).await.log.unwrap();
+    let piece = output("gunzip", &["-c", log.pieces(3)[1].to_str().unwrap()]);
+    assert_eq!(place.revision, 3);
+    assert!(piece.windows(32).any(|bytes| bytes == place.chain.as_bytes()));
+}
+
+#[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "the time is what is tested")]
+async fn the_changes_around_a_moment_are_shown_without_values() {
+    let log = Followed::in_a_folder().await;
+    log.archive.take(&log.cluster, &[]).await;
+    assert!(log.archive.run(&["show", "--revision=2"]).await.fails(1).contains("`diff` finds"));
+    let _child = log.begin().await;
+    for number in 10..22 {
+        log.client.put(format!("/plum/{number}").as_bytes(), b"secret").await.unwrap();
+    }
+    let url = &log.cluster.members[0].place.client_url;
+    output(Version::V3_6.program("etcdctl"), &["--endpoints", url, "del", "--prefix", "/plum"]);
+    assert_eq!(log.put("/fig", "secret").await, 16);
+
+    let shown = log.archive.run(&["show", "--revision=15", "--around=2"]).await.stdout;
+    let without_time = |row: &str| {
+        let mut cells: Vec<_> = row.split_whitespace().collect();
+        cells.remove(1).parse::<Timestamp>().unwrap();
+        cells.join(" ")
+    };
+    let rows: Vec<_> = shown.lines().skip(1).map(without_time).collect();
+    assert_eq!(rows[..2], ["14 created /plum/21", "15 deleted /plum/10"], "{shown}");
+    assert_eq!(rows[11..], ["15 and 2 more", "16 changed /fig"], "{shown}");
+    let shown = until("the present means the last revision", async || {
+        let shown = log.archive.json(&["show", "--time", &Timestamp::now().to_string()]).await;
+        (shown["revision"] == 16).then_some(shown)
+    })
+    .await;
+    assert_eq!(shown["around"][0]["revision"], 7);
+    assert!(!shown.to_string().contains("secret"));
+}
+
+/// The log lacks the second key of a revision, which no hash and no version shows.
+#[tokio::test]
+async fn a_change_that_the_log_lacks_is_found_by_the_next_backup() {
+    let mut log = Followed::in_a_folder().await;
+    let child = log.begin().await;
+    log.put("/fig", "leaf").await;
+    stop(child).await;
+    let words = ["verify", "latest", "--change-log"];
+    assert!(log.archive.run(&words).await.fails(1).ends_with("none was verified"));
+    log.wipe().await;
+    log.client.put(b"/fig", b"before").await.unwrap();
+    let mut both = log.client.transaction();
+    both.put(b"/fig", b"leaf", 2);
+    both.put(b"/plum", b"lost", 0);
+    both.commit().await.unwrap();
+    log.archive.take(&log.cluster, &[]).await;
+
+    let run = log.archive.run(&words).await;
+
+    assert!(run.fails(1).starts_with("the change log could not be found good"), "{run:?}");
+    assert!(run.stdout.contains("other rows, first at revision 3"), "{run:?}");
 }

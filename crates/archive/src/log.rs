@@ -36,12 +36,14 @@
 //! - Unknown fields are passed over, an unknown `format` is refused.
 
 mod chain;
+mod delete;
 mod entry;
 mod error;
 mod list;
 mod name;
 mod path;
 mod piece;
+mod places;
 mod reader;
 mod retention;
 mod run;
@@ -50,14 +52,18 @@ mod wire;
 mod writer;
 
 pub use chain::Position;
+pub use delete::delete;
 pub use entry::{Auth, Change, Entry, Lease, Mark, Row};
 pub use error::{Error, Result};
 pub use list::{Listed, Run, list, now};
 pub use name::{PieceName, RunId, folder};
-pub use path::{Step, path, tip};
+pub use path::{Step, origin, path, tip};
 pub use piece::PieceReader;
+pub use places::{Conflict, conflict, place};
 pub use reader::{Opened, Reader};
-pub use retention::{Base, Expired, Hole, LONGEST, Reach, expired, first, holes, needed};
+pub use retention::{
+    Base, Expired, Hole, LONGEST, Reach, discontinued, expired, first, holes, needed, staying,
+};
 pub use run::{Place, RunInfo};
 pub use writer::{Piece, Writer, compress};
 

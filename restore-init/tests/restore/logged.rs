@@ -1,6 +1,6 @@
 //! Restores of a backup with the change log that follows on it.
 
-use std::path::PathBuf;
+use std::{os::unix::process::ExitStatusExt, path::PathBuf};
 
 use api::restore::Fault;
 use archive::{
@@ -66,7 +66,16 @@ async fn store(backup: &Stored, after: u64, records: &[Record]) -> (PathBuf, u64
     let cluster = Cluster { ..backup.manifest.cluster.clone() };
     let unknown = serde_json::Map::new();
     let (raft_index, writer, continues) = (1, String::new(), None);
-    let info = RunInfo { format: FORMAT, run, cluster, raft_index, writer, continues, unknown };
+    let info = RunInfo {
+        format: FORMAT,
+        run,
+        cluster,
+        raft_index,
+        writer,
+        after: None,
+        continues,
+        unknown,
+    };
     let store = Files::open(backup.folder.path(), Timeouts::default()).await.unwrap();
     info.write(&store, &archive()).await.unwrap();
     let etcd = backup.manifest.cluster.etcd_cluster_id.0;
@@ -156,15 +165,30 @@ async fn a_damaged_log_is_refused_by_who_asks_for_it_and_else_ends_before_the_da
 
     let program = Program::new(backup, &target, V).args(["--to", &logged.last.to_string()]);
     let refused = program.run().await.failed(3, "LogDamaged");
+    let nearest = format!("The nearest is {}.", logged.first_half);
+    assert!(refused.message.contains(&nearest), "{}", refused.message);
     assert_eq!(refused.fault, Some(Fault::Backup));
     assert_eq!(target.files(), Vec::<PathBuf>::new());
 
     let report = Program::new(backup, &target, V).run().await.restored();
-    // Of the last revision before the damage something may be missing.
-    let revision = logged.first_half - 1;
+    let revision = logged.first_half;
     assert!(revision > backup.manifest.revision);
     assert_eq!(report.revision, Some(revision));
     assert!(report.message.contains("are missing"), "{}", report.message);
     let _restored = target.start(V, &[]).await;
     assert_eq!(keys(V, &target.place, &[]), logged.then(V, revision));
+}
+
+#[tokio::test]
+async fn after_a_kill_within_the_build_the_next_run_restores_all() {
+    let (logged, target) = (Logged::start(V).await, Target::new());
+    let program = || Program::new(&logged.backup, &target, V);
+    let status = program().dying_at("mid-build").start().wait().await.unwrap();
+    assert_eq!(status.signal(), Some(6));
+    assert!(!target.data_dir().exists());
+
+    assert_eq!(program().run().await.restored().revision, Some(logged.last));
+
+    let _restored = target.start(V, &[]).await;
+    assert_eq!(keys(V, &target.place, &[]), logged.then(V, logged.last));
 }
