@@ -126,7 +126,9 @@ pub async fn read(
     let observed = Observed {
         record: Record {
             version: record.version.clone().or_else(lowest),
-            cluster_id: record.cluster_id.or_else(|| volumes::cluster_id(&volumes)),
+            cluster_id: record
+                .cluster_id
+                .or_else(|| volumes::cluster_id(&volumes, record.restore.as_ref())),
             ..record
         },
         pods: member_pods,

@@ -125,8 +125,14 @@ pub fn has_lost_its_claim(pod: &Pod, claim: Option<&Arc<PersistentVolumeClaim>>)
 
 /// The etcd cluster whose data is on the volumes, if they agree. It identifies a cluster whose
 /// status was lost or whose namespace was restored. The members can then return without a quorum.
-pub fn cluster_id(volumes: &BTreeMap<u32, MemberVolume>) -> Option<u64> {
-    let held: BTreeSet<u64> = volumes.values().filter_map(|volume| volume.holds).collect();
+///
+/// The first member of a restore does not count: the planner knows it by an ID that is not recorded yet.
+pub fn cluster_id(
+    volumes: &BTreeMap<u32, MemberVolume>,
+    restore: Option<&planner::Restore>,
+) -> Option<u64> {
+    let earlier = volumes.range(..restore.map_or(u32::MAX, |restore| restore.first));
+    let held: BTreeSet<u64> = earlier.filter_map(|(_, volume)| volume.holds).collect();
     held.first().copied().filter(|id| held.len() == 1 && *id != 0)
 }
 

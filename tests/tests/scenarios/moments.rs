@@ -11,6 +11,7 @@ use tests::writer::{Writer, read_back};
 use crate::data::{all_keys, backup_now, fill, in_a_bucket, is_logged, lose, on_a_volume};
 use crate::recovery::recovered;
 use crate::restore::now;
+use crate::volumes::storage;
 
 /// What may be missing when all members are lost.
 const MAX_LOSS: Duration = Duration::from_secs(2);
@@ -70,7 +71,7 @@ async fn the_moment_before_a_mistake_comes_back_from_a_volume() -> Result<()> {
     on_a_volume("log-moment-pv", mistake).await
 }
 
-/// A key is deleted by mistake while clients write.
+/// A key is deleted by mistake while clients write. The restored members have volumes.
 async fn mistake(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     let cluster = logged(sandbox, 1, store).await?;
     let writer = Writer::start(cluster.clone());
@@ -90,7 +91,9 @@ async fn mistake(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
 
     let restored = async |name: &str, target: serde_json::Value| {
         let restore = json!({"backupClusterName": "kv", "storageType": store.storage_type(), "target": target});
-        let spec = json!({"size": 1, "backup": store.policy(&json!({})), "restore": restore});
+        let policy = store.policy(&json!({}));
+        let spec =
+            json!({"size": 1, "storage": storage("512Mi"), "backup": policy, "restore": restore});
         let cluster = sandbox.cluster(name, spec).await?;
         let status = cluster.ready(1).await?.status;
         let last = status.last_restore.context("no restore")?;
