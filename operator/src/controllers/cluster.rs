@@ -18,7 +18,7 @@ use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context, decide, plan};
 use crate::controllers::memory::ClusterMemory;
 use crate::controllers::report::{StepAttempt, report};
-use crate::controllers::{deletion, pod_shutdown};
+use crate::controllers::{deletion, freeze, pod_shutdown};
 use crate::error::Error;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::k8s::{finalizer, is_namespace_ending};
@@ -89,7 +89,8 @@ async fn one_step(
 ) -> Result<Action, Error> {
     if let Some(guarded) = ctx.caches.clusters.get(key)
         && let Ok(cluster) = &guarded.0
-        && takeover::carry_out(&ctx.client, &ctx.caches, cluster).await?
+        && (Box::pin(freeze::end_if_overdue(cluster, ctx, &memory.history)).await?
+            || takeover::carry_out(&ctx.client, &ctx.caches, cluster).await?)
     {
         return Ok(Action::requeue(CAUGHT_UP));
     }

@@ -6,14 +6,14 @@ use crate::apply::{restore_source, volume_sizes};
 use crate::certificates::cache::Certificates;
 use crate::clock::now;
 use crate::controllers::context::Context;
-use crate::controllers::without_certificates;
+use crate::controllers::{freeze, without_certificates};
 use crate::error::Error;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::observe::backups::archive;
 use crate::observe::history::History;
 use crate::observe::missing_pods::with_unconfirmed;
 use crate::observe::state::ClusterState;
-use crate::observe::{adoption, copy_source, earlier_cluster, name_clash, read};
+use crate::observe::{adoption, earlier_cluster, name_clash, read};
 use crate::spec::pod_template::PodTemplate;
 use crate::spec::{SpecProblem, ValidatedCluster, validate};
 use api::condition::TLS_READY;
@@ -80,7 +80,7 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
     let cluster = with_possible_size(cluster, &current.claims);
     let problems = certificate_problems(&current.secured)
         .chain(volume_sizes::problems(&cluster, current, &history.refused_sizes))
-        .chain(copy_source::problem(&current.cluster))
+        .chain(freeze::problem(&current.cluster))
         .chain(name_clash::problem(&ctx.caches, &current.cluster))
         .chain(earlier_cluster::problem(&ctx.caches, &current.cluster));
     let cluster = ValidatedCluster {
@@ -94,6 +94,10 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
 
 /// The next step, as far as the spec and the certificates allow one.
 pub fn plan(cluster: &ValidatedCluster, current: &ClusterState, now: Timestamp) -> Plan {
+    // Also if its first member runs by now: the running etcd may have taken writes since the copy.
+    if let Some(problem) = freeze::problem(&current.cluster) {
+        return blocked(&problem);
+    }
     let plan = match cluster.blocked() {
         Some(unmet) if !current.observed.has_served() && !cluster.desired.paused => blocked(unmet),
         _ => planner::plan(&cluster.desired, &current.observed, now),

@@ -6,6 +6,7 @@ pub mod cluster;
 pub mod context;
 pub mod decision;
 pub mod deletion;
+pub mod freeze;
 pub mod instance_label;
 pub mod memory;
 pub mod other_operator;

@@ -4,10 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use api::condition::{DEGRADED, reason};
 use api::v1beta1::{AdoptPolicy, Cluster, FrozenSource};
 use etcd::{AlarmKind, MemberClient, MemberList, MemberStatus};
-use jiff::{SignedDuration, Timestamp};
 use kube::{Client, ResourceExt};
 use planner::RunningCluster;
 use planner::names::UrlScheme;
@@ -19,11 +17,8 @@ use crate::certificates::connections::EtcdConnections;
 use crate::certificates::secrets::{SecretContent, read as read_secret};
 use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer};
 use crate::observe::old_members::{ask_all, read_list, without_slash};
+use crate::spec::ValidatedCluster;
 use crate::spec::tls::{CertificateRole, TlsSecret, TlsSettings};
-use crate::spec::{SpecProblem, ValidatedCluster};
-
-/// The default of `freezeTimeout`: enough for the largest database that etcd recommends, 8 GB, at 20 MB a second.
-const FREEZE_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 
 /// What is known of the running etcd.
 pub struct CopySource {
@@ -59,26 +54,6 @@ pub struct CopyAccess {
 /// The etcd that refuses writes for this Cluster.
 pub fn frozen(cluster: &Cluster) -> Option<&FrozenSource> {
     cluster.status.as_ref()?.adoption.as_ref()?.frozen.as_ref()
-}
-
-/// Whether the running etcd has refused writes for longer than `freezeTimeout`.
-pub fn is_overdue(cluster: &Cluster, now: Timestamp) -> bool {
-    frozen(cluster).is_some_and(|it| {
-        let limit = it.policy.freeze_timeout.map_or(FREEZE_TIMEOUT, api::duration::Duration::get);
-        now.duration_since(it.since.0) >= limit
-    })
-}
-
-/// Blocks a Cluster whose freeze has timed out. Another try would stop the writes of the running etcd again.
-pub fn problem(cluster: &Cluster) -> Option<SpecProblem> {
-    cluster.status.as_ref()?.adoption.as_ref()?.timed_out.then(|| SpecProblem {
-        condition: DEGRADED,
-        reason: reason::FREEZE_TIMED_OUT,
-        message: "the copy did not serve within spec.adopt.freezeTimeout, and the running etcd accepts writes again: \
-                  delete this Cluster, and create it without freeze to see what it waits for"
-            .into(),
-        blocks: true,
-    })
 }
 
 /// Asks the running etcd: the one that is frozen, or the one that the spec names. None if there is none to copy, or the
@@ -252,5 +227,11 @@ async fn access(
         settings.user = Some(name.clone());
     }
     let connections = EtcdConnections::new(settings.clients.clone(), certificate, root);
-    Ok(CopyAccess { policy: policy.clone(), versions, connections, tls: settings, reader: None })
+    Ok(CopyAccess {
+        policy: policy.without_timeout(),
+        versions,
+        connections,
+        tls: settings,
+        reader: None,
+    })
 }

@@ -280,7 +280,7 @@ mod tests {
                 node_away: None,
                 is_closed: false,
             };
-            cluster_id(&(0..).zip(held.iter().map(claim)).collect())
+            cluster_id(&(0..).zip(held.iter().map(claim)).collect(), None)
         };
         assert_eq!(identified(&[Some(0xc1), None, Some(0xc1)]), Some(0xc1));
         assert_eq!(identified(&[Some(0xc1), Some(0xc2)]), None);

@@ -126,7 +126,7 @@ pub fn asked(cluster: &Cluster, defaults: &BackupDefaults) -> Option<String> {
         // Clients may have written between two freezes, so each needs a copy of its own.
         let frozen = cluster.status.as_ref().and_then(|it| it.adoption.as_ref()?.frozen.as_ref());
         let since = frozen.map(|it| it.since.0.to_string()).unwrap_or_default();
-        return Some(hash(&(serde_json::to_string(policy).ok()? + &since)));
+        return Some(hash(&(serde_json::to_string(&policy.without_timeout()).ok()? + &since)));
     }
     let restore = cluster.spec.restore.as_ref()?;
     let own = own_place(cluster, defaults).ok().filter(|_| restore.location.is_none());

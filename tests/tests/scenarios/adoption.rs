@@ -15,7 +15,6 @@ use tests::{keys, writer};
 
 use crate::data::{all_keys, delete_and_wait};
 use crate::tls::user_certificates::{Authority, OPERATOR, put};
-use crate::volumes::storage;
 
 const PREFIX: &str = "fill/";
 
@@ -150,25 +149,27 @@ async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
     .await
 }
 
-/// The snapshot is taken, and the first member waits for a volume that never comes.
+/// A quota refuses the restore server. When there is room again, it is too late.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_freeze_ends_by_itself_if_the_copy_does_not_serve_in_time() -> Result<()> {
     Sandbox::run("adopt-late", async |sandbox| {
         let old = OldEtcd::start(sandbox, "3.6.16", None).await?;
-        let (mut adopt, mut storage) = (old.copy(), storage("512Mi"));
-        adopt["freezeTimeout"] = json!("30s");
-        storage["volumeClaimTemplate"]["spec"]["storageClassName"] = json!("misspelt");
-        let cluster =
-            sandbox.cluster("kv", json!({"size": 1, "adopt": adopt, "storage": storage})).await?;
+        sandbox
+            .kubectl(&["create", "quota", "full", "--hard=count/deployments.apps=0"], "")
+            .await?;
+        let mut adopt = old.copy();
+        adopt["freezeTimeout"] = json!("15s");
+        let cluster = sandbox.cluster("kv", json!({"size": 1, "adopt": adopt})).await?;
         cluster.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
         cluster.condition_that("the timeout", |it| it.reason == "FreezeTimedOut").await?;
         cluster.phase(Phase::Failed).await?;
+        sandbox.kubectl(&["delete", "quota", "full"], "").await?;
+        cluster.change(json!({"adopt": {"freezeTimeout": "1h"}})).await?;
         let source = old.old_client().await?;
         holds_for("the old etcd alone serves", Duration::from_secs(5), async || {
             source.put(b"late", b"write").await?;
-            let pods = cluster.pods().await?;
-            ensure!(pods.iter().all(|pod| pod.metadata.deletion_timestamp.is_some()), "a member");
+            ensure!(cluster.pods().await?.is_empty(), "a member was created");
             Ok(())
         })
         .await
@@ -293,7 +294,8 @@ async fn frozen_for_nothing(
     old: &OldEtcd,
     adopt: &Value,
 ) -> Result<TestCluster> {
-    let spec = json!({"size": 1, "adopt": adopt, "pod": {"nodeSelector": {"moon": "yes"}}});
+    let nowhere = json!({"nodeSelector": {"moon": "yes"}});
+    let spec = json!({"size": 1, "adopt": adopt, "auth": adopt.get("auth"), "pod": nowhere});
     let stuck = sandbox.cluster("stuck", spec).await?;
     let source = old.old_client().await?;
     until("the old etcd refuses writes", TIMEOUT, async || {

@@ -59,6 +59,12 @@ pub struct AdoptPolicy {
 }
 
 impl AdoptPolicy {
+    /// The fields on which a copy depends. Another time limit does not begin it again.
+    #[must_use]
+    pub fn without_timeout(&self) -> Self {
+        Self { freeze_timeout: None, ..self.clone() }
+    }
+
     /// New members join the etcd with these endpoints, and its old ones leave.
     pub fn join(endpoints: Vec<String>) -> Self {
         Self {
@@ -130,7 +136,7 @@ pub struct AdoptionStatus {
     /// With mode Copy and freeze: the running etcd that refuses writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub frozen: Option<FrozenSource>,
-    /// The freeze has ended after freezeTimeout, and the copy has failed.
+    /// The copy has failed, since it did not serve within freezeTimeout.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub timed_out: bool,
 }

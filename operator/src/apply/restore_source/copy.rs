@@ -1,10 +1,10 @@
 //! The copy of a running etcd (`spec.adopt.mode: Copy`): when that etcd is frozen, and the query for the backup that the
 //! restore server takes of it.
 
+use api::v1beta1::AdoptPolicy;
 use planner::{BackupRef, Observed};
 
-use crate::clock;
-use crate::observe::copy_source::{frozen, is_overdue};
+use crate::observe::copy_source::frozen;
 use crate::observe::state::ClusterState;
 use crate::spec::restore::{BackupQuery, CopiedEtcd, copy};
 
@@ -15,8 +15,8 @@ pub(super) fn to_freeze(current: &ClusterState) -> Option<bool> {
         return None;
     }
     let wanted = current.cluster.spec.copied().filter(|policy| policy.freeze);
-    let wanted = wanted.filter(|_| !is_overdue(&current.cluster, clock::now()));
-    match (frozen(&current.cluster), wanted) {
+    let wanted = wanted.map(AdoptPolicy::without_timeout);
+    match (frozen(&current.cluster), wanted.as_ref()) {
         (Some(frozen), wanted) if wanted != Some(&frozen.policy) => Some(false),
         // A person may have ended the freeze.
         (_, Some(_)) if !is_frozen(current) && matches!(running, Some(Ok(_))) => Some(true),

@@ -28,7 +28,6 @@ use crate::apply::sidecar::BackupContext;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::with_timeout;
-use crate::observe::copy_source;
 use crate::observe::state::{ClusterState, SelectedBackup};
 use crate::sidecar::client::SidecarClient;
 use crate::sidecar::pins;
@@ -80,7 +79,6 @@ pub async fn find(
     let asks_for_another = !current.observed.has_served()
         && (asks_for_another(&current.cluster, defaults)
             || copy::to_freeze(current) == Some(true)
-            || copy_source::is_overdue(&current.cluster, clock::now())
             || has_lost_copy(current, backups).await);
     let is_open = current.observed.record.restore.is_none() || asks_for_another;
     if let Some(is_frozen) = copy::to_freeze(current).filter(|_| is_open) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::finalizers::ADOPTION;
-use api::v1beta1::{AdoptionStatus, FrozenSource, OldMemberStatus};
+use api::v1beta1::{AdoptPolicy, AdoptionStatus, FrozenSource, OldMemberStatus};
 use etcd::{ClusterId, MemberId};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use planner::RunningCluster;
@@ -12,7 +12,6 @@ use crate::apply::step::StepRunner;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::finalizer;
-use crate::observe::copy_source;
 use crate::record::restore;
 use crate::status::outcome::StepOutcome;
 
@@ -71,14 +70,10 @@ impl StepRunner<'_> {
         let call = |source| Error::Etcd { what, source };
         if !is_frozen {
             source.unfreeze().await.map_err(call)?;
-            let timed_out = copy_source::is_overdue(&self.current.cluster, clock::now());
-            let failed =
-                timed_out.then(|| AdoptionStatus { timed_out, ..AdoptionStatus::default() });
-            self.update_status(|status| status.adoption = failed).await?;
-            return self.remove_adoption_finalizer().await.map(|()| StepOutcome::Done);
+            return self.finish_adoption().await;
         }
         self.add_adoption_finalizer().await?;
-        if let Some(policy) = self.current.cluster.spec.copied().cloned() {
+        if let Some(policy) = self.current.cluster.spec.copied().map(AdoptPolicy::without_timeout) {
             let since = Time(restore::whole_seconds(clock::now()));
             let frozen = Some(FrozenSource { since, policy });
             let adoption = AdoptionStatus { frozen, ..AdoptionStatus::default() };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::finalizers;
-use api::v1beta1::{Cluster, FrozenSource};
+use api::v1beta1::Cluster;
 use jiff::SignedDuration;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
@@ -13,6 +13,7 @@ use crate::apply::leave_adopted::{Left, leave};
 use crate::clock;
 use crate::controllers::context::Context;
 use crate::controllers::deletion::AGAIN;
+use crate::controllers::freeze;
 use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::watches::ReadFrom;
@@ -37,7 +38,7 @@ pub async fn cancel(
         name: cluster.name_any(),
     };
     if let Some(frozen) = copy_source::frozen(cluster) {
-        return match Box::pin(unfreeze(frozen, &name, ctx, history)).await {
+        return match Box::pin(freeze::end(frozen, &name.namespace, ctx, history)).await {
             Ok(()) => {
                 let note = "the running etcd was not copied, and accepts writes again".to_owned();
                 let reason = "AdoptionCancelled";
@@ -70,18 +71,6 @@ pub async fn cancel(
             give_up(cluster, note, ctx).await
         }
     }
-}
-
-/// Lets an etcd that was to be copied accept writes again.
-async fn unfreeze(
-    frozen: &FrozenSource,
-    name: &ClusterName,
-    ctx: &Context,
-    history: &History,
-) -> Result<(), String> {
-    let kept = history.copy_access.as_ref();
-    let copied = copy_source::find_frozen(&ctx.client, &name.namespace, frozen, kept).await?;
-    copied.client.unfreeze().await.map_err(|error| error.to_string())
 }
 
 /// Tries again for a minute. Then the Cluster goes, with this warning.
