@@ -17,38 +17,38 @@ pub(super) async fn last(
     runs: &[Run],
     time: Timestamp,
 ) -> Result<Option<(EtcdId, Mark)>> {
-    let mut last: Option<(EtcdId, Mark)> = None;
-    for step in around(runs, time) {
-        let bytes = persist(async || source::whole(source, &step).await).await?;
-        let marks = marks(step, &bytes).map_err(|error| {
-            let before = step.piece.first.saturating_sub(1);
-            Error::damaged("the change log", format!("{error}; the nearest is {before}"))
-        })?;
-        let (before, after): (Vec<_>, Vec<_>) =
-            marks.into_iter().partition(|(_, mark)| mark.answered <= time);
-        last =
-            before.into_iter().chain(last).max_by_key(|(_, mark)| (mark.answered, mark.revision));
-        if let Some((&(of, next), (cluster, mark))) = after.first().zip(last) {
-            let is_idle = of == cluster && next.revision == mark.revision;
-            return Ok(Some((
-                cluster,
-                if is_idle { Mark { answered: time, ..mark } } else { mark },
-            )));
-        }
-    }
-    Ok(last)
-}
-
-/// The pieces whose last marks are in the second of this time, with the one before and the one after them.
-fn around(runs: &[Run], time: Timestamp) -> Vec<Step> {
     let steps = runs
         .iter()
         .flat_map(|run| run.pieces.iter().map(|listed| Step { piece: listed.name, run: run.id }));
     let mut steps: Vec<_> = steps.collect();
     steps.sort_unstable_by_key(|step| (step.piece.time, step.piece.last));
-    let before = |second| steps.partition_point(|step| step.piece.time.as_second() < second);
-    let (first, last) = (before(time.as_second()).saturating_sub(1), before(time.as_second() + 1));
-    steps.into_iter().take(last + 1).skip(first).collect()
+    // Names have whole seconds, and a piece may have no mark.
+    let (mut earlier, later): (Vec<_>, Vec<_>) =
+        steps.into_iter().partition(|step| step.piece.time.as_second() < time.as_second());
+    let order = |(_, mark): &(EtcdId, Mark)| (mark.answered, mark.revision);
+    let mut last = None;
+    while let Some(step) = earlier.pop().filter(|_| last.is_none()) {
+        last = read(source, step).await?.into_iter().max_by_key(order);
+    }
+    for step in later {
+        let (before, after): (Vec<_>, Vec<_>) =
+            read(source, step).await?.into_iter().partition(|(_, mark)| mark.answered <= time);
+        last = before.into_iter().chain(last).max_by_key(order);
+        if let Some(&(of, next)) = after.first() {
+            let idle =
+                last.filter(|(cluster, mark)| *cluster == of && mark.revision == next.revision);
+            return Ok(idle.map(|(_, mark)| (of, Mark { answered: time, ..mark })).or(last));
+        }
+    }
+    Ok(last)
+}
+
+async fn read(source: &dyn Source, step: Step) -> Result<Vec<(EtcdId, Mark)>> {
+    let bytes = persist(async || source::whole(source, &step).await).await?;
+    marks(step, &bytes).map_err(|error| {
+        let before = step.piece.first.saturating_sub(1);
+        Error::damaged("the change log", format!("{error}; the nearest is {before}"))
+    })
 }
 
 fn marks(step: Step, bytes: &[u8]) -> log::Result<Vec<(EtcdId, Mark)>> {

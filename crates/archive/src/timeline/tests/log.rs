@@ -216,7 +216,7 @@ async fn it_is_told_that_etcd_asked_for_passwords_and_does_not_any_more() {
 }
 
 #[tokio::test]
-async fn every_second_between_two_marks_of_one_revision_can_be_had() {
+async fn a_time_is_found_while_nothing_changes_and_behind_a_piece_without_marks() {
     let store: Arc<dyn Store> = Arc::new(Objects::memory());
     let (archive, run) = (fixture::archive(), RunId::new(at("10:00:00"), 7));
     fixture::store(&*store, 3, "10:00:00").await;
@@ -224,11 +224,16 @@ async fn every_second_between_two_marks_of_one_revision_can_be_had() {
     let (busy, answered) = (written(run), at("10:10:00"));
     let mut idle = Writer::new(run, 0xcdf81, busy.last(), answered);
     idle.add(&Entry::Mark(Mark { asked: answered, answered, revision: 6 })).unwrap();
-    for piece in [busy, idle].map(|writer| writer.finish().unwrap()) {
+    let mut unmarked = Writer::new(run, 0xcdf81, idle.last(), answered);
+    let rows = vec![Row { deletes: false, value: value(b'd', 7, 7, 1, 0).into() }];
+    unmarked.add(&Entry::Change(Change { revision: 7, rows, more: false })).unwrap();
+    for piece in [busy, idle, unmarked].map(|writer| writer.finish().unwrap()) {
         let key = run.piece(&archive, &piece.name).unwrap();
         store.put_if_absent(&key, compress(piece.raw).await.unwrap(), None).await.unwrap();
     }
-    for (time, expected) in [("10:05:00", Some((3, 1, 6))), ("10:15:00", None)] {
+    for (time, expected) in
+        [("10:05:00", Some((3, 1, 6))), ("10:10:01", Some((3, 1, 6))), ("10:15:00", None)]
+    {
         let (moment, backups) = (Moment::Time(at(time)), catalogue::list(&*store, &archive).await);
         let timeline = read(&store, backups.unwrap(), moment).await.unwrap();
         assert_eq!(found(&timeline, moment).ok(), expected, "{time}");
