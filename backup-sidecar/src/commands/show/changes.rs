@@ -28,8 +28,9 @@ const LARGEST: u64 = 64 << 20;
 /// The keys that are shown of one revision, which may delete a million.
 const KEYS: usize = 10;
 
+/// What is shown of one revision.
 #[derive(Default, Serialize)]
-struct Revision {
+struct Shown {
     revision: u64,
     /// The first mark that has it, or else the last one before it.
     time: Timestamp,
@@ -65,7 +66,7 @@ pub(super) async fn show(
     if args.store.json {
         return output::json(&serde_json::json!({"revision": found.revision, "around": all}));
     }
-    let rows: Vec<_> = all.iter().flat_map(Revision::rows).collect();
+    let rows: Vec<_> = all.iter().flat_map(Shown::rows).collect();
     output::table(["REVISION", "TIME", "CHANGE", "KEY"], &rows)?;
     match moment {
         Moment::Time(time) => output::line(format!("\n{time} means revision {}", found.revision)),
@@ -102,9 +103,9 @@ fn read(
     step: Step,
     bytes: &[u8],
     wanted: &RangeInclusive<u64>,
-) -> anyhow::Result<BTreeMap<u64, Revision>> {
+) -> anyhow::Result<BTreeMap<u64, Shown>> {
     let mut piece = PieceReader::open(step.run, step.piece, bytes)?;
-    let (mut found, mut marks) = (BTreeMap::<u64, Revision>::new(), BTreeMap::new());
+    let (mut found, mut marks) = (BTreeMap::<u64, Shown>::new(), BTreeMap::new());
     while let Some(entry) = piece.next()? {
         match entry {
             Entry::Change(change) if wanted.contains(&change.revision) => {
@@ -120,7 +121,7 @@ fn read(
     Ok(found)
 }
 
-impl Revision {
+impl Shown {
     fn add(&mut self, log::Change { revision, rows, .. }: log::Change) -> anyhow::Result<()> {
         self.revision = revision;
         for log::Row { deletes, value } in rows {

@@ -169,7 +169,7 @@ async fn two_writers_that_are_killed_between_any_two_calls_lose_nothing_that_is_
                 keeper.state.stored(run, 0, now(), 1);
                 store.left.store(left, Ordering::SeqCst);
                 is_killed |= keeper.look_after().await.is_err() && left == calls;
-                assert_eq!(read(&store.store, 3, 11).await, Vec::from_iter(4..=11), "{calls}");
+                assert_eq!(read(&store.store, 3, 11).await, [4, 5, 6, 7, 8, 9, 10, 11], "{calls}");
                 assert_eq!(keeper.state.status().conflict, None);
             }
             let runs = log::list(&*store, &archive()).await.unwrap();

@@ -75,6 +75,7 @@ pub(crate) fn manifest(revision: u64, started: &str) -> Manifest {
         keys_hash: Some(0x8e9e_cdf8),
         auth_enabled: true,
         locked_until: None,
+        log: None,
         spec: Some(serde_json::json!({"size": 3})),
         unknown: unknown(),
     }

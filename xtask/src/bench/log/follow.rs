@@ -66,7 +66,7 @@ async fn read(log: ChildStderr, stored: watch::Sender<Stored>) {
         let event: serde_json::Value = serde_json::from_str(&line).unwrap_or_default();
         match event.get("stored").and_then(serde_json::Value::as_u64) {
             Some(last) => {
-                stored.send_modify(|all| _ = all.entry(last).or_insert_with(Instant::now))
+                stored.send_modify(|all| _ = all.entry(last).or_insert_with(Instant::now));
             }
             None => eprintln!("{line}"),
         }
