@@ -102,7 +102,7 @@ impl Timeline {
 
     fn latest(&self) -> Result<Choice<'_>, Refusal> {
         let newest = self.sound().next().ok_or(Refusal::Nothing)?;
-        let runs = self.runs(newest);
+        let runs = newest.going_on(&self.runs(newest));
         let end = match log::path(&runs, newest.id.revision(), u64::MAX) {
             Err(log::Error::Gap { first, .. }) => first.saturating_sub(1),
             _ => newest.id.revision(),
@@ -168,6 +168,18 @@ impl Timeline {
 }
 
 impl Snapshot {
+    /// The runs without those of another origin that ended before its own began: what they have after its revision was
+    /// undone by a restore.
+    fn going_on(&self, runs: &[Run]) -> Vec<Run> {
+        let Some(own) = self.run.map(|run| log::origin(runs, run)) else { return runs.to_vec() };
+        let is_later = |run: &Run| {
+            run.pieces.iter().any(|it| it.name.time.as_second() > own.start().as_second())
+        };
+        let goes_on =
+            |run: &&Run| run.id >= own || is_later(run) || log::origin(runs, run.id) == own;
+        runs.iter().filter(goes_on).cloned().collect()
+    }
+
     fn oldest(&self) -> u64 {
         self.compact_revision.max(1)
     }
@@ -191,7 +203,8 @@ impl<'a> History<'a> {
             let of_backup = snapshot.run.map(origin);
             let own = self.runs.iter().filter(|run| Some(origin(run.id)) == of_backup);
             let path = |runs: &[Run]| log::path(runs, snapshot.id.revision(), revision).ok();
-            let pieces = path(&own.cloned().collect::<Vec<_>>()).or_else(|| path(&self.runs))?;
+            let pieces = path(&own.cloned().collect::<Vec<_>>())
+                .or_else(|| path(&snapshot.going_on(&self.runs)))?;
             Some(Choice { snapshot, pieces, revision })
         });
         followed.or_else(|| {
@@ -205,8 +218,9 @@ impl<'a> History<'a> {
 
     /// The last revision before this one that can be had.
     fn end(&self, wanted: u64) -> Option<u64> {
-        let last = self.before(wanted)?.id.revision();
-        match log::path(&self.runs, last, wanted) {
+        let before = self.before(wanted)?;
+        let last = before.id.revision();
+        match log::path(&before.going_on(&self.runs), last, wanted) {
             Err(log::Error::Gap { first, .. }) => Some(first.saturating_sub(1)),
             _ => Some(last),
         }

@@ -1,5 +1,7 @@
 //! Finds the revision that belongs to a time.
 
+use std::cmp::Reverse;
+
 use jiff::Timestamp;
 
 use super::source::{self, Source};
@@ -17,30 +19,51 @@ pub(super) async fn last(
     runs: &[Run],
     time: Timestamp,
 ) -> Result<Option<(EtcdId, Mark)>> {
-    let steps = runs
-        .iter()
-        .flat_map(|run| run.pieces.iter().map(|listed| Step { piece: listed.name, run: run.id }));
-    let mut steps: Vec<_> = steps.collect();
-    steps.sort_unstable_by_key(|step| (step.piece.time, step.piece.last));
-    // Names have whole seconds, and a piece may have no mark.
-    let (mut earlier, later): (Vec<_>, Vec<_>) =
-        steps.into_iter().partition(|step| step.piece.time.as_second() < time.as_second());
+    // Runs may overlap. Of those that begin later, the first may have the next mark.
+    let begun = runs.partition_point(|run| run.id.start() <= time);
+    let (mut last, mut next) = (None::<(EtcdId, Mark)>, None);
     let order = |(_, mark): &(EtcdId, Mark)| (mark.answered, mark.revision);
-    let mut last = None;
-    while let Some(step) = earlier.pop().filter(|_| last.is_none()) {
-        last = read(source, step).await?.into_iter().max_by_key(order);
-    }
-    for step in later {
-        let (before, after): (Vec<_>, Vec<_>) =
-            read(source, step).await?.into_iter().partition(|(_, mark)| mark.answered <= time);
+    for run in runs.iter().take(begun + 1).rev() {
+        let end = run.pieces.iter().map(|listed| listed.name.time.as_second()).max();
+        if end < last.map(|(_, mark)| mark.answered.as_second()) {
+            continue;
+        }
+        let marks = around(source, run, time).await?.into_iter();
+        let (before, after): (Vec<_>, Vec<_>) = marks.partition(|(_, mark)| mark.answered <= time);
         last = before.into_iter().chain(last).max_by_key(order);
-        if let Some(&(of, next)) = after.first() {
-            let idle =
-                last.filter(|(cluster, mark)| *cluster == of && mark.revision == next.revision);
-            return Ok(idle.map(|(_, mark)| (of, Mark { answered: time, ..mark })).or(last));
+        next = after.into_iter().chain(next).min_by_key(order);
+    }
+    Ok(last.map(|(cluster, mark)| {
+        let is_idle =
+            next.is_some_and(|(of, next)| of == cluster && next.revision == mark.revision);
+        (cluster, if is_idle { Mark { answered: time, ..mark } } else { mark })
+    }))
+}
+
+/// Marks of a run on both sides of this time. Names have whole seconds, and a piece may have no mark.
+async fn around(source: &dyn Source, run: &Run, time: Timestamp) -> Result<Vec<(EtcdId, Mark)>> {
+    let mut names: Vec<_> = run.pieces.iter().map(|listed| listed.name).collect();
+    names.sort_unstable_by_key(|name| (Reverse((name.time, name.last)), name.first));
+    // A kill may have left some parts of a merged piece, and deleted others.
+    let mut first = u64::MAX;
+    names.retain(|name| {
+        let is_part = first <= name.first.min(name.last);
+        first = first.min(name.first);
+        !is_part
+    });
+    let steps = names.into_iter().map(|piece| Step { piece, run: run.id });
+    let (earlier, later): (Vec<_>, Vec<_>) =
+        steps.partition(|step| step.piece.time.as_second() < time.as_second());
+    let mut marks = Vec::new();
+    for (steps, is_after) in [(later.into_iter().rev().collect(), true), (earlier, false)] {
+        for step in steps {
+            if marks.iter().any(|(_, mark): &(EtcdId, Mark)| (mark.answered > time) == is_after) {
+                break;
+            }
+            marks.extend(read(source, step).await?);
         }
     }
-    Ok(last)
+    Ok(marks)
 }
 
 async fn read(source: &dyn Source, step: Step) -> Result<Vec<(EtcdId, Mark)>> {

@@ -239,3 +239,39 @@ async fn a_time_is_found_while_nothing_changes_and_behind_a_piece_without_marks(
         assert_eq!(found(&timeline, moment).ok(), expected, "{time}");
     }
 }
+
+/// The parts are of the same run, as after a kill within a merge, or of a second writer.
+#[tokio::test]
+async fn pieces_within_a_merged_one_do_not_hide_its_marks() {
+    for digits in [7, 8] {
+        let store: Arc<dyn Store> = Arc::new(Objects::memory());
+        let [run, other] = [7, digits].map(|digits| RunId::new(at("10:00:00"), digits));
+        let parts = [("10:00:01", 3), ("10:00:03", 5)].map(|(time, revision)| {
+            let mut part = Writer::new(other, 0xcdf81, Position::begin(run, revision), at(time));
+            part.add(&Entry::Mark(Mark { asked: at(time), answered: at(time), revision })).unwrap();
+            (other, part)
+        });
+        let archive = fixture::archive();
+        for (run, writer) in parts.into_iter().chain([(run, written(run))]) {
+            let piece = writer.finish().unwrap();
+            let key = run.piece(&archive, &piece.name).unwrap();
+            store.put_if_absent(&key, compress(piece.raw).await.unwrap(), None).await.unwrap();
+        }
+        let (source, moment) = (StoredLog { store, archive }, Moment::Time(at("10:00:02")));
+        let log = Log::read(&source, String::new(), moment).await.unwrap();
+        assert_eq!(log.mark.unwrap().1.revision, 4, "{digits}");
+    }
+}
+
+#[test]
+fn a_history_that_ended_before_the_run_of_a_backup_does_not_go_on_from_it() {
+    let own = Run { id: RunId::new(at("10:30:00"), 2), ..run(2, &[(701, 750, "10:35:00")]) };
+    // The second is a writer that has outlived that run.
+    for (ended, latest) in [("10:20:00", 750), ("10:40:00", 900)] {
+        let mut timeline = timeline(vec![run(1, &[(701, 900, ended)]), own.clone()], None);
+        timeline.snapshots[0].run = Some(own.id);
+        assert_eq!(found(&timeline, Moment::Latest), Ok((700, 1, latest)));
+        let refused = found(&timeline, Moment::Revision(latest + 1)).unwrap_err();
+        assert!(refused.ends_with(&format!("the nearest is {latest}")), "{refused}");
+    }
+}
