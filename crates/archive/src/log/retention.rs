@@ -157,7 +157,7 @@ pub fn discontinued(runs: &[Run], bases: &[Base], now: Timestamp) -> Expired {
     let is_old = runs.iter().map(written).all(|time| now.duration_since(time) > DISCONTINUED);
     let end = newest(runs).map_or(0, |step| step.piece.last);
     let is_backed_up = bases.iter().any(|base| base.is_sound && base.revision >= end);
-    if !is_old || !is_backed_up || bases.iter().any(|base| base.is_read) {
+    if !is_old || !is_backed_up || bases.iter().any(|base| base.is_read && base.revision < end) {
         return Expired::default();
     }
     let pieces = all().map(|(run, listed)| Step { piece: listed.name, run }).collect();

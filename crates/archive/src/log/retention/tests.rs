@@ -100,12 +100,12 @@ fn an_earlier_history_goes_although_its_revisions_are_higher() {
 fn a_discontinued_log_goes_after_a_day_unless_it_is_read_or_the_only_copy() {
     let (runs, later) = ([run(1, 0..10, None)], base(20, 0));
     assert_eq!(left(&runs, &discontinued(&runs, &[later], at(1451))), []);
-    for (base, minute) in [
-        (later, 1450),
-        (base(5, 0), 1451),
-        (Base { is_read: true, ..later }, 1451),
-        (Base { is_sound: false, ..later }, 1451),
-    ] {
+    let read = |base| [Base { is_read: true, ..base }, later];
+    assert_eq!(left(&runs, &discontinued(&runs, &read(later), at(1451))), []);
+    assert_eq!(discontinued(&runs, &read(base(5, 0)), at(1451)), Expired::default());
+    for (base, minute) in
+        [(later, 1450), (base(5, 0), 1451), (Base { is_sound: false, ..later }, 1451)]
+    {
         assert_eq!(discontinued(&runs, &[base], at(minute)), Expired::default(), "{base:?}");
     }
 }
