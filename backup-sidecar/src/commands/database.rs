@@ -19,6 +19,11 @@ use tokio::{
 use super::{OpenStore, moment::Found, once::interrupted};
 use crate::{backup::now, progress, verification::Counts};
 
+/// The change log itself is at fault, and neither store nor disk.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct BadLog(pub String);
+
 /// The database in the file.
 pub(super) struct Written {
     pub size: u64,
@@ -143,7 +148,10 @@ fn make(
     let rebuilt = rebuilt
         .map_err(|error| match error {
             build::Error::Write(_) | build::Error::Snapshot(_) => error.into(),
-            _ => anyhow!("{error}; the nearest is {}", pieces.nearest(backup, revision)),
+            _ => anyhow!(BadLog(format!(
+                "{error}; the nearest is {}",
+                pieces.nearest(backup, revision)
+            ))),
         })
         .with_context(cannot)?;
     written.sync_all().with_context(failed)?;

@@ -5,7 +5,7 @@ mod change_log;
 use anyhow::{Context, bail, ensure};
 use archive::{catalogue::Listed, layout::BackupId};
 
-use super::OpenStore;
+use super::{OpenStore, database::BadLog};
 use crate::{
     args::VerifyArgs,
     backup::now,
@@ -29,8 +29,14 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         bad += usize::from(!finding.is_success());
         let (mut line, mut result) = (result_line(listed, &finding), json(listed, &finding));
         if args.change_log && matches!(finding, Finding::Good { .. }) {
-            let compared =
-                Box::pin(change_log::compare(&opened, &all, listed, args.store.json)).await;
+            let compare = || Box::pin(change_log::compare(&opened, &all, listed, args.store.json));
+            let compared = match compare().await {
+                // Pieces were merged, or a backup was pruned, meanwhile.
+                Err(error) if matches!(error.downcast_ref(), Some(archive::Error::NotFound(_))) => {
+                    compare().await
+                }
+                compared => compared,
+            };
             let (found, message) = log_result(&compared);
             line = format!("{line}; {message}");
             if let Some(fields) = result.as_object_mut() {
@@ -55,8 +61,12 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         "{bad} of {count} backups could not be found good; keep the others and look at these"
     );
     ensure!(
-        logs.iter().all(Result::is_ok),
+        !logs.iter().any(|log| log.as_ref().is_err_and(anyhow::Error::is::<BadLog>)),
         "the change log could not be found good; restore backups and no revisions between them"
+    );
+    ensure!(
+        logs.iter().all(Result::is_ok),
+        "the change log was not checked; correct the store or TMPDIR"
     );
     ensure!(
         !args.change_log || !logs.is_empty(),
@@ -69,7 +79,8 @@ fn log_result(compared: &anyhow::Result<Option<BackupId>>) -> (&'static str, Str
     match compared {
         Ok(Some(before)) => ("good", format!("the change log leads to it from {before}")),
         Ok(None) => ("none", "no change log leads to it".to_owned()),
-        Err(error) => ("failed", format!("{error:#}")),
+        Err(error) if error.is::<BadLog>() => ("failed", format!("{error:#}")),
+        Err(error) => ("unknown", format!("the change log was not checked: {error:#}")),
     }
 }
 

@@ -286,4 +286,7 @@ async fn a_change_that_the_log_lacks_is_found_by_the_next_backup() {
 
     assert!(run.fails(1).starts_with("the change log could not be found good"), "{run:?}");
     assert!(run.stdout.contains("other rows, first at revision 3"), "{run:?}");
+    let child = log.archive.command(&words).env("TMPDIR", log.archive.scratch("none")).spawn();
+    let run = crate::harness::Run::of(child.unwrap()).await;
+    assert!(run.fails(1).starts_with("the change log was not checked"), "{run:?}");
 }

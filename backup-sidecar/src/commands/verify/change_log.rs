@@ -49,10 +49,10 @@ pub(super) async fn compare(
     };
     let (rebuilt, taken) = (open(before, choice.pieces).await?, open(listed, Vec::new()).await?);
     if let Some(differs) = spawn_blocking(move || taken.difference(&rebuilt, compacted)).await?? {
-        bail!(
-            "backup {} and the change log lead to other rows, first at revision {differs}",
-            before.id
-        );
+        let id = before.id;
+        bail!(database::BadLog(format!(
+            "backup {id} and the change log lead to other rows, first at revision {differs}"
+        )));
     }
     Ok(Some(before.id))
 }
