@@ -1,5 +1,7 @@
 //! Finds the revision that belongs to a time.
 
+use std::cmp::Reverse;
+
 use jiff::Timestamp;
 
 use super::source::{self, Source};
@@ -17,38 +19,59 @@ pub(super) async fn last(
     runs: &[Run],
     time: Timestamp,
 ) -> Result<Option<(EtcdId, Mark)>> {
-    let mut last: Option<(EtcdId, Mark)> = None;
-    for step in around(runs, time) {
-        let bytes = persist(async || source::whole(source, &step).await).await?;
-        let marks = marks(step, &bytes).map_err(|error| {
-            let before = step.piece.first.saturating_sub(1);
-            Error::damaged("the change log", format!("{error}; the nearest is {before}"))
-        })?;
-        let (before, after): (Vec<_>, Vec<_>) =
-            marks.into_iter().partition(|(_, mark)| mark.answered <= time);
-        last =
-            before.into_iter().chain(last).max_by_key(|(_, mark)| (mark.answered, mark.revision));
-        if let Some((&(of, next), (cluster, mark))) = after.first().zip(last) {
-            let is_idle = of == cluster && next.revision == mark.revision;
-            return Ok(Some((
-                cluster,
-                if is_idle { Mark { answered: time, ..mark } } else { mark },
-            )));
+    // Runs may overlap. Of those that begin later, the first may have the next mark.
+    let begun = runs.partition_point(|run| run.id.start() <= time);
+    let (mut last, mut next) = (None::<(EtcdId, Mark)>, None);
+    let order = |(_, mark): &(EtcdId, Mark)| (mark.answered, mark.revision);
+    for run in runs.iter().take(begun + 1).rev() {
+        let end = run.pieces.iter().map(|listed| listed.name.time.as_second()).max();
+        if end < last.map(|(_, mark)| mark.answered.as_second()) {
+            continue;
         }
+        let marks = around(source, run, time).await?.into_iter();
+        let (before, after): (Vec<_>, Vec<_>) = marks.partition(|(_, mark)| mark.answered <= time);
+        last = before.into_iter().chain(last).max_by_key(order);
+        next = after.into_iter().chain(next).min_by_key(order);
     }
-    Ok(last)
+    Ok(last.map(|(cluster, mark)| {
+        let is_idle =
+            next.is_some_and(|(of, next)| of == cluster && next.revision == mark.revision);
+        (cluster, if is_idle { Mark { answered: time, ..mark } } else { mark })
+    }))
 }
 
-/// The pieces whose last marks are in the second of this time, with the one before and the one after them.
-fn around(runs: &[Run], time: Timestamp) -> Vec<Step> {
-    let steps = runs
-        .iter()
-        .flat_map(|run| run.pieces.iter().map(|listed| Step { piece: listed.name, run: run.id }));
-    let mut steps: Vec<_> = steps.collect();
-    steps.sort_unstable_by_key(|step| (step.piece.time, step.piece.last));
-    let before = |second| steps.partition_point(|step| step.piece.time.as_second() < second);
-    let (first, last) = (before(time.as_second()).saturating_sub(1), before(time.as_second() + 1));
-    steps.into_iter().take(last + 1).skip(first).collect()
+/// Marks of a run on both sides of this time. Names have whole seconds, and a piece may have no mark.
+async fn around(source: &dyn Source, run: &Run, time: Timestamp) -> Result<Vec<(EtcdId, Mark)>> {
+    let mut names: Vec<_> = run.pieces.iter().map(|listed| listed.name).collect();
+    names.sort_unstable_by_key(|name| (Reverse((name.time, name.last)), name.first));
+    // A kill may have left some parts of a merged piece, and deleted others.
+    let mut first = u64::MAX;
+    names.retain(|name| {
+        let is_part = first <= name.first.min(name.last);
+        first = first.min(name.first);
+        !is_part
+    });
+    let steps = names.into_iter().map(|piece| Step { piece, run: run.id });
+    let (earlier, later): (Vec<_>, Vec<_>) =
+        steps.partition(|step| step.piece.time.as_second() < time.as_second());
+    let mut marks = Vec::new();
+    for (steps, is_after) in [(later.into_iter().rev().collect(), true), (earlier, false)] {
+        for step in steps {
+            if marks.iter().any(|(_, mark): &(EtcdId, Mark)| (mark.answered > time) == is_after) {
+                break;
+            }
+            marks.extend(read(source, step).await?);
+        }
+    }
+    Ok(marks)
+}
+
+async fn read(source: &dyn Source, step: Step) -> Result<Vec<(EtcdId, Mark)>> {
+    let bytes = persist(async || source::whole(source, &step).await).await?;
+    marks(step, &bytes).map_err(|error| {
+        let before = step.piece.first.saturating_sub(1);
+        Error::damaged("the change log", format!("{error}; the nearest is {before}"))
+    })
 }
 
 fn marks(step: Step, bytes: &[u8]) -> log::Result<Vec<(EtcdId, Mark)>> {
