@@ -2696,7 +2696,7 @@ spec:
                     format: int64
                     type: integer
                   timedOut:
-                    description: The freeze has ended after freezeTimeout, and the copy has failed.
+                    description: The copy has failed, since it did not serve within freezeTimeout.
                     type: boolean
                 required:
                 - oldMembers
