@@ -295,7 +295,10 @@ async fn frozen_for_nothing(
     adopt: &Value,
 ) -> Result<TestCluster> {
     let nowhere = json!({"nodeSelector": {"moon": "yes"}});
-    let spec = json!({"size": 1, "adopt": adopt, "auth": adopt.get("auth"), "pod": nowhere});
+    let spec = match adopt.get("auth") {
+        Some(auth) => json!({"size": 1, "adopt": adopt, "pod": nowhere, "auth": auth}),
+        None => json!({"size": 1, "adopt": adopt, "pod": nowhere}),
+    };
     let stuck = sandbox.cluster("stuck", spec).await?;
     let source = old.old_client().await?;
     until("the old etcd refuses writes", TIMEOUT, async || {
