@@ -7,6 +7,7 @@
 
 pub mod cache;
 mod cgroup;
+mod conda;
 mod control_plane;
 mod error;
 pub mod faults;

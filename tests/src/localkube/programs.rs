@@ -1,6 +1,6 @@
 //! Kubernetes, CoreDNS, etcd and Helm, built from their Go modules and kept in the user's cache folder.
 //!
-//! The go.mod files in `tests/programs/` are the only place where versions are written. What is built is
+//! The go.mod files in `tests/programs/` have the versions of what is built here. What is built is
 //! named by version and by the hash of everything that decides it, so a fresh clone on the same
 //! machine finds it again; a link without version, such as `etcd-3.6`, leads to the one last asked for.
 
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::cache::{self, fingerprint};
 use super::error::Error;
-use super::{files, lock, workspace};
+use super::{conda, files, lock, workspace};
 use crate::command::{command, run};
 use crate::progress::Progress;
 
@@ -133,8 +133,26 @@ pub async fn build(versions: Etcd, progress: &Progress) -> Result<Programs, Erro
             (all, tools)
         }
     };
-    let kubernetes = KUBERNETES.built(progress).await?;
-    Ok(Programs { kubernetes, etcd, etcd_tools })
+    Ok(Programs { kubernetes: kubernetes(progress).await?, etcd, etcd_tools })
+}
+
+/// The Kubernetes that is ready first: the newest if it is built already, else a package, else the newest.
+async fn kubernetes(progress: &Progress) -> Result<Built, Error> {
+    if !KUBERNETES.finished()?.1.is_dir() && conda::expected()?.is_some() {
+        match conda::kubernetes(progress).await {
+            Ok(installed) => {
+                cache::point_to(&cache::folder()?.join(KUBERNETES.folder), &installed.dir)?;
+                return Ok(installed);
+            }
+            Err(error) => progress.say(&format!("Kubernetes is compiled instead: {error}")),
+        }
+    }
+    newest_kubernetes(progress).await
+}
+
+/// Compiles the Kubernetes of `tests/programs`. The local Kubernetes runs it from its next start on.
+pub async fn newest_kubernetes(progress: &Progress) -> Result<Built, Error> {
+    KUBERNETES.built(progress).await
 }
 
 /// How long [`build`] takes on two cores: nothing, or minutes for each program that is missing.
@@ -144,11 +162,8 @@ pub fn expected(versions: Etcd) -> Result<Duration, Error> {
         Etcd::All => &["etcd-3.5", "etcd-3.6", "etcd-3.7"],
         Etcd::Scenarios => &["etcd-3.5", "etcd-3.6", "etcd-3.7", "etcd-3.5.17"],
     };
-    let sources = etcd.iter().map(|folder| self::etcd(folder)).chain([KUBERNETES]);
-    let missing = sources.map(|source| {
-        Ok(if source.finished()?.1.is_dir() { Duration::ZERO } else { source.expected })
-    });
-    missing.sum()
+    let kubernetes = KUBERNETES.remaining()?.min(conda::expected()?.unwrap_or(Duration::MAX));
+    etcd.iter().map(|folder| self::etcd(folder).remaining()).chain([Ok(kubernetes)]).sum()
 }
 
 /// etcd 3.5, 3.6 and 3.7 alone, for tests that need no Kubernetes.
@@ -170,6 +185,11 @@ pub async fn helm(progress: &Progress) -> Result<PathBuf, Error> {
 }
 
 impl Source {
+    /// How long it takes until the programs are there.
+    fn remaining(&self) -> Result<Duration, Error> {
+        Ok(if self.finished()?.1.is_dir() { Duration::ZERO } else { self.expected })
+    }
+
     async fn built(&self, progress: &Progress) -> Result<Built, Error> {
         let source = self.source();
         let (version, finished) = self.finished()?;

@@ -75,6 +75,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode> {
         tokio::spawn(async move {
             let built = programs::build(Etcd::All, &Progress::Silent).await;
             if built.is_ok() && options.all {
+                programs::newest_kubernetes(&Progress::Silent).await.ok();
                 programs::helm(&Progress::Silent).await.ok();
             }
         });
@@ -208,6 +209,7 @@ async fn scenarios(tools: &Tools, filter: &str, all: bool, progress: &Progress) 
 
 async fn start_ipv6(progress: &Progress) -> Result<()> {
     localkube::down(progress).await?;
+    programs::newest_kubernetes(progress).await?;
     layout::use_ipv6(true);
     Ok(localkube::up(MOST_NODES, Etcd::All, progress).await?)
 }
