@@ -59,7 +59,7 @@ impl MemberClient {
     }
 
     /// Lets a user without a role read and write all keys, by a role of the same name. A user with a role keeps exactly
-    /// its rights.
+    /// its rights, and so does that role if it has any.
     pub async fn grant_keys(&self, user: &str) -> Result<(), Error> {
         let mut client = self.led.auth_client();
         let limit = self.timeouts.change;
@@ -71,9 +71,11 @@ impl MemberClient {
             Err(error) if !is(&error, "role name already exists") => return Err(unsure(error)),
             _ => {}
         }
-        let all = Permission::read_write("").with_all_keys();
-        let granting = client.role_grant_permission(user, all);
-        self.call("role grant-permission", limit, granting).await.map_err(unsure)?;
+        if self.call("role get", limit, client.role_get(user)).await?.permissions().is_empty() {
+            let all = Permission::read_write("").with_all_keys();
+            let granting = client.role_grant_permission(user, all);
+            self.call("role grant-permission", limit, granting).await.map_err(unsure)?;
+        }
         self.grant_role(user, user).await
     }
 

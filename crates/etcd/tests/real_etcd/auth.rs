@@ -63,6 +63,12 @@ async fn a_user_with_a_role_keeps_its_rights(version: Version) {
     client.grant_role("app", "reader").await.unwrap();
     client.grant_keys("app").await.unwrap();
     assert_eq!(raw.user_get("app").await.unwrap().roles(), ["reader"]);
+
+    raw.user_revoke_role("app", "reader").await.unwrap();
+    raw.role_add("app").await.unwrap();
+    raw.role_grant_permission("app", etcd_client::Permission::read("/app")).await.unwrap();
+    client.grant_keys("app").await.unwrap();
+    assert_eq!(raw.role_get("app").await.unwrap().permissions().len(), 1, "the role is wider");
 }
 
 /// A learner answers `rpc not supported for learner` to a login.
