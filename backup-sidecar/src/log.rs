@@ -153,12 +153,7 @@ impl Work {
             compacted: BTreeMap::new(),
         };
         let (watched, member) = watch::channel(None);
-        let users = Users {
-            members: members.clone(),
-            watched: member,
-            events: events.clone(),
-            snapshots: snapshots.clone(),
-        };
+        let users = Users { watched: member, events: events.clone(), snapshots: snapshots.clone() };
         let main = Watcher {
             members,
             cluster_info,

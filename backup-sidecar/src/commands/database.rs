@@ -2,12 +2,12 @@
 
 use std::{os::unix::fs::OpenOptionsExt, path::Path};
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, anyhow, bail};
 use archive::{
     catalogue,
     download::Download,
     manifest::{EtcdId, Manifest},
-    timeline::{self, Pieces, StoredLog},
+    timeline::{self, OtherUsers, Pieces, StoredLog},
 };
 use snapshot::build::{self, Options, Rebuilt};
 use tokio::{
@@ -31,8 +31,7 @@ pub(super) struct Written {
     pub unknown_leases: u64,
     /// The cluster that was backed up.
     pub etcd_cluster: EtcdId,
-    /// See [`timeline::OPENED`].
-    is_opened: bool,
+    pub other_users: Option<OtherUsers>,
 }
 
 /// Writes, checks and syncs a new file.
@@ -47,12 +46,10 @@ pub(super) async fn write(
     if let Err(error) = catalogue::want(&*opened.store, &listed.archive, listed.id, now()).await {
         tracing::warn!(%error, "the backup could not be marked as being read, so do not prune now");
     }
-    let written = write_rows(opened, found, path, options, is_quiet).await?;
-    ensure!(!written.is_opened, "revision {} cannot be had: {}", found.revision, timeline::OPENED);
-    Ok(written)
+    write_rows(opened, found, path, options, is_quiet).await
 }
 
-/// The same for a file that is not restored: the backup may be pruned meanwhile, and users do not matter.
+/// The same, but the backup may be pruned meanwhile.
 pub(super) async fn write_rows(
     opened: &OpenStore,
     found: &Found,
@@ -71,12 +68,12 @@ pub(super) async fn write_rows(
                 size: manifest.raw.size,
                 unknown_leases: 0,
                 etcd_cluster,
-                is_opened: false,
+                other_users: None,
             });
         }
-        let (Rebuilt { checked, unknown_leases, .. }, is_opened) =
+        let (Rebuilt { checked, unknown_leases, .. }, other_users) =
             rebuild(opened, found, &manifest, path, options).await?;
-        Ok(Written { size: checked.size, unknown_leases, etcd_cluster, is_opened })
+        Ok(Written { size: checked.size, unknown_leases, etcd_cluster, other_users })
     };
     tokio::select! {
         written = work => written,
@@ -112,7 +109,7 @@ async fn rebuild(
     manifest: &Manifest,
     path: &Path,
     options: Options,
-) -> anyhow::Result<(Rebuilt, bool)> {
+) -> anyhow::Result<(Rebuilt, Option<OtherUsers>)> {
     let failed = || unwritten(path);
     let beside = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     // Only this user can read it.
@@ -135,7 +132,7 @@ fn make(
     pieces: &Pieces,
     [backup, revision]: [u64; 2],
     options: Options,
-) -> anyhow::Result<(Rebuilt, bool)> {
+) -> anyhow::Result<(Rebuilt, Option<OtherUsers>)> {
     let failed = || unwritten(to);
     let file = std::fs::File::open(from).with_context(failed)?;
     let size = file.metadata().with_context(failed)?.len();

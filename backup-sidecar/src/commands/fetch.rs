@@ -3,7 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use archive::{layout::LATEST, timeline::Moment};
+use archive::{
+    layout::LATEST,
+    timeline::{Moment, OtherUsers},
+};
 use snapshot::build::Options;
 use tokio::{
     fs::{self, File},
@@ -25,7 +28,10 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     let partial = Partial::beside(&args.output)?;
     let options = Options { keep_revisions: args.keep_revisions };
     let written = database::write(&opened, &found, &partial.path, options, args.store.json).await?;
-    let Written { size, unknown_leases, .. } = written;
+    let Written { size, unknown_leases, other_users, .. } = written;
+    if let Some(opened @ OtherUsers::Opened) = other_users {
+        bail!("revision {revision} cannot be had: {opened}");
+    }
     refuse_existing(&args)?;
     let hash = hash(&partial.path, size).await?;
     partial.keep(&args.output).await?;
@@ -33,7 +39,7 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
         let file = args.output.display().to_string();
         return output::json(&serde_json::json!({
             "id": id, "revision": revision, "file": file, "size": size, "hash": hash,
-            "unknownLeases": unknown_leases
+            "unknownLeases": unknown_leases, "otherUsers": other_users.is_some()
         }));
     }
     let (size, hash, file) = (output::bytes(size), output::hash(hash), args.output.display());
@@ -41,7 +47,7 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     if revision != id.revision() {
         output::line(moment::remark(revision, unknown_leases))?;
     }
-    Ok(())
+    other_users.map_or(Ok(()), |other| output::line(other.to_string()))
 }
 
 async fn find(opened: &OpenStore, args: &FetchArgs) -> anyhow::Result<Found> {

@@ -47,7 +47,7 @@ pub(super) struct Follower {
     /// Marks of revisions that are still to come, and when they came.
     marks: VecDeque<(Mark, Instant)>,
     /// When the member last answered.
-    pub(super) heard: Instant,
+    pub(super) answered: Instant,
     asking: Option<BoxFuture<'static, Result<Mark, Error>>>,
     interval: Interval,
 }
@@ -90,8 +90,8 @@ impl Follower {
     fn new(client: MemberClient, watch: Watch, ahead: Vec<Revision>, written: Written) -> Self {
         let mut interval = interval(MARK_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (marks, asking, heard) = (VecDeque::new(), None, Instant::now());
-        Self { client, watch, ahead, written, marks, heard, asking, interval }
+        let (marks, asking, answered) = (VecDeque::new(), None, Instant::now());
+        Self { client, watch, ahead, written, marks, answered, asking, interval }
     }
 
     /// Follows until the member does not answer or the watch ends. After [`End::Silent`] it may be called again.
@@ -118,8 +118,8 @@ impl Follower {
                 answer = answer(&mut self.asking) => {
                     self.asking = None;
                     let mark = answer.map_err(End::Silent)?;
-                    self.heard = Instant::now();
-                    self.marks.push_back((mark, self.heard));
+                    self.answered = Instant::now();
+                    self.marks.push_back((mark, self.answered));
                 }
             }
             self.hand_on_marks(events).await?;

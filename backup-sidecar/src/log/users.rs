@@ -1,87 +1,89 @@
 //! Looks for what no watch tells: whether etcd's users or the layout of its database were changed. Only backups hold these,
 //! so one is taken then.
+//!
+//! etcd's metrics would not do: `auth enable` changes none of them (`AuthEnable` in `server/auth/store.go`).
 
 use std::time::Duration;
 
-use archive::log::Auth;
-use etcd::{Endpoint, MemberClient};
+use archive::log::{Auth, UsersChanged};
+use etcd::MemberClient;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
 use super::{pack::Event, snapshots::Snapshots};
-use crate::{
-    backup::now,
-    config::{Members, TlsFiles},
-};
+use crate::backup::now;
 
-/// How often the metrics are read.
+/// How often the member is asked.
 const INTERVAL: Duration = Duration::from_secs(10);
 /// At most one backup in this time.
 const BACKUP_INTERVAL: Duration = Duration::from_mins(5);
-const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The member that is being watched.
-#[derive(Clone)]
-pub(super) struct Watched {
-    pub(super) client: MemberClient,
-    pub(super) url: String,
-}
 
 /// Looks at the users for as long as the log is written.
 pub(super) struct Users {
-    pub(super) members: Members,
-    pub(super) watched: watch::Receiver<Option<Watched>>,
+    /// The member that is being watched.
+    pub(super) watched: watch::Receiver<Option<MemberClient>>,
     pub(super) events: mpsc::Sender<Event>,
     pub(super) snapshots: Snapshots,
 }
 
+/// What a member has answered.
+struct Observed {
+    auth: Auth,
+    revision: u64,
+    /// The member's applied index if the call for `auth` was the last entry of its log.
+    idle_index: u64,
+    storage_version: String,
+}
+
 impl Users {
-    pub(super) async fn run(self) {
-        let (mut users, mut layout, mut backup) = (None, None, None::<Instant>);
-        // Whether there were changes since the last backup.
-        let mut is_due = false;
-        loop {
-            sleep(INTERVAL).await;
-            let Some(watched) = self.watched.borrow().clone() else { continue };
-            // etcd raises the version after an upgrade of the last member.
-            if let Ok(status) = watched.client.status().await {
-                let version = status.storage_version;
-                is_due |= layout.replace(version.clone()).is_some_and(|before| before != version);
-            }
-            match self.revision(&watched).await {
-                Ok(revision) if users.is_some_and(|before| before != revision) => {
-                    if let Err(error) = self.note(&watched).await {
-                        tracing::warn!(
-                            "etcd's users have changed, and it does not say how: {error}"
-                        );
-                        continue;
-                    }
-                    (users, is_due) = (Some(revision), true);
+    pub(super) async fn run(mut self) {
+        let (mut last, mut due, mut ordered) = (None, None, None::<Instant>);
+        while !matches!(timeout(INTERVAL, self.watched.changed()).await, Ok(Err(_))) {
+            let Some(client) = self.watched.borrow().clone() else { continue };
+            match observe(&client, last.as_ref()).await {
+                Ok(observed) => {
+                    // Each time, since a restore reads no piece without changes. It fails only when the log ends.
+                    drop(self.events.send(Event::Auth(observed.auth)).await);
+                    due = due.or_else(|| observed.order(last.as_ref()?));
+                    last = Some(observed);
                 }
-                Ok(revision) => users = Some(revision),
-                // Then the next backup tells.
-                Err(error) => tracing::debug!("etcd's metrics do not tell of its users: {error}"),
+                Err(error) => tracing::debug!("etcd does not tell of its users: {error}"),
             }
-            if is_due && backup.is_none_or(|last| last.elapsed() > BACKUP_INTERVAL) {
-                self.snapshots.order(format!("log-change-{:x}", now().as_second()));
-                (is_due, backup) = (false, Some(Instant::now()));
+            let may_order = ordered.is_none_or(|time| time.elapsed() > BACKUP_INTERVAL);
+            if let Some(order) = due.take_if(|_| may_order) {
+                self.snapshots.order(order);
+                ordered = Some(Instant::now());
             }
         }
     }
+}
 
-    async fn revision(&self, watched: &Watched) -> anyhow::Result<u64> {
-        let tls = self.members.tls.as_ref().map(TlsFiles::read).transpose()?;
-        let is_configured = self.members.endpoints.contains(&watched.url);
-        let server_name = self.members.server_name.clone().filter(|_| is_configured);
-        let endpoint = Endpoint { url: watched.url.clone(), server_name };
-        Ok(etcd::auth_revision(&endpoint, tls.as_ref(), TIMEOUT).await?)
-    }
+/// The call for the users writes an entry into etcd's log. So it is made only after other entries: a cluster at rest stays
+/// as its newest backup has it.
+async fn observe(client: &MemberClient, last: Option<&Observed>) -> Result<Observed, etcd::Error> {
+    let status = client.status().await?;
+    let index = status.raft_applied_index;
+    let (auth, idle_index) = if let Some(last) = last.filter(|last| last.idle_index == index) {
+        (last.auth, index)
+    } else {
+        let state = client.auth_state().await?;
+        (Auth { revision: state.revision, enabled: state.is_enabled }, index.saturating_add(1))
+    };
+    let (revision, storage_version) = (status.revision.unsigned_abs(), status.storage_version);
+    Ok(Observed { auth, revision, idle_index, storage_version })
+}
 
-    async fn note(&self, watched: &Watched) -> Result<(), etcd::Error> {
-        let state = watched.client.auth_state().await?;
-        let auth = Auth { revision: state.revision, enabled: state.is_enabled };
-        // It fails only when the log ends.
-        drop(self.events.send(Event::Auth(auth)).await);
-        Ok(())
+impl Observed {
+    /// The ID of an order for a backup, if something differs that only a backup holds.
+    fn order(&self, before: &Self) -> Option<String> {
+        if self.auth != before.auth {
+            // A revision in between is rather restored with passwords too early than without them.
+            let is_closed = self.auth.enabled && !before.auth.enabled;
+            let revision = if is_closed { before.revision } else { self.revision };
+            return Some(UsersChanged { revision }.order(now()));
+        }
+        // etcd raises the version after an upgrade of the last member.
+        let is_upgraded = self.storage_version != before.storage_version;
+        is_upgraded.then(|| format!("log-change-{:x}", now().as_second()))
     }
 }

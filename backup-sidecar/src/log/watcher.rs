@@ -26,7 +26,6 @@ use super::{
     snapshots::Snapshots,
     state::State,
     tail,
-    users::Watched,
 };
 use crate::{
     backup::now,
@@ -55,7 +54,7 @@ pub(super) struct Watcher {
     pub(super) snapshots: Snapshots,
     pub(super) state: State,
     /// Tells which member is being watched.
-    pub(super) watched: watch::Sender<Option<Watched>>,
+    pub(super) watched: watch::Sender<Option<MemberClient>>,
     /// Where the log ends, and in which run.
     pub(super) end: Option<(RunId, Written)>,
     /// The run of this process, once it has one.
@@ -66,7 +65,7 @@ pub(super) struct Watcher {
 
 /// Why there is no watch now.
 #[derive(Debug, thiserror::Error)]
-enum Trouble {
+enum Interruption {
     #[error("{0}")]
     Problem(#[from] crate::serve::Problem),
     #[error(transparent)]
@@ -87,13 +86,13 @@ impl Watcher {
         let mut pause = FIRST_PAUSE;
         loop {
             let since = Instant::now();
-            let Err(trouble) = Box::pin(self.watch()).await;
-            match trouble {
-                Trouble::Closed => return,
-                Trouble::Full => {
-                    tracing::warn!("the change log is interrupted: {trouble}");
+            let Err(interruption) = Box::pin(self.watch()).await;
+            match interruption {
+                Interruption::Closed => return,
+                Interruption::Full => {
+                    tracing::warn!("the change log is interrupted: {interruption}");
                     self.state.broke("StoreAway");
-                    self.state.fails(trouble.to_string());
+                    self.state.fails(interruption.to_string());
                     self.queue.empty().await;
                 }
                 other => {
@@ -109,7 +108,7 @@ impl Watcher {
         }
     }
 
-    async fn watch(&mut self) -> Result<Infallible, Trouble> {
+    async fn watch(&mut self) -> Result<Infallible, Interruption> {
         if self.end.is_none() {
             self.end = tail::read(&*self.store, &self.archive).await?;
         }
@@ -124,8 +123,7 @@ impl Watcher {
                 "following etcd's changes"
             );
             self.state.works();
-            let (client, url) = (chosen.client.clone(), chosen.url.clone());
-            self.watched.send_replace(Some(Watched { client, url }));
+            self.watched.send_replace(Some(chosen.client.clone()));
             chosen = self.follow(&mut follower, &members, &chosen).await?;
         }
     }
@@ -136,7 +134,7 @@ impl Watcher {
         follower: &mut Follower,
         members: &[ReachableMember],
         chosen: &ReachableMember,
-    ) -> Result<ReachableMember, Trouble> {
+    ) -> Result<ReachableMember, Interruption> {
         loop {
             let (queue, events) = (self.queue.clone(), self.events.clone());
             let end = tokio::select! {
@@ -148,8 +146,8 @@ impl Watcher {
                 *written = Written { raft_index: written.raft_index, ..follower.written };
             }
             let (why, is_silent) = match end {
-                None => return Err(Trouble::Full),
-                Some(End::Closed) => return Err(Trouble::Closed),
+                None => return Err(Interruption::Full),
+                Some(End::Closed) => return Err(Interruption::Closed),
                 Some(End::Silent(error)) => (WatchEnd::Failed(error), true),
                 Some(End::Watch(end)) => (end, false),
             };
@@ -164,14 +162,14 @@ impl Watcher {
             }
             // As a rule nothing is acknowledged while nobody answers. But the members may be others by now.
             let has_expired = matches!(why, WatchEnd::Failed(Error::AuthRequired(_)));
-            if !is_silent || has_expired || follower.heard.elapsed() > SILENCE {
+            if !is_silent || has_expired || follower.answered.elapsed() > SILENCE {
                 return Err(why.into());
             }
         }
     }
 
     /// Opens a watch that goes on from the end of the log, or begins anew.
-    async fn open(&mut self, client: &MemberClient) -> Result<Follower, Trouble> {
+    async fn open(&mut self, client: &MemberClient) -> Result<Follower, Interruption> {
         let present = present(client).await?;
         let begun = begin(self.end.as_ref().map(|(_, written)| written), &present);
         let anew = match begun {
@@ -186,7 +184,11 @@ impl Watcher {
     }
 
     /// A new process writes a new run, which goes on from the earlier one.
-    async fn go_on(&mut self, follower: Follower, present: &Present) -> Result<Follower, Trouble> {
+    async fn go_on(
+        &mut self,
+        follower: Follower,
+        present: &Present,
+    ) -> Result<Follower, Interruption> {
         let written = Written { raft_index: present.raft_index, ..follower.written };
         let earlier = self.end.as_ref().map(|(run, _)| *run);
         if let (None, Some(earlier)) = (self.run, earlier) {
@@ -197,7 +199,11 @@ impl Watcher {
         Ok(follower)
     }
 
-    async fn begin_anew(&mut self, client: &MemberClient, why: Anew) -> Result<Follower, Trouble> {
+    async fn begin_anew(
+        &mut self,
+        client: &MemberClient,
+        why: Anew,
+    ) -> Result<Follower, Interruption> {
         if why.is_overload() {
             if let Some(last) = self.overload {
                 sleep_until(last + OVERLOAD_PAUSE).await;
@@ -224,7 +230,7 @@ impl Watcher {
         id: RunId,
         written: &Written,
         continues: Option<Place>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), Interruption> {
         let cluster = Cluster {
             namespace: self.archive.namespace().to_owned(),
             name: self.archive.cluster().to_owned(),
@@ -246,7 +252,7 @@ impl Watcher {
         };
         let run = Arc::new(Run { info, is_stored: AtomicBool::new(false) });
         let begin = Event::Begin { run, at: written.end };
-        self.events.send(begin).await.map_err(|_| Trouble::Closed)?;
+        self.events.send(begin).await.map_err(|_| Interruption::Closed)?;
         self.run = Some(id);
         Ok(())
     }

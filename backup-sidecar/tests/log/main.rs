@@ -14,6 +14,7 @@ mod members;
 mod reading;
 mod served;
 mod store;
+mod users;
 mod writer;
 
 #[path = "../commands/harness.rs"]

@@ -49,7 +49,7 @@ async fn whichever_member_fails_the_log_goes_on_without_a_gap(version: Version) 
 }
 
 /// A client that signs in as root.
-async fn root(cluster: &Cluster, member: usize) -> MemberClient {
+pub async fn root(cluster: &Cluster, member: usize) -> MemberClient {
     let url = cluster.members[member].place.client_url.clone();
     let (endpoint, user) = (Endpoint { url, server_name: None }, User::new("root", "secret"));
     MemberClient::connect_as(&endpoint, None, &user, &TIMEOUTS).await.unwrap()

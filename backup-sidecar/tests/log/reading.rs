@@ -6,7 +6,7 @@ use archive::{
     catalogue,
     layout::ArchivePath,
     location::Location,
-    log::{self, Entry, Mark, Opened, Reader, Row, Run},
+    log::{self, Auth, Entry, Mark, Opened, Reader, Row, Run},
     store::{Span, Store, Timeouts},
 };
 
@@ -17,6 +17,7 @@ pub struct Log {
     /// The rows of each revision.
     pub revisions: BTreeMap<u64, Vec<Row>>,
     pub marks: Vec<Mark>,
+    pub users: Vec<Auth>,
     pub leases: BTreeMap<i64, i64>,
 }
 
@@ -67,7 +68,7 @@ pub async fn try_to_read(url: &str) -> Option<Log> {
             }
             Entry::Mark(mark) => log.marks.push(mark),
             Entry::Lease(lease) => drop(log.leases.insert(lease.id, lease.ttl)),
-            Entry::Auth(_) => {}
+            Entry::Auth(auth) => log.users.push(auth),
         }
     }
     Some(log)

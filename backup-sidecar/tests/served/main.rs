@@ -12,11 +12,11 @@
 mod api;
 mod client;
 mod ends;
+mod failures;
 mod families;
 mod rivals;
 mod sidecar;
 mod times;
-mod trouble;
 
 #[path = "../commands/harness.rs"]
 #[allow(dead_code, reason = "some of it is only for the other tests")]

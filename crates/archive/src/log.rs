@@ -48,6 +48,7 @@ mod reader;
 mod retention;
 mod run;
 mod source;
+mod users;
 mod wire;
 mod writer;
 
@@ -65,6 +66,7 @@ pub use retention::{
     Base, Expired, Hole, LONGEST, Reach, discontinued, expired, first, holes, needed, staying,
 };
 pub use run::{Place, RunInfo};
+pub use users::UsersChanged;
 pub use writer::{Piece, Writer, compress};
 
 /// The only format that this version reads and writes.

@@ -6,6 +6,8 @@
 //! 2. the next backup after it that was compacted at or before it: etcd keeps the revisions since its last compaction, so a
 //!    backup has them, too, and what is later is left out.
 //!
+//! The second comes first if etcd's users were changed between the earlier backup and the revision.
+//!
 //! A time means the last mark in the log before it. Where there is no log yet, it means the last backup before it.
 
 use std::collections::BTreeMap;
@@ -14,7 +16,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     layout::BackupId,
-    log::{self, Mark, Run, RunId, Step},
+    log::{self, Mark, Run, RunId, Step, UsersChanged},
     manifest::EtcdId,
 };
 
@@ -25,13 +27,15 @@ mod read;
 mod rebuild;
 mod refusal;
 mod source;
+mod users;
 
 pub use moment::Moment;
 pub use pieces::Pieces;
 pub use read::read;
-pub use rebuild::{OPENED, rebuild};
+pub use rebuild::rebuild;
 pub use refusal::Refusal;
 pub use source::{Source, StoredLog};
+pub use users::OtherUsers;
 
 /// A log that is written has a mark each minute at least, also while nobody writes into etcd.
 const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
@@ -58,6 +62,8 @@ pub struct Snapshot {
     pub compact_revision: u64,
     /// The run of the change log that its manifest names.
     pub run: Option<RunId>,
+    /// The change for which it was taken.
+    pub users_changed: Option<UsersChanged>,
     /// Whether nothing bad is known of it.
     pub is_sound: bool,
 }
@@ -116,23 +122,30 @@ impl Timeline {
     }
 
     fn at_time(&self, time: Timestamp) -> Result<Choice<'_>, Refusal> {
-        let first = self.sound().map(|one| one.id.start()).min().ok_or(Refusal::Nothing)?;
-        let snapshot = self.sound().find(|one| one.id.start() <= time);
-        let snapshot = snapshot.ok_or(Refusal::Time { wanted: time, first })?;
+        let oldest = self.sound().min_by_key(|one| one.id.start()).ok_or(Refusal::Nothing)?;
+        if let Some(before) = self.sound().find(|one| one.id.start() <= time) {
+            return Ok(self.by_mark(before, time)?.unwrap_or_else(|| before.alone()));
+        }
+        let too_early = Refusal::Time { wanted: time, first: oldest.id.start() };
+        self.by_mark(oldest, time).ok().flatten().ok_or(too_early)
+    }
+
+    /// What leads to the mark of this time in the archive of a backup. `None` if no log was written then.
+    fn by_mark(&self, snapshot: &Snapshot, time: Timestamp) -> Result<Option<Choice<'_>>, Refusal> {
         let log = self.logs.iter().find(|log| log.uid == snapshot.uid);
         let is_marked = |mark: &Mark| time.duration_since(mark.answered) < LONGEST_PAUSE;
         let Some((cluster, mark)) = log.and_then(|log| log.mark).filter(|(_, mark)| {
             // Otherwise there was no log when the backup was taken.
             is_marked(mark) || mark.answered > snapshot.id.start()
         }) else {
-            let revision = snapshot.id.revision();
-            return Ok(Choice { snapshot, pieces: Vec::new(), revision });
+            return Ok(None);
         };
-        let mut histories = self.histories();
-        match histories.remove(&(snapshot.uid.as_str(), Some(cluster))) {
-            Some(history) if is_marked(&mark) => {
-                history.lead(mark.revision).ok_or_else(|| missing([&history], mark.revision))
-            }
+        let of = (snapshot.uid.as_str(), Some(cluster));
+        match self.histories().into_iter().find(|(history, _)| *history == of) {
+            Some((_, history)) if is_marked(&mark) => history
+                .lead(mark.revision)
+                .map(Some)
+                .ok_or_else(|| missing([&history], mark.revision)),
             _ => Err(Refusal::NoMark { wanted: time, last: mark.answered }),
         }
     }
@@ -180,6 +193,10 @@ impl Snapshot {
         runs.iter().filter(goes_on).cloned().collect()
     }
 
+    fn alone(&self) -> Choice<'_> {
+        Choice { snapshot: self, pieces: Vec::new(), revision: self.id.revision() }
+    }
+
     fn oldest(&self) -> u64 {
         self.compact_revision.max(1)
     }
@@ -207,13 +224,25 @@ impl<'a> History<'a> {
                 .or_else(|| path(&snapshot.going_on(&self.runs)))?;
             Some(Choice { snapshot, pieces, revision })
         });
-        followed.or_else(|| {
+        let later = || {
             // The fewest leases have ended before the next backup.
             let after = self.snapshots.iter().copied();
             let after = after.filter(|one| (one.oldest()..one.id.revision()).contains(&revision));
             let snapshot = after.min_by_key(|one| one.id)?;
             Some(Choice { snapshot, pieces: Vec::new(), revision })
-        })
+        };
+        match followed {
+            Some(choice) if !self.has_other_users(&choice) => Some(choice),
+            followed => later().or(followed),
+        }
+    }
+
+    /// Whether users were changed between the chosen backup and the revision.
+    fn has_other_users(&self, choice: &Choice<'_>) -> bool {
+        let between = choice.snapshot.id.revision()..=choice.revision;
+        let later = self.snapshots.iter().filter(|one| one.id > choice.snapshot.id);
+        let mut changes = later.filter_map(|one| one.users_changed);
+        !choice.pieces.is_empty() && changes.any(|change| between.contains(&change.revision))
     }
 
     /// The last revision before this one that can be had.

@@ -45,6 +45,4 @@ pub use snapshot::{SNAPSHOT_DIGEST_BYTES, SnapshotStream};
 pub use status::{Alarm, AlarmKind, MemberStatus};
 pub use tls::{Tls, TlsError};
 pub use user::User;
-pub use watch::{
-    AuthState, KeyChange, MAX_BEHIND, Moment, Revision, Watch, WatchEnd, auth_revision,
-};
+pub use watch::{AuthState, KeyChange, MAX_BEHIND, Moment, Revision, Watch, WatchEnd};

@@ -24,7 +24,7 @@ mod users;
 
 use answer::{CreateRequest, WatchAnswer, WatchRequest};
 pub use reads::Moment;
-pub use users::{AuthState, auth_revision};
+pub use users::AuthState;
 
 /// A watch that is further behind is closed. While one is behind, etcd reads all revisions since then ten times a
 /// second, under the lock that every write needs (<https://github.com/etcd-io/etcd/issues/22264>).

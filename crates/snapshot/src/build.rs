@@ -44,6 +44,8 @@ pub struct Rebuilt {
     /// How many leases of keys neither snapshot nor log knows: they ended before the snapshot. They get
     /// [`UNKNOWN_TTL`], since a key whose lease etcd does not know would stay for ever.
     pub unknown_leases: u64,
+    /// The revision of its users and roles, which counts on its own.
+    pub auth_revision: u64,
 }
 
 /// Writes the database as it was at the revision `target` into `file`, with its SHA-256 behind it, as `etcdutl snapshot

@@ -10,7 +10,7 @@ use std::{
     },
 };
 
-use archive::timeline::{self, Pieces};
+use archive::timeline::{self, OtherUsers, Pieces};
 use snapshot::{
     ReadAt,
     build::{self, Options, Rebuilt},
@@ -45,10 +45,10 @@ pub(crate) async fn run(
     };
     check::run_with(making, &backup.manifest, snapshot.clone(), written).await?;
     let made = made.ok_or_else(|| Problem::Other(anyhow::anyhow!("nothing was made of {id}")))?;
-    let (database, is_opened) = match made {
+    let (database, other_users) = match made {
         // The backup alone would be as open, with less data.
-        Ok((_, true)) if backup.is_exact => {
-            return Err(backup.leads_nowhere(build::Error::Log(timeline::OPENED.into()), 0));
+        Ok((_, Some(opened @ OtherUsers::Opened))) if backup.is_exact => {
+            return Err(backup.leads_nowhere(build::Error::Log(opened.into()), 0));
         }
         Ok(made) => made,
         Err(build::Error::Snapshot(source)) => {
@@ -65,7 +65,7 @@ pub(crate) async fn run(
     workspace.remove_log()?;
     print(format_args!("rebuilt it as it was at revision {}", backup.revision));
     let mut remarks = leases(&database);
-    remarks.extend(is_opened.then(|| timeline::OPENED.to_owned()));
+    remarks.extend(other_users.map(|other| other.to_string()));
     Ok(Made { database, remarks })
 }
 
@@ -75,7 +75,7 @@ async fn make(
     to: &Path,
     pieces: Pieces,
     backup: &SelectedBackup,
-) -> Result<build::Result<(Rebuilt, bool)>, Problem> {
+) -> Result<build::Result<(Rebuilt, Option<OtherUsers>)>, Problem> {
     let doing = format!("writing {}", to.display());
     let file = File::open(from).map_err(Problem::disk(&doing))?;
     let size = file.metadata().map_err(Problem::disk(&doing))?.len();

@@ -9,6 +9,7 @@ use archive::{
     digest::Digest,
     download::{Origin, persist},
     layout::BackupId,
+    log::UsersChanged,
     manifest::{EtcdId, Manifest},
     timeline::{Log, Moment, Snapshot, Timeline},
 };
@@ -212,6 +213,7 @@ fn snapshot(backup: &StoredBackup) -> Option<Snapshot> {
         compact_revision: u64::try_from(backup.compact_revision).ok()?,
         // The pieces are chosen later, by the manifest.
         run: None,
+        users_changed: backup.request.as_deref().and_then(UsersChanged::of_order),
         is_sound: backup.damaged.is_none(),
     })
 }

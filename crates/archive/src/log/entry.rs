@@ -21,7 +21,7 @@ pub enum Entry {
     Mark(Mark),
     /// How long a lease was granted for.
     Lease(Lease),
-    /// A change of etcd's users.
+    /// The state of etcd's users.
     Auth(Auth),
 }
 
@@ -67,8 +67,8 @@ pub struct Lease {
     pub ttl: i64,
 }
 
-/// The state of etcd's authentication.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The state of etcd's authentication. A later one is greater: only switching it on leaves the revision as it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Auth {
     /// The revision of the users and roles, which counts on its own.
     pub revision: u64,

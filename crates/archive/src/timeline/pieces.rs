@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use snapshot::build::{self, LogError};
 use tokio::io::AsyncWriteExt;
 
-use super::Source;
+use super::{Source, users::Noted};
 use crate::{
     download::persist,
     error::{Error, Result},
@@ -72,17 +72,17 @@ impl Pieces {
     }
 
     /// Everything in the pieces up to this revision, from the first change of the first one on: what the backup has, too, is
-    /// compared. `had_passwords` becomes true if etcd's authentication was on meanwhile, or soon after.
+    /// compared. `users` gets what they say of etcd's users.
     pub(super) fn entries(
         &self,
         until: u64,
-        had_passwords: &Rc<Cell<bool>>,
+        users: &Rc<Cell<Noted>>,
     ) -> impl Iterator<Item = Result<build::Entry, LogError>> + use<> {
         let folder = self.folder.clone();
         let opened = self.steps.clone().into_iter().map(move |step| open(&folder, &step));
         let reader = Reader::new(opened, self.after(until), None, until);
-        let (of, had_passwords) = (self.etcd_cluster, had_passwords.clone());
-        Rows { reader, of, had_passwords, revision: 0, sub: 0 }.flatten()
+        let (of, users) = (self.etcd_cluster, users.clone());
+        Rows { reader, of, users, until, revision: 0, sub: 0 }.flatten()
     }
 }
 
@@ -114,7 +114,8 @@ async fn fetch(source: &dyn Source, step: &Step, path: &Path) -> Result<()> {
 struct Rows<P, R> {
     reader: Reader<P, R>,
     of: Option<EtcdId>,
-    had_passwords: Rc<Cell<bool>>,
+    users: Rc<Cell<Noted>>,
+    until: u64,
     revision: u64,
     sub: u64,
 }
@@ -137,11 +138,12 @@ where
             Ok(Entry::Lease(lease)) => {
                 vec![Ok(build::Entry::Lease { id: lease.id, ttl: lease.ttl })]
             }
-            Ok(Entry::Auth(auth)) => {
-                self.had_passwords.set(self.had_passwords.get() || auth.enabled);
+            Ok(other) => {
+                let mut users = self.users.get();
+                users.add(&other, self.until);
+                self.users.set(users);
                 Vec::new()
             }
-            Ok(Entry::Mark(_)) => Vec::new(),
             Err(error) => vec![Err(error.into())],
         })
     }

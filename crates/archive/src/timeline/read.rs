@@ -11,6 +11,7 @@ use crate::{
     download::persist,
     error::{Error, Result},
     layout::ArchivePath,
+    log::UsersChanged,
     manifest::Manifest,
     store::Store,
 };
@@ -76,6 +77,7 @@ impl From<&Manifest> for Snapshot {
             etcd_cluster: Some(manifest.cluster.etcd_cluster_id),
             compact_revision: manifest.compact_revision,
             run: manifest.log.as_ref().map(|place| place.run),
+            users_changed: manifest.request.as_deref().and_then(UsersChanged::of_order),
             is_sound: true,
         }
     }

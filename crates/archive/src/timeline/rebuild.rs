@@ -9,14 +9,10 @@ use snapshot::{
     build::{self, Options, Rebuilt},
 };
 
-use super::Pieces;
+use super::{OtherUsers, Pieces, users::Noted};
+use crate::log::Auth;
 
-/// Only backups hold users. The next one was taken soon after they were made.
-pub const OPENED: &str = "etcd began to ask for passwords after the backup, and does not any more; the next backup has its \
-                          users";
-
-/// Writes the database as it was at `revision` into `file`, see [`build::rebuild`]. `size` is that of the snapshot. The
-/// result says whether etcd asked for passwords at that time and does not any more ([`OPENED`]).
+/// Writes the database as it was at `revision` into `file`, see [`build::rebuild`]. `size` is that of the snapshot.
 pub fn rebuild(
     snapshot: impl ReadAt,
     size: u64,
@@ -24,10 +20,11 @@ pub fn rebuild(
     revision: u64,
     options: Options,
     file: File,
-) -> build::Result<(Rebuilt, bool)> {
-    let (database, had_passwords) = (Database::open(snapshot, size)?, Rc::new(Cell::new(false)));
-    let log = || pieces.entries(revision, &had_passwords);
+) -> build::Result<(Rebuilt, Option<OtherUsers>)> {
+    let (database, users) = (Database::open(snapshot, size)?, Rc::new(Cell::new(Noted::default())));
+    let log = || pieces.entries(revision, &users);
     let rebuilt = build::rebuild(&database, log, revision, options, file)?;
-    let is_opened = had_passwords.get() && !rebuilt.checked.contents.auth_enabled;
-    Ok((rebuilt, is_opened))
+    let enabled = rebuilt.checked.contents.auth_enabled;
+    let other_users = users.get().compare(Auth { revision: rebuilt.auth_revision, enabled });
+    Ok((rebuilt, other_users))
 }

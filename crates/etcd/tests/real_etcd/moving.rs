@@ -42,9 +42,9 @@ async fn no_put_fails_twice_if_its_client_waits_a_moment(version: Version) {
 
     for _ in 0..MOVES {
         let leader = cluster.leader().await;
-        let heir = cluster.client((leader + 1) % 3).await.status().await.unwrap().member_id;
+        let successor = cluster.client((leader + 1) % 3).await.status().await.unwrap().member_id;
         let moves = moving.write().await;
-        cluster.client(leader).await.move_leader(heir).await.unwrap();
+        cluster.client(leader).await.move_leader(successor).await.unwrap();
         drop(moves);
         // Time for writers to go on.
         sleep(AGAIN).await;

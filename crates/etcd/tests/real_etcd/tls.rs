@@ -16,7 +16,7 @@ const NAME: &str = "quince-0.orchard.farm.svc";
 
 testbed::on_each_version!(
     a_member_dialled_by_address_is_trusted_by_its_name,
-    a_watch_and_the_metrics_are_encrypted_too,
+    a_watch_is_encrypted_too,
     a_member_under_another_name_is_refused,
     a_client_without_certificate_is_refused,
     each_side_may_be_its_own_authority,
@@ -84,15 +84,13 @@ async fn a_member_dialled_by_address_is_trusted_by_its_name(version: Version) {
     }
 }
 
-async fn a_watch_and_the_metrics_are_encrypted_too(version: Version) {
+async fn a_watch_is_encrypted_too(version: Version) {
     let etcd = Fixture::start(version).await;
     let (endpoint, tls) = (etcd.endpoint(NAME), etcd.tls());
     let client = MemberClient::connect_tls(&endpoint, &tls, &TIMEOUTS).await.unwrap();
     let mut watch = client.watch(2).await.unwrap();
     client.put(b"/fig", b"leaf").await.unwrap();
     assert_eq!(watch.next().await.unwrap()[0].revision, 2);
-    let revision = etcd::auth_revision(&endpoint, Some(&tls), TIMEOUTS.read).await;
-    assert_eq!(revision, Ok(client.auth_state().await.unwrap().revision));
 }
 
 async fn a_member_under_another_name_is_refused(version: Version) {

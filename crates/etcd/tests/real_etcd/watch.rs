@@ -19,7 +19,7 @@ testbed::on_each_version!(
     a_watch_that_is_far_behind_ends_with_its_first_answer,
     without_a_leader_the_watch_and_the_read_end,
     a_lease_tells_the_time_that_it_was_granted_for,
-    a_change_of_the_users_shows_in_the_metrics,
+    a_change_of_the_users_raises_their_revision,
     the_member_forgets_a_watch_that_is_dropped,
 );
 
@@ -178,11 +178,10 @@ async fn a_lease_tells_the_time_that_it_was_granted_for(version: Version) {
     assert_eq!(client.granted_ttl(lease).await, Ok(None));
 }
 
-async fn a_change_of_the_users_shows_in_the_metrics(version: Version) {
+async fn a_change_of_the_users_raises_their_revision(version: Version) {
     let cluster = Cluster::start(version, 1).await;
     let client = cluster.client(0).await;
-    let endpoint = Endpoint { url: cluster.members[0].place.client_url.clone(), server_name: None };
-    let revision = async || etcd::auth_revision(&endpoint, None, PATIENCE).await.unwrap();
+    let revision = async || client.auth_state().await.unwrap().revision;
     let before = revision().await;
     client.put(b"fig", b"leaf").await.unwrap();
     assert_eq!(revision().await, before);

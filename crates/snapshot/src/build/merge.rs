@@ -12,6 +12,7 @@ use crate::{
     revision::{KeyValue, Revision},
 };
 
+const AUTH: &[u8] = b"auth";
 const KEY: &[u8] = b"key";
 const LEASE: &[u8] = b"lease";
 const META: &[u8] = b"meta";
@@ -28,6 +29,7 @@ pub(super) struct Merge<I> {
     keys: Keys,
     leases: Leases,
     unknown_leases: u64,
+    auth_revision: u64,
     /// The revision of the snapshot's last compaction.
     compacted: u64,
     /// The snapshot's last row.
@@ -67,6 +69,7 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
             keys,
             leases,
             unknown_leases: 0,
+            auth_revision: 0,
             compacted,
             last: Revision::default(),
             has_left_out: false,
@@ -156,7 +159,8 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
 
     pub(super) fn finish(mut self) -> Result<Rebuilt> {
         self.end_bucket()?;
-        Ok(Rebuilt { checked: self.builder.finish()?, unknown_leases: self.unknown_leases })
+        let Self { builder, unknown_leases, auth_revision, .. } = self;
+        Ok(Rebuilt { checked: builder.finish()?, unknown_leases, auth_revision })
     }
 }
 
@@ -184,6 +188,9 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Visit for Merge<I> {
                 self.put(at, deletes, key, value)?;
             }
             return Ok(());
+        }
+        if self.bucket == AUTH && key == b"authRevision" {
+            self.auth_revision = value.try_into().map_or(0, u64::from_be_bytes);
         }
         while let Some(own) = self.own.first_entry().filter(|own| own.key().as_slice() <= key) {
             let (own, value) = own.remove_entry();

@@ -95,6 +95,28 @@ fn the_log_leads_on_from_the_backup_before() {
 }
 
 #[test]
+fn after_a_change_of_the_users_the_next_backup_comes_first() {
+    let mut timeline = timeline(vec![run(1, &[(390, 800, "10:40:00")])], None);
+    for (changed, wanted, from) in [(650, 649, 400), (650, 650, 700), (500, 550, 400)] {
+        let order = UsersChanged { revision: changed }.order(at("10:29:00"));
+        timeline.snapshots[0].users_changed = UsersChanged::of_order(&order);
+        assert_eq!(found(&timeline, Moment::Revision(wanted)).unwrap().0, from, "{wanted}");
+    }
+}
+
+/// A restore chooses a backup, and then asks that one alone for the time.
+#[test]
+fn a_backup_leads_to_a_marked_time_before_it() {
+    let chosen = |revision| {
+        let mut timeline = timeline(Vec::new(), Some(("10:29:00", revision)));
+        timeline.snapshots.truncate(1);
+        found(&timeline, Moment::Time(at("10:29:01")))
+    };
+    assert_eq!(chosen(650), Ok((700, 0, 650)));
+    assert!(chosen(550).unwrap_err().contains("10:30:00"), "it is compacted");
+}
+
+#[test]
 fn a_log_of_another_etcd_cluster_leads_nowhere() {
     let mut other = run(1, &[(390, 600, "10:10:00")]);
     other.info.as_mut().unwrap().cluster.etcd_cluster_id = EtcdId(7);
@@ -186,8 +208,8 @@ async fn backup_and_log_make_the_database_of_any_revision() {
         let (pieces, new) = (pieces.await.unwrap(), tempfile::tempfile().unwrap());
         let options = Options::default();
         let (file, into) = (file.try_clone().unwrap(), new.try_clone().unwrap());
-        let (rebuilt, is_opened) = rebuild(file, size, &pieces, revision, options, into).unwrap();
-        assert!(!is_opened);
+        let (rebuilt, other_users) = rebuild(file, size, &pieces, revision, options, into).unwrap();
+        assert_eq!(other_users, None);
         assert_eq!((rebuilt.unknown_leases, rebuilt.checked.contents.revision), (0, revision));
         assert_eq!(rebuilt.checked.contents.buckets["lease"], 1);
         let (mut keys, database) =
@@ -211,8 +233,8 @@ async fn it_is_told_that_etcd_asked_for_passwords_and_does_not_any_more() {
     let (log, steps) = (StoredLog { store, archive }, vec![Step { piece: piece.name, run }]);
     let pieces = Pieces::download(&log, steps, folder.path(), EtcdId(0xcdf81)).await.unwrap();
     let new = tempfile::tempfile().unwrap();
-    let (_, is_opened) = rebuild(file, size, &pieces, 6, Options::default(), new).unwrap();
-    assert!(is_opened);
+    let (_, other_users) = rebuild(file, size, &pieces, 6, Options::default(), new).unwrap();
+    assert_eq!(other_users, Some(OtherUsers::Opened));
 }
 
 #[tokio::test]

@@ -1,0 +1,79 @@
+//! Changes of etcd's users, which no watch brings.
+
+use etcd::{MemberClient, User};
+use serde_json::{Value, json};
+use testbed::{cluster::Cluster, programs::Version, until};
+
+use crate::{
+    following::{follow, follow_with, reaches, stop},
+    harness::{Archive, output},
+    members::root,
+};
+
+testbed::on_each_version!(
+    data_that_was_behind_passwords_comes_back_behind_them,
+    users_that_were_changed_while_no_log_was_written_are_told,
+);
+
+/// Writes until the log has noted the users so often, and has a backup. Returns the last revision.
+async fn until_noted(archive: &Archive, client: &MemberClient, times: usize) -> u64 {
+    until("the users are noted", async || {
+        let revision = put(client).await;
+        let is_noted = reaches(archive, revision).await.users.len() >= times;
+        (is_noted && !archive.ids().await.is_empty()).then_some(())
+    })
+    .await;
+    reaches(archive, put(client).await).await.last()
+}
+
+async fn put(client: &MemberClient) -> u64 {
+    client.put(b"fig", b"leaf").await.unwrap();
+    client.status().await.unwrap().revision.unsigned_abs()
+}
+
+async fn fetch(archive: &Archive, revision: u64) -> Value {
+    let revision = revision.to_string();
+    let file = archive.scratch(&revision);
+    archive.json(&["fetch", "--revision", &revision, "-o", file.to_str().unwrap()]).await
+}
+
+/// `auth enable` leaves the revision of the users as it is.
+async fn data_that_was_behind_passwords_comes_back_behind_them(version: Version) {
+    let (cluster, archive) = (Cluster::start(version, 1).await, Archive::in_a_folder());
+    let url = format!("--endpoints={}", cluster.members[0].place.client_url);
+    let etcdctl = |line: &str| {
+        let words: Vec<_> = line.split(' ').chain([url.as_str()]).collect();
+        output(version.program("etcdctl"), &words);
+    };
+    for line in ["user add root:secret", "role add root", "user grant-role root root"] {
+        etcdctl(line);
+    }
+    let child = follow_with(&archive, &cluster, &["--user", "root:secret"]).await;
+    until_noted(&archive, &cluster.client(0).await, 1).await;
+    // The sidecar notices the change only after these puts.
+    testbed::member::send_signal(child.id().unwrap(), "STOP");
+    etcdctl("auth enable");
+    let root = root(&cluster, 0).await;
+    let (secret, _) = (put(&root).await, put(&root).await);
+    testbed::member::send_signal(child.id().unwrap(), "CONT");
+    until("a backup has the users", async || (archive.ids().await.len() == 2).then_some(())).await;
+    stop(child).await;
+    let fetched = fetch(&archive, secret).await;
+    let shown = archive.json(&["show", fetched["id"].as_str().unwrap()]).await.to_string();
+    assert!(shown.contains(r#""authEnabled":true"#), "{shown}");
+}
+
+async fn users_that_were_changed_while_no_log_was_written_are_told(version: Version) {
+    let (cluster, archive) = (Cluster::start(version, 1).await, Archive::in_a_folder());
+    let client = cluster.client(0).await;
+    let child = follow(&archive, &cluster).await;
+    let before = until_noted(&archive, &client, 1).await;
+    stop(child).await;
+    let times = reaches(&archive, before).await.users.len();
+    client.set_user(&User::new("fig", "leaf")).await.unwrap();
+    let child = follow(&archive, &cluster).await;
+    let after = until_noted(&archive, &client, times + 1).await;
+    stop(child).await;
+    assert_eq!(fetch(&archive, before).await["otherUsers"], json!(false));
+    assert_eq!(fetch(&archive, after).await["otherUsers"], json!(true));
+}

@@ -1,0 +1,74 @@
+//! Compares the users of a backup with what the change log says of those at a revision. Only backups hold users.
+
+use crate::log::{Auth, Entry};
+
+/// How the users of a rebuilt database differ from those at its revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OtherUsers {
+    /// Anybody could read the restored data.
+    #[error(
+        "etcd began to ask for passwords after the backup, and does not any more; the next backup has its users"
+    )]
+    Opened,
+    /// Users or roles differ.
+    #[error("users and roles are the backup's, and were others at that revision")]
+    Changed,
+}
+
+/// The states of the users around a revision.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Noted {
+    /// The last one up to the revision.
+    before: Option<Auth>,
+    /// The first one after it, which may have held at the revision already.
+    after: Option<Auth>,
+    is_past: bool,
+}
+
+impl Noted {
+    /// Takes the next entry of the log.
+    pub(super) fn add(&mut self, entry: &Entry, revision: u64) {
+        match entry {
+            Entry::Mark(mark) => self.is_past |= mark.revision > revision,
+            Entry::Auth(auth) if self.is_past => self.after = self.after.or(Some(*auth)),
+            Entry::Auth(auth) => self.before = self.before.max(Some(*auth)),
+            Entry::Change(_) | Entry::Lease(_) => {}
+        }
+    }
+
+    pub(super) fn compare(self, backup: Auth) -> Option<OtherUsers> {
+        let [before, after] = [self.before, self.after].map(|it| it.filter(|it| *it > backup));
+        if !backup.enabled && before.iter().chain(&after).any(|it| it.enabled) {
+            return Some(OtherUsers::Opened);
+        }
+        before.map(|_| OtherUsers::Changed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::Mark;
+
+    /// The backup has the users of revision 5, without passwords.
+    fn compared(before: &[(u64, bool)], after: &[(u64, bool)]) -> Option<OtherUsers> {
+        let auth = |&(revision, enabled): &(u64, bool)| Entry::Auth(Auth { revision, enabled });
+        let time = jiff::Timestamp::UNIX_EPOCH;
+        let mark = Entry::Mark(Mark { asked: time, answered: time, revision: 101 });
+        let mut noted = Noted::default();
+        for entry in before.iter().map(auth).chain([mark]).chain(after.iter().map(auth)) {
+            noted.add(&entry, 100);
+        }
+        noted.compare(Auth { revision: 5, enabled: false })
+    }
+
+    #[test]
+    fn only_the_states_next_to_the_revision_count() {
+        assert_eq!(compared(&[(5, false)], &[(6, false)]), None);
+        assert_eq!(compared(&[(4, true)], &[]), None, "switched off before the backup");
+        assert_eq!(compared(&[], &[(5, false), (5, true)]), None, "switched on later");
+        assert_eq!(compared(&[(5, true), (6, false)], &[]), Some(OtherUsers::Changed));
+        assert_eq!(compared(&[(5, true)], &[]), Some(OtherUsers::Opened));
+        assert_eq!(compared(&[(5, false)], &[(5, true)]), Some(OtherUsers::Opened));
+    }
+}
