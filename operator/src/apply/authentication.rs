@@ -34,13 +34,16 @@ pub async fn follow_spec(
     last: &mut LastAuthentication,
 ) -> Option<SpecProblem> {
     let is_on = current.cluster.spec.auth.as_ref()?.enabled?;
-    let users = current.secured.users.clone();
+    let users = current.certificates.users.clone();
     if !is_on && users.is_none() {
         // The operator has not switched it on.
         return None;
     }
-    let is_settled = is_on && was_on(current);
-    let member = current.etcd.list.as_ref().filter(|_| plan.phase == Phase::Running);
+    let is_on_already = is_on && was_on(current);
+    // Once authentication is on, applications need the password of their Secret also while a member is missing.
+    let may_change =
+        plan.phase == Phase::Running || is_on_already && current.observed.record.restore.is_none();
+    let member = current.etcd.list.as_ref().filter(|_| may_change);
     let waits_for = match (member, users) {
         (None, _) => "all members are healthy",
         (_, None) => "the Secrets with etcd's users are written",
@@ -65,14 +68,14 @@ pub async fn follow_spec(
                     None
                 }
                 // A member that does not answer now is asked again.
-                Err(Error::Etcd { source, .. }) if is_settled && !is_refusal(&source) => None,
+                Err(Error::Etcd { source, .. }) if is_on_already && !is_refusal(&source) => None,
                 Err(error) => Some(problem(reason::AUTH_REQUIRED, error.sentence())),
             };
         }
     };
     let verb = if is_on { "on" } else { "off" };
     let message = format!("etcd's authentication is switched {verb} once {waits_for}");
-    (!is_settled).then(|| problem(reason::WAITING, message))
+    (!is_on_already).then(|| problem(reason::WAITING, message))
 }
 
 fn problem(reason: &'static str, message: String) -> SpecProblem {
@@ -95,7 +98,7 @@ fn was_on(current: &ClusterState) -> bool {
 
 /// Whether every pod of the backup sidecar was created with the Secret that has root's password, if it needs one.
 fn sidecar_has_user(caches: &Caches, cluster: &ValidatedCluster, current: &ClusterState) -> bool {
-    let Some(secret) = &current.secured.tls.user else { return true };
+    let Some(secret) = &current.certificates.tls.user else { return true };
     let name = objects::backup_sidecar(&cluster.name.name);
     let key = ObjectRef::<Deployment>::new(&name).within(&cluster.name.namespace);
     let is_there = || caches.deployments.get(&key).is_some_and(|it| mounts(&it, secret));

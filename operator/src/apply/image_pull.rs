@@ -115,7 +115,7 @@ mod tests {
             etcd: EtcdState { answers: BTreeMap::new(), ..EtcdState::default() },
             observed: Observed::default(),
             chosen: None,
-            secured: Arc::default(),
+            certificates: Arc::default(),
         }
     }
 

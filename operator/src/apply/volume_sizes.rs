@@ -172,17 +172,17 @@ pub fn problems(
     current: &ClusterState,
     refusals: &RefusedSizes,
 ) -> Option<SpecProblem> {
-    let unmet = |reason, message| {
+    let problem = |reason, message| {
         Some(SpecProblem { condition: STORAGE_READY, reason, message, blocks: false })
     };
     if let Some(message) = going(cluster, current) {
-        return unmet(reason::VOLUME_GOING, message);
+        return problem(reason::VOLUME_GOING, message);
     }
     if let Some(message) = pending(current) {
-        return unmet(reason::VOLUME_PENDING, message);
+        return problem(reason::VOLUME_PENDING, message);
     }
     if let Some(message) = unkept(cluster, current) {
-        return unmet(reason::VOLUME_NOT_KEPT, message);
+        return problem(reason::VOLUME_NOT_KEPT, message);
     }
     let wanted = cluster.storage.as_ref().and_then(size)?;
     for claim in current.claims.values().filter(|claim| is_short(claim, wanted)) {
@@ -193,7 +193,7 @@ pub fn problems(
                  new members get volumes of {wanted}; to replace this one, delete its PersistentVolumeClaim \
                  and its pod while all others are healthy"
             );
-            return unmet(reason::VOLUME_NOT_GROWN, message);
+            return problem(reason::VOLUME_NOT_GROWN, message);
         }
     }
     let growing =
@@ -205,9 +205,9 @@ pub fn problems(
             "the volume of {name} stays at {has}, since its storage cannot make it {wanted}: {why}; make room \
              there, or write a size that it can give"
         );
-        return unmet(reason::VOLUME_NOT_GROWN, message);
+        return problem(reason::VOLUME_NOT_GROWN, message);
     }
-    unmet(reason::VOLUME_GROWING, format!("the volume of {name} is being made {wanted}"))
+    problem(reason::VOLUME_GROWING, format!("the volume of {name} is being made {wanted}"))
 }
 
 /// The storage's message about a volume that it could not make larger. Kubernetes keeps trying.

@@ -50,6 +50,8 @@ pub struct Certificates {
     pub next_authorities: Vec<String>,
     /// etcd's users while the operator looks after its authentication.
     pub users: Option<EtcdUsers>,
+    /// Whether the operator's certificate names etcd's user root.
+    pub is_root: bool,
 }
 
 impl Certificates {
@@ -208,7 +210,8 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
     let (problems, notice, next_authorities) =
         (problems.clone(), notice.clone(), next_authorities.clone());
     let users = loaded.users.clone();
-    Certificates { tls, connections, beside, problems, notice, next_authorities, users }
+    let is_root = own.as_ref().is_some_and(check::is_of_root);
+    Certificates { tls, connections, beside, problems, notice, next_authorities, users, is_root }
 }
 
 /// What is remembered of all clusters, by UID.

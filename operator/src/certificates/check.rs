@@ -35,6 +35,16 @@ pub fn readable(content: &SecretContent) -> Result<etcd::Tls, RefusedCertificate
         .map_err(|error| refused(content, &error.to_string(), false))
 }
 
+/// Whether etcd takes a client with this certificate for its user root.
+pub fn is_of_root(content: &SecretContent) -> bool {
+    let Ok(own) = CertificateDer::from_pem_slice(content.certificate.as_bytes()) else {
+        return false;
+    };
+    parse_x509_certificate(&own).is_ok_and(|(_, own)| {
+        own.subject().iter_common_name().any(|name| name.as_str() == Ok(etcd::ROOT))
+    })
+}
+
 /// Whether a program with the authorities of `trusts` accepts the certificate at this time.
 pub fn accepted(
     content: &SecretContent,

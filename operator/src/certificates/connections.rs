@@ -47,11 +47,6 @@ impl EtcdConnections {
         Self::new(self.reach.clone(), self.tls.clone(), self.user.clone())
     }
 
-    /// Whether a member has asked for the user's password.
-    pub fn has_login(&self) -> bool {
-        !self.sessions().is_empty()
-    }
-
     /// Closes the connections to all addresses but these. Another pod may have an old address by now.
     pub fn keep(&self, is_there: impl Fn(&str) -> bool) {
         self.sessions().retain(|address, _| is_there(address));

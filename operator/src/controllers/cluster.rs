@@ -117,8 +117,8 @@ async fn one_step(
     let decided = Box::pin(authenticate(decided, ctx, history)).await;
     report(&decided, &attempt, &backups, ctx).await?;
     let has_changed = attempt? == Some(StepOutcome::Done);
-    match backups.trouble {
-        Some(trouble) if !has_changed => return Err(trouble),
+    match backups.error {
+        Some(error) if !has_changed => return Err(error),
         _ => {}
     }
     let pause = memory.requeue.next(decided.plan.requeue, has_changed);
@@ -176,7 +176,7 @@ async fn backups(mut decided: Decision, ctx: &Context) -> (Decision, BackupState
     let backup_context = backup_context(cluster, ctx);
     let may_change = current.observed.has_served() && !cluster.desired.paused;
     // A sidecar with certificates that cannot be used would reach no member.
-    let may_change = may_change && current.secured.problem().is_none();
+    let may_change = may_change && current.certificates.problem().is_none();
     let backups = Box::pin(backup_context.apply(current, may_change)).await;
     (decided, backups)
 }
@@ -187,7 +187,7 @@ async fn authenticate(mut decided: Decision, ctx: &Context, history: &mut Histor
     let last = &mut history.authentication;
     let problem =
         authentication::follow_spec(&ctx.client, &ctx.caches, cluster, current, plan, last).await;
-    decided.cluster.unmet.extend(problem);
+    decided.cluster.problems.extend(problem);
     decided
 }
 

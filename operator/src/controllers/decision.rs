@@ -63,7 +63,7 @@ pub async fn decide(
     };
     let current = ClusterState { observed, ..current };
 
-    let running = Box::pin(adoption::find(&current, &cluster, caches)).await;
+    let running = Box::pin(adoption::find(client, &current, &cluster, caches)).await;
     let observed = Observed { running, ..current.observed };
     let current = ClusterState { observed, ..current };
     let (source, chosen) =
@@ -78,15 +78,15 @@ pub async fn decide(
 fn validated(current: &ClusterState, ctx: &Context, history: &History) -> ValidatedCluster {
     let cluster = validate(&current.cluster);
     let cluster = with_possible_size(cluster, &current.claims);
-    let problems = certificate_problems(&current.secured)
+    let problems = certificate_problems(&current.certificates)
         .chain(volume_sizes::problems(&cluster, current, &history.refused_sizes))
         .chain(freeze::problem(&current.cluster))
         .chain(name_clash::problem(&ctx.caches, &current.cluster))
         .chain(earlier_cluster::problem(&ctx.caches, &current.cluster));
     let cluster = ValidatedCluster {
-        tls: current.secured.tls.clone(),
+        tls: current.certificates.tls.clone(),
         sees_nodes: ctx.caches.nodes.is_some(),
-        unmet: cluster.unmet.iter().cloned().chain(problems).collect(),
+        problems: cluster.problems.iter().cloned().chain(problems).collect(),
         ..cluster
     };
     cluster.for_new_pods(&current.observed, PodTemplate::read(&current.cluster))
@@ -99,29 +99,31 @@ pub fn plan(cluster: &ValidatedCluster, current: &ClusterState, now: Timestamp) 
         return blocked(&problem);
     }
     let plan = match cluster.blocked() {
-        Some(unmet) if !current.observed.has_served() && !cluster.desired.paused => blocked(unmet),
+        Some(problem) if !current.observed.has_served() && !cluster.desired.paused => {
+            blocked(problem)
+        }
         _ => planner::plan(&cluster.desired, &current.observed, now),
     };
-    match current.secured.problem() {
-        Some(trouble) => without_certificates::limit(plan, trouble, &current.observed),
+    match current.certificates.problem() {
+        Some(problem) => without_certificates::limit(plan, problem, &current.observed),
         None => plan,
     }
 }
 
 /// What is wrong with the certificates and the credentials.
 fn certificate_problems(certificates: &Certificates) -> impl Iterator<Item = SpecProblem> {
-    certificates.problems.iter().map(|trouble| SpecProblem {
-        condition: trouble.condition,
-        reason: trouble.reason,
-        message: trouble.sentence.clone(),
-        blocks: trouble.condition == TLS_READY,
+    certificates.problems.iter().map(|problem| SpecProblem {
+        condition: problem.condition,
+        reason: problem.reason,
+        message: problem.sentence.clone(),
+        blocks: problem.condition == TLS_READY,
     })
 }
 
-fn blocked(unmet: &SpecProblem) -> Plan {
+fn blocked(problem: &SpecProblem) -> Plan {
     Plan {
         phase: Phase::Failed,
-        message: unmet.message.clone(),
+        message: problem.message.clone(),
         step: None,
         image_to_pull: None,
         requeue: Requeue::AtRest,

@@ -10,16 +10,16 @@ use crate::certificates::problem::CertificateProblem;
 /// certificate. Without these answers, only those steps remain for which the state in Kubernetes is
 /// reason enough.
 #[must_use]
-pub fn limit(plan: Plan, trouble: &CertificateProblem, observed: &Observed) -> Plan {
+pub fn limit(plan: Plan, problem: &CertificateProblem, observed: &Observed) -> Plan {
     if plan.phase == Phase::Paused {
         return plan;
     }
     let is_answered = matches!(observed.membership, Membership::Known(_));
     let may_go_on = |step: &Step| is_answered || needs_no_answer(step, observed);
-    if !trouble.concerns_members && plan.step.as_ref().is_some_and(may_go_on) {
+    if !problem.concerns_members && plan.step.as_ref().is_some_and(may_go_on) {
         return plan;
     }
-    Plan { step: None, message: trouble.sentence.clone(), requeue: Requeue::Later, ..plan }
+    Plan { step: None, message: problem.sentence.clone(), requeue: Requeue::Later, ..plan }
 }
 
 /// A return on a volume changes no membership. An image is rolled back once its container was seen
@@ -46,7 +46,7 @@ mod tests {
 
     use super::*;
 
-    fn observed(trouble: Option<planner::ImageFailure>) -> Observed {
+    fn observed(failure: Option<planner::ImageFailure>) -> Observed {
         let image = |version: &str| Image {
             reference: format!("etcd:{version}"),
             version: version.parse().unwrap(),
@@ -58,7 +58,7 @@ mod tests {
             again: false,
             back: false,
             started: true,
-            failure: trouble,
+            failure,
         };
         let runs = MemberRevision {
             image: image("3.6.16"),
@@ -78,13 +78,13 @@ mod tests {
     /// The step that is left of a plan, and its message.
     fn held(
         step: &Step,
-        trouble: &CertificateProblem,
+        problem: &CertificateProblem,
         observed: &Observed,
     ) -> (Option<Step>, String) {
         let (phase, requeue) = (Phase::Healing, Requeue::Soon);
         let message = "as planned".to_owned();
         let plan = Plan { phase, message, step: Some(step.clone()), image_to_pull: None, requeue };
-        let plan = limit(plan, trouble, observed);
+        let plan = limit(plan, problem, observed);
         (plan.step, plan.message)
     }
 

@@ -29,6 +29,8 @@ pub type GuardedBackup = DeserializeGuard<Backup>;
 /// The caches, one for each watch.
 #[derive(Clone)]
 pub struct Caches {
+    /// The only namespace that is watched; `None` for all.
+    pub namespace: Option<String>,
     /// All clusters in scope.
     pub clusters: Store<GuardedCluster>,
     /// Pods labelled as etcd members.
@@ -111,6 +113,7 @@ impl Caches {
         let nodes = watches_nodes.then(|| watch(Api::all(client.clone()), all, prune_node));
         let (nodes, on_nodes) = nodes.unzip();
         let caches = Self {
+            namespace: namespace.map(str::to_owned),
             clusters,
             pods,
             services,

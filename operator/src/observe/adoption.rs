@@ -5,17 +5,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use api::objects;
 use api::v1beta1::TlsPolicy;
 use etcd::{AlarmKind, Member, MemberList, MemberStatus};
 use futures::future::join_all;
-use kube::ResourceExt;
+use k8s_openapi::api::core::v1::Service;
+use kube::runtime::reflector::ObjectRef;
+use kube::{Client, ResourceExt};
 use planner::RunningCluster;
 use planner::names::ClusterName;
 use planner::version::{LOWEST, Version};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::k8s::objects::Objects;
+use crate::k8s::owner::{is_orphan, is_owned};
 use crate::k8s::watches::{Caches, GuardedCluster};
+use crate::observe::copy_source::{CopySource, frozen};
 use crate::observe::member_answer::OldMemberAnswer;
 use crate::observe::old_members::is_own;
 use crate::observe::state::ClusterState;
@@ -26,6 +32,7 @@ const CONNECT: Duration = Duration::from_secs(2);
 
 /// The running etcd cluster, or why it cannot be taken over. None if the spec names none, or the Cluster has served.
 pub async fn find(
+    client: &Client,
     current: &ClusterState,
     cluster: &ValidatedCluster,
     caches: &Caches,
@@ -33,32 +40,69 @@ pub async fn find(
     if current.observed.has_served() {
         return None;
     }
-    let is_there = |name: &ClusterName| {
-        let clusters = caches.clusters.state();
-        clusters.iter().any(|it| {
-            it.name_any() == name.name && it.namespace().as_ref() == Some(&name.namespace)
-        })
-    };
-    if let Some(copied) = &current.copied {
-        return Some(copied.as_ref().map_err(Clone::clone).and_then(|copied| {
-            copied.list.members.iter().try_for_each(|member| owned(member, &is_there))?;
-            copied.fits(&current.cluster, cluster)?;
-            has_room(copied.size, cluster)?;
-            Ok(copied.running())
-        }));
+    Some(match &current.copied {
+        Some(Ok(source)) => Box::pin(to_copy(source, client, current, cluster, caches)).await,
+        Some(Err(why)) => Err(why.clone()),
+        None => {
+            cluster.desired.adopts?;
+            Box::pin(to_join(client, current, cluster, caches)).await
+        }
+    })
+}
+
+async fn to_copy(
+    source: &CopySource,
+    client: &Client,
+    current: &ClusterState,
+    cluster: &ValidatedCluster,
+    caches: &Caches,
+) -> Result<RunningCluster, String> {
+    source.list.members.iter().try_for_each(|it| owned(it, &|name| exists(name, caches)))?;
+    source.fits(&current.cluster, cluster)?;
+    has_room(source.size, cluster)?;
+    // These checks make calls, and a failed one must not hold up a copy that has begun.
+    if frozen(&current.cluster).is_none() && current.observed.record.restore.is_none() {
+        has_client_service(client, cluster).await?;
+        source.admits(&current.certificates).await?;
     }
-    cluster.desired.adopts?;
-    let list = current.etcd.list.as_ref().map(|(list, _)| list);
-    let found = found(&current.etcd.old, list).and_then(|found| {
-        is_free(&found, &cluster.name, is_there)?;
-        not_taken(&found, cluster, caches)?;
-        fits(&found, cluster, current.cluster.spec.tls.as_ref())?;
-        Ok(found)
-    });
-    let found = match found {
-        Ok(found) => found,
-        Err(why) => return Some(Err(why)),
+    Ok(source.running())
+}
+
+fn exists(name: &ClusterName, caches: &Caches) -> bool {
+    caches.clusters.get(&ObjectRef::new(&name.name).within(&name.namespace)).is_some()
+}
+
+/// Checks that the name of the Service for clients is free. That Service is created only after the first change.
+async fn has_client_service(client: &Client, cluster: &ValidatedCluster) -> Result<(), String> {
+    let name = objects::client_service(&cluster.name.name);
+    let services = Objects::<Service>::new(client, &cluster.name.namespace);
+    let found = services.get(&name, "reading the Service for clients").await;
+    let Some(Service { metadata, .. }) = found.map_err(|error| error.sentence())? else {
+        return Ok(());
     };
+    if is_owned(&metadata, &cluster.uid) || is_orphan(&metadata, &cluster.name.name) {
+        return Ok(());
+    }
+    Err(format!(
+        "clients would reach this Cluster by Service {name}, and another one has that name: create the Cluster under \
+         another name"
+    ))
+}
+
+async fn to_join(
+    client: &Client,
+    current: &ClusterState,
+    cluster: &ValidatedCluster,
+    caches: &Caches,
+) -> Result<RunningCluster, String> {
+    let found = found(&current.etcd.old, current.etcd.list.as_ref().map(|(list, _)| list))?;
+    // Another operator may manage a Cluster in a namespace that this one does not watch.
+    let is_unseen =
+        |name: &ClusterName| caches.namespace.as_ref().is_some_and(|it| *it != name.namespace);
+    is_free(&found, &cluster.name, |name| is_unseen(name) || exists(name, caches))?;
+    not_taken(&found, cluster, caches)?;
+    fits(&found, cluster, current.cluster.spec.tls.as_ref())?;
+    has_client_service(client, cluster).await?;
     let urls = found
         .members
         .iter()
@@ -66,14 +110,14 @@ pub async fn find(
     let reached =
         urls.map(async |(member, url)| connect(url).await.map_err(|why| (member, url, why)));
     let mut reached = join_all(reached).await.into_iter();
-    Some(match reached.find_map(Result::err) {
+    match reached.find_map(Result::err) {
         None => Ok(found.running()),
         Some((member, url, why)) => Err(format!(
             "new members must reach {} at {url}, which does not work from here ({why}): correct its peer URL with \
              `etcdctl member update {} --peer-urls=`, or open the way",
             member.name, member.id
         )),
-    })
+    }
 }
 
 /// A running etcd cluster all of whose members answer, with the version of each.

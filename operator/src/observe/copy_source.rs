@@ -5,12 +5,13 @@
 use std::collections::BTreeSet;
 
 use api::v1beta1::{AdoptPolicy, Cluster, FrozenSource};
-use etcd::{AlarmKind, MemberClient, MemberList, MemberStatus};
+use etcd::{AlarmKind, Login, MemberClient, MemberList, MemberStatus};
 use kube::{Client, ResourceExt};
 use planner::RunningCluster;
 use planner::names::UrlScheme;
 use planner::version::Version;
 
+use crate::certificates::cache::Certificates;
 use crate::certificates::check::readable;
 use crate::certificates::connection::user;
 use crate::certificates::connections::EtcdConnections;
@@ -34,8 +35,6 @@ pub struct CopySource {
     pub is_frozen: bool,
     /// The size of the largest database.
     pub size: u64,
-    /// Whether it has asked for a password.
-    needs_login: bool,
 }
 
 /// The operator's connections to the running etcd. They are kept, since etcd writes each login to its log, and since the
@@ -136,16 +135,7 @@ async fn ask(access: &CopyAccess) -> Result<Box<CopySource>, String> {
     }
     let is_frozen = statuses.iter().any(|status| status.is_frozen());
     let size = statuses.iter().map(|status| status.db_size).max().unwrap_or_default();
-    let needs_login = connections.has_login();
-    Ok(Box::new(CopySource {
-        tls: tls.clone(),
-        client: reader,
-        list,
-        version,
-        is_frozen,
-        size,
-        needs_login,
-    }))
+    Ok(Box::new(CopySource { tls: tls.clone(), client: reader, list, version, is_frozen, size }))
 }
 
 impl CopySource {
@@ -160,16 +150,6 @@ impl CopySource {
                  or the next"
             ));
         }
-        // A certificate may be root's.
-        let has_root =
-            spec.tls.is_some() || spec.auth.as_ref().is_some_and(|it| it.root_secret.is_some());
-        if self.needs_login && !has_root {
-            return Err(
-                "its users are copied, and would lock the operator out: write the Secret of \
-                        spec.adopt.auth.rootSecret into spec.auth.rootSecret, too"
-                    .into(),
-            );
-        }
         // The deletion of this Cluster would end a freeze that another copy relies on.
         if self.is_frozen && frozen(object).is_none() && spec.copied().is_some_and(|it| it.freeze) {
             return Err("it is frozen for another copy already: delete that Cluster if it has not served, or write \
@@ -177,6 +157,21 @@ impl CopySource {
                 .into());
         }
         Ok(())
+    }
+
+    /// Checks that the copied users accept the certificate or the password that the operator has for the new cluster.
+    pub async fn admits(&self, own: &Certificates) -> Result<(), String> {
+        let is_admitted = match own.connections.as_ref().and_then(|it| it.user.as_ref()) {
+            _ if own.is_root => Ok(true),
+            Some(user) => self.client.try_login(user).await.map(|it| it != Login::Refused),
+            None => self.client.auth_state().await.map(|it| !it.is_enabled),
+        };
+        if is_admitted.map_err(|error| format!("it does not tell of its users: {error}"))? {
+            return Ok(());
+        }
+        Err("its users are copied, and would lock the operator out: name a Secret with the password of its user root in \
+             spec.auth.rootSecret, or use TLS.auto"
+            .into())
     }
 
     /// The same in the form that the planner reads.

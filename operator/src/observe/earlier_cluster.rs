@@ -112,7 +112,7 @@ impl EarlierCluster {
 
 /// Why this cluster is not started beside an earlier one's data, or does not take that over.
 pub fn problem(caches: &Caches, cluster: &Cluster) -> Option<SpecProblem> {
-    let unmet = |message, blocks| {
+    let problem = |message, blocks| {
         let (condition, reason) = (condition::DEGRADED, reason::NAME_CLASH);
         Some(SpecProblem { condition, reason, message, blocks })
     };
@@ -124,7 +124,7 @@ pub fn problem(caches: &Caches, cluster: &Cluster) -> Option<SpecProblem> {
         let message = format!(
             "{names} cannot be taken over, since the cluster has data of its own: remove the annotation {key}"
         );
-        return if refused.fits(cluster) { None } else { unmet(message, false) };
+        return if refused.fits(cluster) { None } else { problem(message, false) };
     }
     let mut earlier =
         EarlierCluster::find(caches, cluster).filter(|_| cluster.spec.restore.is_none())?;
@@ -134,12 +134,12 @@ pub fn problem(caches: &Caches, cluster: &Cluster) -> Option<SpecProblem> {
     }
     let is_empty = earlier.claims.is_empty() && earlier.pods.is_empty();
     let takes_over = is_approved(&earlier) && earlier.home(cluster).is_none();
-    if is_empty || takes_over { None } else { unmet(earlier.message(caches, cluster), true) }
+    if is_empty || takes_over { None } else { problem(earlier.message(caches, cluster), true) }
 }
 
 /// Whether this cluster is not started until the user decides about an earlier one's data.
 pub fn is_held(caches: &Caches, cluster: &Cluster) -> bool {
-    problem(caches, cluster).is_some_and(|unmet| unmet.blocks)
+    problem(caches, cluster).is_some_and(|problem| problem.blocks)
 }
 
 pub(crate) fn uid_of(meta: &ObjectMeta) -> Option<&String> {

@@ -90,7 +90,7 @@ impl MissingPods {
     /// Calls members that would count as gone. A member that did not answer is not called again,
     /// since a call to an unused address takes seconds.
     async fn ask(&mut self, current: &ClusterState, mut missed: BTreeSet<u32>) -> MayRun {
-        let Some(access) = &current.secured.connections else {
+        let Some(access) = &current.certificates.connections else {
             return MayRun { unconfirmed: missed, answering: BTreeSet::new() };
         };
         missed.retain(|number| !self.unreachable.contains(number));

@@ -91,12 +91,12 @@ pub async fn read(
     let is_held = cluster.spec.paused
         || name_clash::is_held(caches, &cluster)
         || earlier_cluster::is_held(caches, &cluster);
-    let secured = certificates.ensure(client, caches, &cluster, is_held, from);
-    let secured = Box::pin(secured).await?;
-    let access = secured.connections.as_ref();
+    let certificates = certificates.ensure(client, caches, &cluster, is_held, from);
+    let certificates = Box::pin(certificates).await?;
+    let access = certificates.connections.as_ref();
     let members = members_of(client, caches, &cluster, &name, access, from);
     let (pods, etcd) = Box::pin(members).await?;
-    let etcd = match &secured.beside {
+    let etcd = match &certificates.beside {
         Some(access) if old_members::are_asked(&cluster) => {
             Box::pin(old_members::ask(&cluster, &name, etcd, access)).await
         }
@@ -120,7 +120,7 @@ pub async fn read(
     let member_pods = member_pods(caches, &name, &pods, &claims, &nodes, &etcd);
     let member_pods = history.crash_loops.date(&pods, member_pods, now);
     let revisions =
-        revisions::rollout(&pods, &image_pulls, &nodes, &etcd, &secured.next_authorities);
+        revisions::rollout(&pods, &image_pulls, &nodes, &etcd, &certificates.next_authorities);
     // A lost status is replaced by what the running pods show.
     let lowest = || revisions.values().map(|revision| revision.image.version.clone()).min();
     let observed = Observed {
@@ -163,7 +163,7 @@ pub async fn read(
         copied,
         observed,
         chosen: None,
-        secured,
+        certificates,
     }))
 }
 

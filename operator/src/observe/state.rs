@@ -41,7 +41,7 @@ pub struct ClusterState {
     /// The backup that was selected for `spec.restore`.
     pub chosen: Option<SelectedBackup>,
     /// How members are reached, and what is wrong with the certificates.
-    pub secured: Arc<Certificates>,
+    pub certificates: Arc<Certificates>,
 }
 
 impl ClusterState {

@@ -11,7 +11,7 @@ pub struct BackupState {
     /// What the sidecar reported last.
     pub seen: SidecarReport,
     /// The first error.
-    pub trouble: Option<Error>,
+    pub error: Option<Error>,
     /// What the sidecar or its volume lacks, and what was lost with an earlier volume.
     pub shortage: Option<String>,
     /// Why Kubernetes creates no pod for the sidecar, in its words.

@@ -57,7 +57,7 @@ pub struct ValidatedCluster {
     /// Whether the operator may read nodes.
     pub sees_nodes: bool,
     /// Problems with the spec.
-    pub unmet: Vec<SpecProblem>,
+    pub problems: Vec<SpecProblem>,
 }
 
 /// Settings of the members' `PersistentVolumeClaims`.
@@ -93,8 +93,9 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
     let serving = cluster.status.as_ref().filter(|status| status.served);
     let running = serving.and_then(|status| status.current_version.clone());
     let version = running.clone().unwrap_or_else(|| wanted_version(spec));
-    let mut unmet: Vec<SpecProblem> = version_unmet(spec, running.as_deref()).into_iter().collect();
-    unmet.extend(fields_unmet(spec, serving.is_some()));
+    let mut problems: Vec<SpecProblem> =
+        version_problem(spec, running.as_deref()).into_iter().collect();
+    problems.extend(field_problems(spec, serving.is_some()));
     let repository = spec.repository.as_deref().unwrap_or(image::DEFAULT_REPOSITORY);
     let name = ClusterName {
         namespace: cluster.namespace().unwrap_or_default(),
@@ -135,7 +136,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
             || spec.copied().is_some_and(|policy| policy.freeze),
         tls: TlsSettings::default(),
         sees_nodes: true,
-        unmet,
+        problems,
     };
     validated.desired.template = template_hash(&validated.pod, &validated.etcd);
     validated
@@ -169,7 +170,7 @@ impl ValidatedCluster {
             self.version = image.version.to_string();
         }
         let refusal = planner::version_refusal(&self.desired, observed);
-        self.unmet.extend(refusal.map(|message| SpecProblem {
+        self.problems.extend(refusal.map(|message| SpecProblem {
             condition: api::condition::UNSUPPORTED_VERSION,
             reason: reason::VERSION_CHANGE,
             message,
@@ -180,7 +181,7 @@ impl ValidatedCluster {
 
     /// The problem that blocks the cluster, if any.
     pub fn blocked(&self) -> Option<&SpecProblem> {
-        self.unmet.iter().find(|unmet| unmet.blocks)
+        self.problems.iter().find(|problem| problem.blocks)
     }
 }
 
@@ -220,10 +221,11 @@ fn wanted_version(spec: &ClusterSpec) -> String {
     desired.trim_start_matches('v').to_owned()
 }
 
-fn version_unmet(spec: &ClusterSpec, running: Option<&str>) -> Option<SpecProblem> {
+fn version_problem(spec: &ClusterSpec, running: Option<&str>) -> Option<SpecProblem> {
     let desired = wanted_version(spec);
     let condition = api::condition::UNSUPPORTED_VERSION;
-    let unmet = |reason, message, blocks| Some(SpecProblem { condition, reason, message, blocks });
+    let problem =
+        |reason, message, blocks| Some(SpecProblem { condition, reason, message, blocks });
     // For a running cluster, the planner decides whether the members' version allows the upgrade.
     if running.is_some() {
         return None;
@@ -242,13 +244,13 @@ fn version_unmet(spec: &ClusterSpec, running: Option<&str>) -> Option<SpecProble
         image::OLDEST_VERSION,
         image::DEFAULT_VERSION
     );
-    unmet(reason, message, true)
+    problem(reason, message, true)
 }
 
 /// Fields that this release does not support. A field blocks the cluster if the cluster would be less safe without
 /// it.
-fn fields_unmet(spec: &ClusterSpec, is_running: bool) -> Vec<SpecProblem> {
-    let unmet = |asked: bool, field: &str, unstarted: &str, running: &str| {
+fn field_problems(spec: &ClusterSpec, is_running: bool) -> Vec<SpecProblem> {
+    let problem = |asked: bool, field: &str, unstarted: &str, running: &str| {
         asked.then(|| SpecProblem {
             condition: api::condition::UNSUPPORTED_FIELD,
             reason: reason::NOT_IMPLEMENTED,
@@ -263,7 +265,7 @@ fn fields_unmet(spec: &ClusterSpec, is_running: bool) -> Vec<SpecProblem> {
             blocks: true,
         })
     };
-    [unmet(
+    [problem(
         spec.self_hosted.is_some() && spec.adoption().is_none(),
         "selfHosted",
         ": remove the field for an ordinary cluster, or name a running etcd in it by \
@@ -310,21 +312,21 @@ mod tests {
         let validated =
             validate(&cluster(&spec, &json!({"currentVersion": "3.6.99", "nextMember": 1})));
         assert_eq!(validated.version, "3.6.16");
-        assert!(validated.unmet.is_empty());
+        assert!(validated.problems.is_empty());
     }
 
     #[test]
     fn without_a_version_a_new_cluster_gets_the_default() {
         let validated = fresh(&json!({"size": 3}));
         assert_eq!(validated.version, image::DEFAULT_VERSION);
-        assert!(validated.unmet.is_empty());
+        assert!(validated.problems.is_empty());
     }
 
     #[test]
     fn without_a_version_a_running_cluster_keeps_what_it_runs() {
         let validated = validate(&cluster(&json!({"size": 3}), &serving("3.5.35")));
         assert_eq!(validated.version, "3.5.35");
-        assert!(validated.unmet.is_empty());
+        assert!(validated.problems.is_empty());
     }
 
     #[test]
@@ -335,7 +337,7 @@ mod tests {
         let desired = validated.desired.image.unwrap();
         assert_eq!(desired.reference, "r.test/etcd:v3.6.16");
         assert_eq!(desired.version.to_string(), "3.6.16");
-        assert!(validated.unmet.is_empty());
+        assert!(validated.problems.is_empty());
     }
 
     #[test]
@@ -385,7 +387,7 @@ mod tests {
         let spec = json!({"size": 3, "backup": {"pv": {"volumeSizeInMB": 512}},
                           "restore": {"backupClusterName": "old", "keepRevisions": true}});
         let validated = fresh(&spec);
-        assert!(validated.unmet.is_empty() && validated.desired.from_backup);
+        assert!(validated.problems.is_empty() && validated.desired.from_backup);
         assert!(validated.keep_revisions);
     }
 
@@ -409,6 +411,6 @@ mod tests {
     #[test]
     fn a_backup_policy_is_supported() {
         let validated = fresh(&json!({"size": 3, "backup": {"pv": {"volumeSizeInMB": 512}}}));
-        assert!(validated.unmet.is_empty());
+        assert!(validated.problems.is_empty());
     }
 }

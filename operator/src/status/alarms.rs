@@ -175,7 +175,7 @@ pub(crate) mod tests {
             copied: None,
             chosen: None,
             claims: BTreeMap::new(),
-            secured: Arc::default(),
+            certificates: Arc::default(),
         }
     }
 

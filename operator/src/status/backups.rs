@@ -148,21 +148,21 @@ fn hibernated(known: Option<&BackupServiceStatus>) -> BackupCondition {
 /// `None` leaves the condition as it is.
 fn claim(
     backup: &ValidatedBackup,
-    attended: &BackupState,
+    state: &BackupState,
     known: Option<&BackupServiceStatus>,
     before: Option<&Condition>,
     now: Timestamp,
 ) -> Option<BackupCondition> {
-    if let Some(trouble) = attended.trouble.as_ref().filter(|trouble| is_lasting(trouble)) {
-        return Some(unhealthy(trouble.reason(), trouble.sentence()));
+    if let Some(error) = state.error.as_ref().filter(|error| is_lasting(error)) {
+        return Some(unhealthy(error.reason(), error.sentence()));
     }
     let last = known.and_then(|known| known.last_success.as_ref()).map(|time| time.0);
     let behind = || {
-        let (seen, policy) = (attended.seen.status.as_ref()?, backup.policy.change_log.as_ref()?);
+        let (seen, policy) = (state.seen.status.as_ref()?, backup.policy.change_log.as_ref()?);
         change_log::behind(seen.log.as_ref()?, policy, now)
     };
-    let why = refusal(attended).or_else(|| failure(&attended.seen, now)).or_else(behind);
-    let is_old = deadline(attended, known).is_some_and(|deadline| now > deadline);
+    let why = refusal(state).or_else(|| failure(&state.seen, now)).or_else(behind);
+    let is_old = deadline(state, known).is_some_and(|deadline| now > deadline);
     if let Some(last) = last {
         if is_old && !is_resumed(backup, before, now) {
             let why = why.map_or_else(String::new, |why| format!(": {}", why.message));
@@ -196,9 +196,7 @@ fn claim(
             reason: reason::BACKED_UP.into(),
             message: of(last),
         }),
-        None if attended.seen.status.as_ref().is_none_or(|it| it.unlisted) && before.is_some() => {
-            None
-        }
+        None if state.seen.status.as_ref().is_none_or(|it| it.unlisted) && before.is_some() => None,
         None => Some(BackupCondition {
             status: status::UNKNOWN,
             reason: reason::NO_BACKUP_YET.into(),
@@ -208,8 +206,8 @@ fn claim(
 }
 
 /// From when on the newest backup is too old. Never while backups are suspended.
-pub fn deadline(attended: &BackupState, known: Option<&BackupServiceStatus>) -> Option<Timestamp> {
-    let DesiredBackup::Valid(backup) = &attended.wanted else { return None };
+pub fn deadline(state: &BackupState, known: Option<&BackupServiceStatus>) -> Option<Timestamp> {
+    let DesiredBackup::Valid(backup) = &state.wanted else { return None };
     let known = known.filter(|known| !known.suspended)?;
     let last = known.last_success.as_ref()?.0;
     backup_age::deadline(&backup.policy, last, known.next.as_ref().map(|time| time.0))
@@ -226,13 +224,13 @@ fn of(last: Timestamp) -> String {
 }
 
 /// Whether the next reconcile does not solve it by itself.
-fn is_lasting(trouble: &Error) -> bool {
-    !matches!(trouble, Error::Conflict { .. } | Error::Timeout { .. })
+fn is_lasting(error: &Error) -> bool {
+    !matches!(error, Error::Conflict { .. } | Error::Timeout { .. })
 }
 
 /// No pod of the sidecar can be created.
-fn refusal(attended: &BackupState) -> Option<BackupCondition> {
-    let words = attended.refusal.as_ref()?;
+fn refusal(state: &BackupState) -> Option<BackupCondition> {
+    let words = state.refusal.as_ref()?;
     let message = format!("Kubernetes refuses to create the pod of the backup sidecar: {words}");
     Some(unhealthy(reason::FAILED_CREATE, message))
 }

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use planner::{Phase, Plan, PodState, quorum};
 
-use crate::observe::pods::restore::trouble as restore_trouble;
+use crate::observe::pods::restore::failure_reason;
 use crate::observe::state::ClusterState;
 use crate::spec::ValidatedCluster;
 use crate::status::condition::ConditionValue;
@@ -32,18 +32,18 @@ pub fn conditions(
     all.extend(recovery::conditions(&written, plan, before));
     all.extend(certificates_and_user(cluster, current));
     all.extend(volumes(cluster));
-    for unmet in &cluster.unmet {
-        let holds = if is_good_when_true(unmet.condition) { status::FALSE } else { status::TRUE };
-        match all.iter_mut().find(|(type_, ..)| *type_ == unmet.condition) {
+    for problem in &cluster.problems {
+        let holds = if is_good_when_true(problem.condition) { status::FALSE } else { status::TRUE };
+        match all.iter_mut().find(|(type_, ..)| *type_ == problem.condition) {
             // Another problem stays the reason, unless its message is this very problem.
-            Some(condition) if unmet.condition == condition::DEGRADED => {
-                if condition.1 == status::FALSE || condition.3 == unmet.message {
+            Some(condition) if problem.condition == condition::DEGRADED => {
+                if condition.1 == status::FALSE || condition.3 == problem.message {
                     *condition =
-                        (unmet.condition, status::TRUE, unmet.reason, unmet.message.clone());
+                        (problem.condition, status::TRUE, problem.reason, problem.message.clone());
                 }
             }
-            Some((.., message)) => *message = format!("{message}; {}", unmet.message),
-            None => all.push((unmet.condition, holds, unmet.reason, unmet.message.clone())),
+            Some((.., message)) => *message = format!("{message}; {}", problem.message),
+            None => all.push((problem.condition, holds, problem.reason, problem.message.clone())),
         }
     }
     let generation = current.cluster.metadata.generation;
@@ -58,21 +58,21 @@ fn is_good_when_true(type_: &str) -> bool {
 /// `StorageReady` while the volumes have no problem.
 fn volumes(cluster: &ValidatedCluster) -> Option<ConditionValue> {
     let type_ = condition::STORAGE_READY;
-    let is_well = cluster.unmet.iter().all(|unmet| unmet.condition != type_);
+    let is_well = cluster.problems.iter().all(|problem| problem.condition != type_);
     let message = "the members' volumes are as spec.storage says".to_owned();
     let well = (type_, status::TRUE, reason::VOLUMES_AS_SPECIFIED, message);
     (cluster.storage.is_some() && is_well).then_some(well)
 }
 
-/// `TLSReady` and `AuthReady` while certificates and credentials have no problem. `cluster.unmet` holds the
+/// `TLSReady` and `AuthReady` while certificates and credentials have no problem. `cluster.problems` holds the
 /// problems.
 fn certificates_and_user(
     cluster: &ValidatedCluster,
     current: &ClusterState,
 ) -> Vec<ConditionValue> {
     let spec = &current.cluster.spec;
-    let is_well = |type_: &str| cluster.unmet.iter().all(|unmet| unmet.condition != type_);
-    let (why, message) = match &current.secured.notice {
+    let is_well = |type_: &str| cluster.problems.iter().all(|problem| problem.condition != type_);
+    let (why, message) = match &current.certificates.notice {
         Some(notice) => (reason::CERTIFICATE_ENDING, notice.clone()),
         None => (reason::CERTIFICATES_VALID, "the certificates can be used".to_owned()),
     };
@@ -149,7 +149,7 @@ fn available(current: &ClusterState, plan: &Plan) -> ConditionValue {
 /// The operator has no certificate by which members let it in. Their pods are ready only while a quorum answers,
 /// and clients have certificates of their own.
 fn served_without_operator(current: &ClusterState) -> Option<String> {
-    let trouble = current.secured.problem().filter(|trouble| !trouble.concerns_members)?;
+    let problem = current.certificates.problem().filter(|problem| !problem.concerns_members)?;
     let is_ready =
         |pod: &&planner::MemberPod| matches!(pod.state, PodState::Running { ready: true, .. });
     let ready = current.observed.pods.values().filter(is_ready).count();
@@ -158,7 +158,7 @@ fn served_without_operator(current: &ClusterState) -> Option<String> {
         format!(
             "{ready} members are ready, but they refuse the operator, which can neither heal nor \
              change anything: {}",
-            trouble.sentence
+            problem.sentence
         )
     })
 }
@@ -181,7 +181,7 @@ fn progressing(
     {
         return (condition::PROGRESSING, status::FALSE, reason::UPGRADE_STOPPED, why);
     }
-    if let Some(reason) = current.pods.values().find_map(|pod| restore_trouble(pod))
+    if let Some(reason) = current.pods.values().find_map(|pod| failure_reason(pod))
         && matches!(plan.phase, Phase::Creating | Phase::Recovering)
     {
         return (condition::PROGRESSING, status::FALSE, reason, plan.message.clone());
@@ -347,7 +347,7 @@ mod tests {
         let mut current = current("");
         Arc::make_mut(&mut current.cluster).metadata.generation = Some(4);
         let mut cluster = validate(&current.cluster);
-        cluster.unmet = vec![SpecProblem {
+        cluster.problems = vec![SpecProblem {
             condition: condition::STORAGE_READY,
             reason: reason::VOLUME_GROWING,
             message: "it is being made larger".into(),
@@ -402,10 +402,10 @@ mod tests {
             (condition.status, condition.message)
         };
         assert_eq!(available(&current).0, "False", "the reason why they do not answer is unknown");
-        let trouble =
+        let problem =
             CertificateProblem::unusable("its certificate has expired".into()).of_operator();
-        current.secured =
-            Arc::new(Certificates { problems: vec![trouble], ..Certificates::default() });
+        current.certificates =
+            Arc::new(Certificates { problems: vec![problem], ..Certificates::default() });
         let (status, message) = available(&current);
         assert!(status == "True" && message.contains("its certificate has expired"), "{message}");
     }

@@ -32,7 +32,7 @@ pub fn events(
     });
     let phase = (before.phase != after.phase).then(|| phase_event(after)).flatten();
     let problems = after.conditions.iter().filter(|now| is_new_problem(before, now));
-    let unmet = problems.map(|condition| ClusterEvent {
+    let unsupported = problems.map(|condition| ClusterEvent {
         warning: true,
         reason: if condition.type_ == api::condition::UNSUPPORTED_VERSION {
             api::condition::UNSUPPORTED_VERSION
@@ -43,8 +43,8 @@ pub fn events(
         pod: None,
     });
     let is_news = |it: &ClusterEvent| phase.as_ref().is_none_or(|phase| phase.note != it.note);
-    let trouble = after.conditions.iter().filter_map(|now| new_trouble(before, now));
-    let trouble: Vec<_> = trouble.filter(is_news).collect();
+    let problems = after.conditions.iter().filter_map(|now| new_problem(before, now));
+    let problems: Vec<_> = problems.filter(is_news).collect();
     let stopped = after.conditions.iter().find(|now| is_new_stop(before, after, now));
     let stopped = stopped.map(|condition| ClusterEvent {
         warning: true,
@@ -52,7 +52,7 @@ pub fn events(
         note: condition.message.clone(),
         pod: None,
     });
-    step.into_iter().chain(phase).chain(unmet).chain(trouble).chain(stopped).collect()
+    step.into_iter().chain(phase).chain(unsupported).chain(problems).chain(stopped).collect()
 }
 
 /// The Event for an object name that another owner uses. There is one Event, even when the rest of the message
@@ -72,7 +72,7 @@ pub fn name_clash_event(
 
 /// Reasons of conditions that have an Event: etcd's alarms, errors of a restore, and problems with what members
 /// need. A new phase with the same message replaces the Event.
-const TROUBLES: [(&str, &str); 15] = [
+const PROBLEMS: [(&str, &str); 15] = [
     (api::condition::DEGRADED, reason::NAME_CLASH),
     (api::condition::DEGRADED, reason::FAILED_CREATE),
     (api::condition::DEGRADED, reason::NO_SPACE),
@@ -91,9 +91,9 @@ const TROUBLES: [(&str, &str); 15] = [
 ];
 
 /// The Event for a condition whose reason is new.
-fn new_trouble(before: &ClusterStatus, now: &Condition) -> Option<ClusterEvent> {
+fn new_problem(before: &ClusterStatus, now: &Condition) -> Option<ClusterEvent> {
     let is_it = |it: &Condition| it.type_ == now.type_ && it.reason == now.reason;
-    let (_, reason) = TROUBLES.into_iter().find(|it| *it == (&*now.type_, &*now.reason))?;
+    let (_, reason) = PROBLEMS.into_iter().find(|it| *it == (&*now.type_, &*now.reason))?;
     let is_new = !before.conditions.iter().any(is_it);
     is_new.then(|| ClusterEvent { warning: true, reason, note: now.message.clone(), pod: None })
 }
@@ -109,9 +109,9 @@ fn is_new_stop(before: &ClusterStatus, after: &ClusterStatus, now: &Condition) -
 }
 
 fn is_new_problem(before: &ClusterStatus, now: &Condition) -> bool {
-    let unmet = [api::condition::UNSUPPORTED_VERSION, api::condition::UNSUPPORTED_FIELD];
+    let unsupported = [api::condition::UNSUPPORTED_VERSION, api::condition::UNSUPPORTED_FIELD];
     let was = before.conditions.iter().find(|condition| condition.type_ == now.type_);
-    unmet.contains(&now.type_.as_str()) && was.is_none_or(|was| was.message != now.message)
+    unsupported.contains(&now.type_.as_str()) && was.is_none_or(|was| was.message != now.message)
 }
 
 /// The Event for a finished restore, with the message of the status.

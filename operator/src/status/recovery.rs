@@ -246,7 +246,7 @@ mod tests {
             copied: None,
             chosen: None,
             claims: std::collections::BTreeMap::new(),
-            secured: Arc::default(),
+            certificates: Arc::default(),
         }
     }
 

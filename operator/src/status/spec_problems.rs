@@ -8,8 +8,9 @@ use crate::spec::{SpecProblem, ValidatedCluster};
 pub fn with_problems(message: &str, cluster: &ValidatedCluster) -> String {
     let is_reported =
         |it: &&SpecProblem| it.reason != reason::VOLUME_GROWING && !message.contains(&it.message);
-    let unmet = cluster.unmet.iter().filter(is_reported).map(|unmet| unmet.message.as_str());
-    [message].into_iter().chain(unmet).collect::<Vec<_>>().join("; ")
+    let problems =
+        cluster.problems.iter().filter(is_reported).map(|problem| problem.message.as_str());
+    [message].into_iter().chain(problems).collect::<Vec<_>>().join("; ")
 }
 
 #[cfg(test)]
@@ -26,9 +27,9 @@ mod tests {
         let cluster = validate(&serde_json::from_value(cluster).unwrap());
         let message_with = |before: &str, reason, message: &str| {
             let message = message.to_owned();
-            let unmet =
+            let problems =
                 vec![SpecProblem { condition: STORAGE_READY, reason, message, blocks: false }];
-            with_problems(before, &ValidatedCluster { unmet, ..cluster.clone() })
+            with_problems(before, &ValidatedCluster { problems, ..cluster.clone() })
         };
         let (healthy, going) = ("all 3 members are healthy", "data-orders-0001 is being deleted");
         let both = format!("{healthy}; {going}");

@@ -139,6 +139,8 @@ async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
         };
         let locked_out = json!({"size": 1, "adopt": copy_with_tls(&old)});
         refused(sandbox, "locked", locked_out, "would lock the operator out").await?;
+        let made = json!({"size": 1, "adopt": copy_with_tls(&old), "auth": {"enabled": true}});
+        refused(sandbox, "other-password", made, "would lock the operator out").await?;
         Box::pin(copied("trial", 1, false)).await?;
 
         // It does not trust the new cluster, so all that it writes is in the old etcd.
@@ -172,7 +174,15 @@ async fn a_freeze_ends_by_itself_if_the_copy_does_not_serve_in_time() -> Result<
             ensure!(cluster.pods().await?.is_empty(), "a member was created");
             Ok(())
         })
-        .await
+        .await?;
+
+        sandbox.say("as if the operator had died before it removed its finalizer");
+        let left = json!({"metadata": {"finalizers": [api::finalizers::ADOPTION]}}).to_string();
+        sandbox.kubectl(&["patch", "etcd", "kv", "--type=merge", "-p", &left], "").await?;
+        delete_and_wait(sandbox, &cluster).await?;
+        let events = sandbox.kubectl(&["get", "events"], "").await?;
+        ensure!(!events.contains("AdoptionNotCancelled"), "{events}");
+        Ok(())
     })
     .await
 }
@@ -240,7 +250,11 @@ async fn a_running_etcd_that_does_not_fit_is_left_alone() -> Result<()> {
         let nobody = format!("http://nobody.{namespace}.svc:2379");
         let named = old.endpoints(1)["endpoints"][0].clone();
         let auto = json!({"TLS": {"auto": {}}});
+        sandbox
+            .kubectl(&["create", "service", "clusterip", "taken-client", "--tcp=2379"], "")
+            .await?;
         for (name, endpoints, more, words) in [
+            ("taken", json!([named]), json!({}), "by Service taken-client"),
             ("managed", json!([of_other]), json!({}), "belongs to Cluster other"),
             ("mixed", json!([named, of_other]), json!({}), "lead to two etcd clusters"),
             ("nobody", json!([nobody]), json!({}), "do not answer"),
@@ -268,6 +282,25 @@ async fn a_running_etcd_that_does_not_fit_is_left_alone() -> Result<()> {
         let members = client.member_list().await?.members;
         ensure!(members.len() == 3, "{members:?}");
         Ok(())
+    })
+    .await
+}
+
+/// An operator of one namespace does not see the Clusters of others.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_cluster_of_another_operator_is_left_alone() -> Result<()> {
+    Sandbox::run("adopt-theirs", async |theirs| {
+        let managed = theirs.cluster("kv", json!({"size": 1})).await?;
+        managed.ready(1).await?;
+        let url = format!("http://kv-client.{}.svc:2379", theirs.namespace());
+        Box::pin(Sandbox::run_without_operator("adopt-ours", async |ours| {
+            namespaced_operator::deploy(ours, &Images::tagged("dev"), &[]).await?;
+            let spec = json!({"size": 1, "adopt": {"endpoints": [url]}});
+            refused(ours, "copy", spec, "belongs to Cluster kv").await
+        }))
+        .await?;
+        managed.ready(1).await.map(drop)
     })
     .await
 }

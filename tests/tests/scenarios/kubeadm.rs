@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use etcd::{Endpoint, MemberClient, Timeouts, Tls};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Node as KubeNode, Pod};
@@ -21,6 +21,7 @@ use tests::localkube::layout::{ETCD_REPOSITORY, Node};
 use tests::scenario::{Poll, Sandbox, TIMEOUT, is_ready, request, until};
 
 const EXAMPLE: &str = include_str!("../../../deploy/examples/kubeadm-backups.yaml");
+const MANUAL: &str = include_str!("../../../docs/kubeadm.md");
 const LABEL: &str = "node-role.kubernetes.io/control-plane";
 const LIMIT: Duration = Duration::from_mins(1);
 const VERSION: &str = "v3.6.16";
@@ -172,15 +173,25 @@ impl<'a> Member<'a> {
         .await
     }
 
-    /// As in `docs/kubeadm.md`. There the name is the machine's host name; here it has to be given.
+    /// Runs the command of the manual with this machine's paths. There the name is the host name; here it has to be given.
     async fn restore(&self) -> Result<()> {
         let program = images::project_folder().join("files/etcd-restore-init");
         ensure!(program.is_file(), "{} is missing: run `cargo xtask images`", program.display());
+        let line = MANUAL.split("etcd-restore-init ").nth(1).and_then(|it| it.split("```").next());
+        let words = line.context("the manual has no restore")?.split_whitespace();
         let mut restore = command(program);
-        restore.args(["run", "--cluster", "kubernetes", "--name", &self.node.to_string()]);
-        restore.arg("--from").arg(format!("file://{}", self.folder.join("backups").display()));
-        restore.arg("--data-dir").arg(self.data());
-        restore.arg("--etcdutl").arg(Version::V3_6.program("etcdutl"));
+        for word in words.filter(|word| *word != "\\") {
+            match word {
+                DATA => restore.arg(self.data()),
+                "file:///var/backups/etcd" => {
+                    restore.arg(format!("file://{}", self.folder.join("backups").display()))
+                }
+                _ if word.ends_with("/etcdutl") => restore.arg(Version::V3_6.program("etcdutl")),
+                _ if word.contains('/') => bail!("the manual has a new path: {word}"),
+                _ => restore.arg(word),
+            };
+        }
+        restore.args(["--name", &self.node.to_string()]);
         run(&mut restore, LIMIT).await?;
         Ok(())
     }

@@ -83,7 +83,7 @@ impl BackupContext<'_> {
         }
         let answers = seen.unreachable.is_none() && seen.status.is_some();
         let refusal = self.refusal().filter(|_| !answers);
-        BackupState { wanted, seen, trouble: done.and(watched).err(), shortage, refusal }
+        BackupState { wanted, seen, error: done.and(watched).err(), shortage, refusal }
     }
 
     fn volume_shortage(&self, volume: &BackupVolume) -> Option<String> {

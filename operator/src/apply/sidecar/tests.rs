@@ -56,7 +56,7 @@ fn current(cluster: &Value) -> ClusterState {
         copied: None,
         chosen: None,
         claims: BTreeMap::new(),
-        secured: Arc::default(),
+        certificates: Arc::default(),
     }
 }
 
@@ -95,7 +95,7 @@ async fn apply_to(object: Value, may_change: bool, table: &FakeApiServer) -> Bac
 async fn a_policy_creates_each_object_before_those_that_need_it() {
     let table = FakeApiServer::default();
     let state = apply(cluster(&on_volume(), &[]), true, &table).await;
-    assert!(state.trouble.is_none(), "{:?}", state.trouble);
+    assert!(state.error.is_none(), "{:?}", state.error);
     assert_eq!(
         table.changes(),
         [
@@ -124,7 +124,7 @@ async fn existing_objects_are_not_created_again() {
     table.changes();
     let marked = table.get(CLUSTER).unwrap();
     let state = apply(marked, true, &table).await;
-    assert!(state.trouble.is_none(), "{:?}", state.trouble);
+    assert!(state.error.is_none(), "{:?}", state.error);
     assert_eq!(table.get(AUTHORITY), authority);
     assert_eq!(table.get(&server), certificate);
     let changes = table.changes();
@@ -161,13 +161,13 @@ async fn the_volume_of_an_earlier_cluster_is_used_again_and_a_foreign_one_is_not
     let seeds = claim(json!({"app": "etcd", "etcd_cluster": "orders"}));
     let table = FakeApiServer::with(&[(&path, seeds.clone())]);
     let state = apply(cluster(&on_volume(), &[]), true, &table).await;
-    assert!(state.trouble.is_none(), "{:?}", state.trouble);
+    assert!(state.error.is_none(), "{:?}", state.error);
     assert_eq!(table.get(&path), Some(seeds));
 
     let foreign = claim(json!({"app": "photos"}));
     let table = FakeApiServer::with(&[(&path, foreign.clone())]);
     let state = apply(cluster(&on_volume(), &[]), true, &table).await;
-    assert!(matches!(state.trouble, Some(Error::Clash { .. })), "{:?}", state.trouble);
+    assert!(matches!(state.error, Some(Error::Clash { .. })), "{:?}", state.error);
     assert_eq!(table.get(&path), Some(foreign));
     assert!(table.get(DEPLOYMENT).is_none());
 }
@@ -188,7 +188,7 @@ async fn a_volume_grows_with_the_policy() {
     let path = format!("{CLAIMS}/orders-pvc");
     let table = FakeApiServer::with(&[(&path, bound_claim())]);
     let state = apply(cluster(&on_volume(), &[]), true, &table).await;
-    assert!(state.trouble.is_none(), "{:?}", state.trouble);
+    assert!(state.error.is_none(), "{:?}", state.error);
     assert_eq!(state.shortage, None);
     let claim = table.get(&path).unwrap();
     assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "512Mi");
@@ -200,7 +200,7 @@ async fn a_volume_that_cannot_grow_is_reported_and_the_sidecar_runs_nevertheless
     let table = FakeApiServer::with(&[(&path, bound_claim())]);
     table.refuse(&format!("PATCH {path}"), StatusCode::FORBIDDEN, "the class cannot expand");
     let state = apply(cluster(&on_volume(), &[]), true, &table).await;
-    assert!(state.trouble.is_none(), "{:?}", state.trouble);
+    assert!(state.error.is_none(), "{:?}", state.error);
     let reported = state.shortage.unwrap();
     assert!(reported.contains("stays at 64Mi"), "{reported}");
     assert!(reported.contains("512Mi: the class cannot expand"), "{reported}");
@@ -213,7 +213,7 @@ async fn without_the_credentials_that_the_policy_names_no_sidecar_is_created() {
                       "s3": {"bucket": "backups", "credentialsSecret": "keys"}}});
     let table = FakeApiServer::default();
     let state = apply(cluster(&spec, &[]), true, &table).await;
-    let reported = state.trouble.unwrap().sentence();
+    let reported = state.error.unwrap().sentence();
     assert!(reported.starts_with("Secret keys is missing; the spec names it"), "{reported}");
     assert!(table.get(DEPLOYMENT).is_none());
 }
@@ -231,7 +231,7 @@ async fn without_a_policy_the_sidecar_is_deleted_and_the_volume_and_foreign_obje
     ]);
     let object = cluster(&json!({"size": 3}), &["other/one", "etcd.coreos.com/final-backup"]);
     let state = apply(object, true, &table).await;
-    assert!(state.trouble.is_none(), "{:?}", state.trouble);
+    assert!(state.error.is_none(), "{:?}", state.error);
     assert_eq!(
         table.changes(),
         [format!("DELETE {DEPLOYMENT}"), format!("DELETE {ours}"), format!("PATCH {CLUSTER}")]
@@ -289,7 +289,7 @@ async fn if_the_operator_s_cpu_and_memory_are_refused_the_sidecar_gets_those_of_
     .await;
     for _ in 0..2 {
         let state = apply(table.get(CLUSTER).unwrap(), true, &table).await;
-        assert!(state.trouble.is_none(), "{:?}", state.trouble);
+        assert!(state.error.is_none(), "{:?}", state.error);
         assert!(has_no_amounts(&table));
     }
 }

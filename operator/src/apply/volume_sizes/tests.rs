@@ -55,7 +55,7 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
         image_pulls: BTreeMap::new(),
         copied: None,
         chosen: None,
-        secured: Arc::default(),
+        certificates: Arc::default(),
     }
 }
 
@@ -296,9 +296,9 @@ fn a_member_that_waits_for_its_volume_is_reported_and_one_that_waits_for_a_node_
         current.observed.pods.insert(3, pod);
         problems(&cluster, &current, &RefusedSizes::default())
     };
-    let unmet = problem("pod has unbound immediate PersistentVolumeClaims").unwrap();
-    assert_eq!((unmet.reason, unmet.blocks), (reason::VOLUME_PENDING, false));
-    assert!(unmet.message.contains("can be changed until the cluster serves"), "{unmet:?}");
+    let found = problem("pod has unbound immediate PersistentVolumeClaims").unwrap();
+    assert_eq!((found.reason, found.blocks), (reason::VOLUME_PENDING, false));
+    assert!(found.message.contains("can be changed until the cluster serves"), "{found:?}");
     assert_eq!(problem("0/3 nodes are available: 3 Insufficient cpu"), None);
 }
 

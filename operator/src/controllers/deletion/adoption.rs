@@ -51,6 +51,10 @@ pub async fn cancel(
             }
         };
     }
+    // A copy has no members in the running etcd. The finalizer is added before a freeze is recorded, and removed after its end.
+    if cluster.spec.copied().is_some() && !has_old_members(cluster) {
+        return release(cluster, None, ctx).await;
+    }
     let etcd = Box::pin(ask(cluster, &name, ctx)).await?;
     match Box::pin(leave(&etcd, &name)).await {
         Ok(Left::OldMembers) => {
@@ -73,6 +77,11 @@ pub async fn cancel(
     }
 }
 
+fn has_old_members(cluster: &Cluster) -> bool {
+    let adoption = cluster.status.as_ref().and_then(|status| status.adoption.as_ref());
+    adoption.is_some_and(|it| !it.old_members.is_empty())
+}
+
 /// Tries again for a minute. Then the Cluster goes, with this warning.
 async fn give_up(cluster: &Arc<Cluster>, note: String, ctx: &Context) -> Result<Action, Error> {
     let deleted = cluster.metadata.deletion_timestamp.as_ref();
@@ -92,13 +101,13 @@ async fn ask(
     ctx: &Context,
 ) -> Result<EtcdState, Error> {
     let (client, caches, from) = (&ctx.client, &ctx.caches, ReadFrom::Cached);
-    let secured = ctx.certificates.ensure(client, caches, cluster, true, from);
-    let secured = Box::pin(secured).await?;
+    let certificates = ctx.certificates.ensure(client, caches, cluster, true, from);
+    let certificates = Box::pin(certificates).await?;
     let pods = owned_pods(client, caches, cluster, name, from).await?;
     let known = record::cluster_id(cluster);
-    let own = EtcdState::ask(&pods, name, known, secured.connections.as_ref());
+    let own = EtcdState::ask(&pods, name, known, certificates.connections.as_ref());
     let own = Box::pin(own).await;
-    match &secured.beside {
+    match &certificates.beside {
         Some(access) => Ok(Box::pin(old_members::ask(cluster, name, own, access)).await),
         None => Ok(own),
     }

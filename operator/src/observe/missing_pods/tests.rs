@@ -114,7 +114,7 @@ fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
         image_pulls: BTreeMap::new(),
         copied: None,
         chosen: None,
-        secured: Arc::new(Certificates {
+        certificates: Arc::new(Certificates {
             connections: Some(EtcdConnections::default()),
             ..Certificates::default()
         }),
@@ -170,7 +170,7 @@ async fn a_member_that_answers_at_its_last_address_runs_until_it_has_ended_on_re
 #[tokio::test]
 async fn a_member_that_cannot_be_asked_may_still_run() {
     let mut current = current("127.0.0.1", 0xc, None);
-    current.secured = Arc::default();
+    current.certificates = Arc::default();
     let may_run = MissingPods::default().ask(&current, [2].into()).await;
     assert_eq!(may_run, MayRun { unconfirmed: [2].into(), answering: BTreeSet::new() });
 }

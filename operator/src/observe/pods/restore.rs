@@ -33,7 +33,7 @@ pub fn state(restore: &ContainerStatus) -> Option<PodState> {
 
 /// The condition's reason for a restore that fails and is retried. None while it does not fail, and
 /// for a backup that is refused.
-pub fn trouble(pod: &Pod) -> Option<&'static str> {
+pub fn failure_reason(pod: &Pod) -> Option<&'static str> {
     let restore =
         container(pod.status.as_ref()?.init_container_statuses.as_ref(), RESTORE_CONTAINER)?;
     let mut states = [&restore.state, &restore.last_state].into_iter().flatten();
@@ -169,9 +169,9 @@ mod tests {
 
     #[test]
     fn the_cause_of_a_failure_is_the_reason_until_the_restore_succeeds() {
-        let trouble = |now: &Value, last: &Value| {
+        let failure_reason = |now: &Value, last: &Value| {
             let status = json!({"initContainerStatuses": [container(now, last)]});
-            restore::trouble(
+            restore::failure_reason(
                 &serde_json::from_value(json!({"metadata": {}, "status": status})).unwrap(),
             )
         };
@@ -183,13 +183,13 @@ mod tests {
             ("dataDir", Some(reason::RESTORE_FAILS)),
             ("backup", None),
         ] {
-            assert_eq!(trouble(&refusal(fault, false), &idle), reason, "{fault}");
-            let again = trouble(&json!({"running": {}}), &refusal(fault, false));
+            assert_eq!(failure_reason(&refusal(fault, false), &idle), reason, "{fault}");
+            let again = failure_reason(&json!({"running": {}}), &refusal(fault, false));
             assert_eq!(again, reason, "{fault}, and it is tried again");
         }
         let done = ended(0, &json!({"reason": "Restored", "message": "done"}));
-        assert_eq!(trouble(&done, &refusal("store", true)), None);
-        assert_eq!(trouble(&json!({"running": {}}), &idle), None);
+        assert_eq!(failure_reason(&done, &refusal("store", true)), None);
+        assert_eq!(failure_reason(&json!({"running": {}}), &idle), None);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::*;
 use crate::certificates::x509::authority::{CertificateAuthority, OF_SIDECARS};
 use crate::clock;
 use crate::sidecar::client::tests::{client, sidecar};
-use crate::status::backups::tests::{heard, reconciled};
+use crate::status::backups::tests::{reconciled, reported};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -112,7 +112,8 @@ async fn while_the_store_fails_the_condition_stays_false() {
     let (mut before, mut conditions) = (ClusterStatus::default(), Vec::new());
     for _ in 0..12 {
         trigger(&mut triggers).await;
-        let (condition, after) = reconciled(&before, &heard(watches.report("u-1")), clock::now());
+        let (condition, after) =
+            reconciled(&before, &reported(watches.report("u-1")), clock::now());
         before = after;
         conditions.push(format!("{} {}", condition.status, condition.reason));
     }

@@ -42,14 +42,14 @@ fn backup() -> ValidatedBackup {
     backup::validate(&cluster, &defaults).unwrap().unwrap()
 }
 
-fn attended(status: Option<SidecarStatus>) -> BackupState {
-    heard(SidecarReport { status: status.map(Arc::new), ..SidecarReport::default() })
+fn state(status: Option<SidecarStatus>) -> BackupState {
+    reported(SidecarReport { status: status.map(Arc::new), ..SidecarReport::default() })
 }
 
-/// Nothing is wrong but what was heard.
-pub fn heard(seen: SidecarReport) -> BackupState {
+/// Nothing is wrong but what was reported.
+pub fn reported(seen: SidecarReport) -> BackupState {
     let wanted = DesiredBackup::Valid(Box::new(backup()));
-    BackupState { wanted, seen, trouble: None, shortage: None, refusal: None }
+    BackupState { wanted, seen, error: None, shortage: None, refusal: None }
 }
 
 fn good(last: &str) -> SidecarStatus {
@@ -64,20 +64,20 @@ fn good(last: &str) -> SidecarStatus {
 /// The condition after a reconcile, and the status with it.
 pub fn reconciled(
     before: &ClusterStatus,
-    attended: &BackupState,
+    state: &BackupState,
     now: Timestamp,
 ) -> (Condition, ClusterStatus) {
-    let after = with_backups(ClusterStatus::default(), before, attended, now);
+    let after = with_backups(ClusterStatus::default(), before, state, now);
     (after.conditions[0].clone(), after)
 }
 
-fn first(attended: &BackupState) -> Condition {
-    reconciled(&ClusterStatus::default(), attended, now()).0
+fn first(state: &BackupState) -> Condition {
+    reconciled(&ClusterStatus::default(), state, now()).0
 }
 
 #[test]
 fn a_young_backup_is_healthy_and_the_message_does_not_age() {
-    let seen = attended(Some(good("2026-11-24T09:59:58.7Z")));
+    let seen = state(Some(good("2026-11-24T09:59:58.7Z")));
     let (condition, after) = reconciled(&ClusterStatus::default(), &seen, now());
     assert_eq!((condition.status.as_str(), condition.reason.as_str()), ("True", "BackedUp"));
     assert_eq!(condition.message, "the last good backup is of 2026-11-24T09:59:58Z");
@@ -94,7 +94,7 @@ fn a_backup_that_is_too_old_is_reported_with_the_reason() {
         reason: "StoreUnavailable".into(),
         message: "the bucket is gone".into(),
     });
-    let condition = first(&attended(Some(status)));
+    let condition = first(&state(Some(status)));
     assert_eq!((condition.status.as_str(), condition.reason.as_str()), ("False", "BackupTooOld"));
     assert!(condition.message.contains("the bucket is gone"), "{}", condition.message);
 }
@@ -109,7 +109,7 @@ fn one_failed_attempt_is_nothing_and_two_are_reported() {
             reason: "store: denied!".into(),
             message: "access denied".into(),
         });
-        first(&attended(Some(status)))
+        first(&state(Some(status)))
     };
     assert_eq!(failing(1).status, "True");
     let reported = failing(2);
@@ -120,7 +120,7 @@ fn one_failed_attempt_is_nothing_and_two_are_reported() {
 #[test]
 fn a_short_silence_is_nothing_and_a_long_one_is_not_known() {
     let silent = |since| {
-        let mut seen = attended(Some(good("2026-11-24T09:30:00Z")));
+        let mut seen = state(Some(good("2026-11-24T09:30:00Z")));
         seen.seen.unreachable = Some(Unreachable { since: at(since), why: "refused".into() });
         first(&seen)
     };
@@ -136,12 +136,12 @@ fn a_short_silence_is_nothing_and_a_long_one_is_not_known() {
 fn a_sidecar_whose_pod_is_refused_is_reported_at_once_in_the_words_of_kubernetes() {
     let words = "pods \"orders-backup-sidecar-5f\" is forbidden: every pod needs the label team";
     let refused = |seen| BackupState { refusal: Some(words.into()), ..seen };
-    let never = first(&refused(attended(None)));
+    let never = first(&refused(state(None)));
     assert_eq!((never.status.as_str(), never.reason.as_str()), ("False", "FailedCreate"));
     assert!(never.message.contains(words) && never.message.ends_with("no backup was stored yet"));
     let (_, healthy) =
-        reconciled(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
-    let (later, _) = reconciled(&healthy, &refused(attended(None)), now());
+        reconciled(&ClusterStatus::default(), &state(Some(good("2026-11-24T09:30:00Z"))), now());
+    let (later, _) = reconciled(&healthy, &refused(state(None)), now());
     assert!(
         later.message.ends_with("the last good backup is of 2026-11-24T09:30:00Z"),
         "{later:?}"
@@ -157,7 +157,7 @@ fn a_short_silence_does_not_take_back_what_was_said_of_the_store() {
         reason: "Unavailable".into(),
         message: "the bucket is gone".into(),
     });
-    let mut seen = attended(Some(status));
+    let mut seen = state(Some(status));
     let since = at("2026-11-24T09:59:30Z");
     seen.seen.unreachable = Some(Unreachable { since, why: "refused".into() });
     assert_eq!(first(&seen).reason, "Unavailable");
@@ -166,12 +166,12 @@ fn a_short_silence_does_not_take_back_what_was_said_of_the_store() {
 #[test]
 fn after_a_restart_of_the_operator_the_last_word_counts() {
     let (_, before) =
-        reconciled(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
-    let (condition, after) = reconciled(&before, &attended(None), now());
+        reconciled(&ClusterStatus::default(), &state(Some(good("2026-11-24T09:30:00Z"))), now());
+    let (condition, after) = reconciled(&before, &state(None), now());
     assert_eq!(condition.status, "True");
     assert_eq!(after, before);
     // Nobody has to answer for a backup to become too old.
-    let (condition, _) = reconciled(&before, &attended(None), at("2026-11-24T12:30:01Z"));
+    let (condition, _) = reconciled(&before, &state(None), at("2026-11-24T12:30:01Z"));
     assert_eq!(condition.reason, "BackupTooOld");
 }
 
@@ -180,20 +180,20 @@ fn a_restart_of_the_sidecar_takes_nothing_back() {
     let recent = |id: &str| api::sidecar::RecentBackup { id: id.into(), ..Default::default() };
     let looked =
         SidecarStatus { recent_backup: Some(recent("b-1")), ..good("2026-11-24T09:30:00Z") };
-    let (_, before) = reconciled(&ClusterStatus::default(), &attended(Some(looked.clone())), now());
+    let (_, before) = reconciled(&ClusterStatus::default(), &state(Some(looked.clone())), now());
     let unlisted = SidecarStatus { unlisted: true, ..SidecarStatus::default() };
-    assert_eq!(reconciled(&before, &attended(Some(unlisted)), now()).1, before);
+    assert_eq!(reconciled(&before, &state(Some(unlisted)), now()).1, before);
     // Only the manifest of three days ago tells of a success now.
     let old = SidecarStatus { last_success: Some(at("2026-11-21T09:30:00Z")), ..looked };
-    assert_eq!(reconciled(&before, &attended(Some(old.clone())), now()).1, before);
+    assert_eq!(reconciled(&before, &state(Some(old.clone())), now()).1, before);
     // But a newest backup that turned out to be damaged is no success any more.
     let damaged = SidecarStatus { recent_backup: Some(recent("b-0")), ..old };
-    assert_eq!(reconciled(&before, &attended(Some(damaged)), now()).0.reason, "BackupTooOld");
+    assert_eq!(reconciled(&before, &state(Some(damaged)), now()).0.reason, "BackupTooOld");
 }
 
 #[test]
 fn a_first_backup_that_does_not_come_is_reported_in_the_end() {
-    let none = attended(Some(SidecarStatus::default()));
+    let none = state(Some(SidecarStatus::default()));
     let (condition, before) = reconciled(&ClusterStatus::default(), &none, now());
     assert_eq!((condition.status.as_str(), condition.reason.as_str()), ("Unknown", "NoBackupYet"));
     let (condition, late) = reconciled(&before, &none, at("2026-11-24T13:00:01Z"));
@@ -205,7 +205,7 @@ fn a_first_backup_that_does_not_come_is_reported_in_the_end() {
 #[test]
 fn while_suspended_no_age_is_too_high_and_the_first_backup_afterwards_has_its_time() {
     let with = |suspend, status| {
-        let mut seen = attended(Some(status));
+        let mut seen = state(Some(status));
         let mut backup = backup();
         backup.policy.suspend = suspend;
         seen.wanted = DesiredBackup::Valid(Box::new(backup));
@@ -238,7 +238,7 @@ fn while_suspended_no_age_is_too_high_and_the_first_backup_afterwards_has_its_ti
 
 #[test]
 fn what_cannot_be_done_is_said_and_what_passes_is_not() {
-    let with = |trouble| BackupState { trouble: Some(trouble), ..attended(None) };
+    let with = |error| BackupState { error: Some(error), ..state(None) };
     let missing =
         Error::Missing { kind: "Secret", name: "keys".into(), remedy: "create it".into() };
     let condition = first(&with(missing));
@@ -246,13 +246,13 @@ fn what_cannot_be_done_is_said_and_what_passes_is_not() {
     assert_eq!(condition.status, "False");
     assert_eq!(first(&with(Error::Conflict { what: "a test" })).status, "Unknown");
     let invalid =
-        BackupState { wanted: DesiredBackup::Invalid("write a bucket".into()), ..attended(None) };
+        BackupState { wanted: DesiredBackup::Invalid("write a bucket".into()), ..state(None) };
     assert_eq!(first(&invalid).reason, "InvalidPolicy");
 }
 
 #[test]
 fn a_volume_that_could_not_grow_is_reported_beside_what_holds() {
-    let good = attended(Some(good("2026-11-24T09:30:00Z")));
+    let good = state(Some(good("2026-11-24T09:30:00Z")));
     let condition =
         first(&BackupState { shortage: Some("the volume stays at 64Mi".into()), ..good });
     assert_eq!(condition.status, "True");
@@ -262,8 +262,8 @@ fn a_volume_that_could_not_grow_is_reported_beside_what_holds() {
 #[test]
 fn without_a_policy_nothing_is_said() {
     let (_, before) =
-        reconciled(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
-    let nothing = BackupState { wanted: DesiredBackup::Nothing, ..attended(None) };
+        reconciled(&ClusterStatus::default(), &state(Some(good("2026-11-24T09:30:00Z"))), now());
+    let nothing = BackupState { wanted: DesiredBackup::Nothing, ..state(None) };
     let after = with_backups(ClusterStatus::default(), &before, &nothing, now());
     assert_eq!(after, ClusterStatus::default());
 }
@@ -271,9 +271,9 @@ fn without_a_policy_nothing_is_said() {
 #[test]
 fn trouble_is_reported_once_and_so_is_its_end() {
     let (_, healthy) =
-        reconciled(&ClusterStatus::default(), &attended(Some(good("2026-11-24T09:30:00Z"))), now());
+        reconciled(&ClusterStatus::default(), &state(Some(good("2026-11-24T09:30:00Z"))), now());
     assert_eq!(event(&ClusterStatus::default(), &healthy), None, "a good start is no news");
-    let (_, old) = reconciled(&healthy, &attended(None), at("2026-11-24T13:00:00Z"));
+    let (_, old) = reconciled(&healthy, &state(None), at("2026-11-24T13:00:00Z"));
     assert_eq!(event(&healthy, &old).unwrap().reason, "BackupUnhealthy");
     assert_eq!(event(&old, &old), None);
     assert_eq!(event(&old, &healthy).unwrap().reason, "BackupHealthy");
@@ -291,14 +291,14 @@ fn a_restored_cluster_goes_back_to_no_other_once_a_backup_of_its_own_is_stored()
         let after = with_backups(restored(), &ClusterStatus::default(), seen, now());
         after.last_restore.unwrap().backed_up
     };
-    assert!(!backed_up(&attended(None)));
-    assert!(!backed_up(&attended(Some(SidecarStatus::default()))));
-    assert!(backed_up(&attended(Some(good("2026-11-24T09:30:00Z")))));
+    assert!(!backed_up(&state(None)));
+    assert!(!backed_up(&state(Some(SidecarStatus::default()))));
+    assert!(backed_up(&state(Some(good("2026-11-24T09:30:00Z")))));
 }
 
 #[test]
 fn lost_backups_are_reported_beside_the_good_ones_and_by_an_event_once() {
-    let mut seen = attended(Some(good("2026-11-24T09:59:58Z")));
+    let mut seen = state(Some(good("2026-11-24T09:59:58Z")));
     let (_, well) = reconciled(&ClusterStatus::default(), &seen, now());
     seen.shortage = Some(format!("2 earlier backups {}", crate::status::backups::WERE_LOST));
     let (condition, after) = reconciled(&well, &seen, now());

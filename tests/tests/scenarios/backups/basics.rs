@@ -1,15 +1,18 @@
 //! What the tests A6, B6 and B14 of the 2017 operator check, on a volume and in a bucket.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Secret, Service};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, request, until};
+use tests::scenario::{
+    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, request, until,
+};
 
-use super::{BACKUP_PVC, backup_now, backups, recorded};
+use super::{BACKUP_PVC, backup_now, backups, id_of, recorded};
 use crate::data::{delete_and_wait, in_a_bucket, on_a_volume};
 
 #[tokio::test]
@@ -161,4 +164,36 @@ async fn scheduled_backups(sandbox: &Sandbox, store: &BackupStore) -> Result<()>
     })
     .await?;
     writer.finish().await.map(drop)
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_suspended_schedule_takes_no_backup_and_a_kept_one_outlasts_retention() -> Result<()> {
+    Sandbox::run("keep", async |sandbox| {
+        let policy = json!({"backupIntervalInSecond": 5, "maxBackups": 1, "suspend": true});
+        let cluster = sandbox.cluster("kv", BackupStore::Volume.spec(&policy)).await?;
+        cluster.ready(1).await?;
+        let writer = cluster.writer();
+        let kept = id_of(&backup_now(sandbox, "kept", &json!({"keep": true})).await?)?;
+        holds_for("no other backup is taken", Duration::from_secs(12), async || {
+            let all = recorded(sandbox).await?;
+            ensure!(all.iter().eq([&kept]), "{all:?}");
+            Ok(())
+        })
+        .await?;
+
+        cluster.change(json!({"backup": {"suspend": false}})).await?;
+        let mut seen = BTreeSet::new();
+        until("retention has deleted two backups", TIMEOUT, async || {
+            let now = recorded(sandbox).await?;
+            seen.extend(now.iter().cloned());
+            Ok(Poll::ready_if(seen.len() >= now.len() + 2, || format!("{now:?} of {seen:?}")))
+        })
+        .await?;
+        let files = BackupStore::Volume.archive(sandbox, &cluster).await?;
+        let (_, start) = kept.split_once('-').context("no ID of a backup")?;
+        ensure!(files.iter().any(|it| it.contains(start) && it.ends_with(".gz")), "{files:?}");
+        writer.finish().await.map(drop)
+    })
+    .await
 }

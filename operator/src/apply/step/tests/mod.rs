@@ -68,7 +68,7 @@ fn current() -> ClusterState {
         copied: None,
         chosen: None,
         claims: BTreeMap::new(),
-        secured: Arc::default(),
+        certificates: Arc::default(),
     }
 }
 
