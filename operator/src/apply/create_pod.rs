@@ -1,25 +1,24 @@
 //! Creating pods.
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::Api;
-use kube::api::PostParams;
 
 use crate::error::Error;
-use crate::k8s::{is_unacceptable, with_timeout};
+use crate::k8s::is_unacceptable;
+use crate::k8s::objects::Objects;
 use crate::resources::compute::ComputeResources;
 
 /// Creates a pod, or only asks whether it could be created. Containers for which the spec names no CPU and memory get
 /// these amounts, or none if Kubernetes refuses the pod with them and takes it without.
 pub async fn create(
-    api: &Api<Pod>,
+    pods: &Objects<Pod>,
     pod: &Pod,
     amounts: ComputeResources,
     dry_run: bool,
 ) -> Result<(), Error> {
     let complete = amounts.add_to(pod);
-    match post(api, &complete, dry_run).await {
+    match post(pods, &complete, dry_run).await {
         Err(refusal) if complete != *pod && is_unacceptable(&refusal) => {
-            match post(api, pod, dry_run).await {
+            match post(pods, pod, dry_run).await {
                 Err(error) if is_unacceptable(&error) => Err(refusal),
                 created => created,
             }
@@ -29,13 +28,13 @@ pub async fn create(
 }
 
 /// Whether Kubernetes would take just this pod.
-pub async fn is_taken(api: &Api<Pod>, pod: &Pod) -> bool {
-    post(api, pod, true).await.is_ok()
+pub async fn is_taken(pods: &Objects<Pod>, pod: &Pod) -> bool {
+    post(pods, pod, true).await.is_ok()
 }
 
-async fn post(api: &Api<Pod>, pod: &Pod, dry_run: bool) -> Result<(), Error> {
-    let params = PostParams { field_manager: Some(api::FIELD_MANAGER.into()), dry_run };
-    with_timeout("creating a pod", api.create(&params, pod)).await.map(drop)
+async fn post(pods: &Objects<Pod>, pod: &Pod, dry_run: bool) -> Result<(), Error> {
+    let what = "creating a pod";
+    if dry_run { pods.dry_run(pod, what).await } else { pods.create(pod, what).await }.map(drop)
 }
 
 #[cfg(test)]
@@ -64,8 +63,7 @@ mod tests {
         let container = json!({"name": "etcd", "resources": resources});
         let pod = json!({"metadata": {"name": "kv-0000"}, "spec": {"containers": [container]}});
         let pod = serde_json::from_value(pod).unwrap();
-        let api = Api::namespaced(client, "shop");
-        let created = create(&api, &pod, MEMBER, false).await;
+        let created = create(&Objects::new(&client, "shop"), &pod, MEMBER, false).await;
         let there = table.get(&format!("{PODS}/kv-0000"));
         created.map(|()| there.unwrap()).map_err(|error| error.sentence())
     }

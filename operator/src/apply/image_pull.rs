@@ -6,14 +6,15 @@ use std::sync::Arc;
 use api::annotations;
 use api::objects;
 use k8s_openapi::api::core::v1::Pod;
-use kube::{Api, Client, ResourceExt};
+use kube::{Client, ResourceExt};
 use planner::ImageToPull;
 
 use crate::apply::create_pod::create;
 use crate::error::Error;
 use crate::k8s::delete::remove;
+use crate::k8s::objects::Objects;
 use crate::k8s::owner::is_owned;
-use crate::k8s::{is_unacceptable, message, with_timeout};
+use crate::k8s::{is_unacceptable, message};
 use crate::observe::revisions::pulled_image;
 use crate::observe::state::ClusterState;
 use crate::resources::compute::IMAGE_PULL;
@@ -54,15 +55,15 @@ pub async fn follow_plan(
     }
     fault::point("before-try-image");
     let pod = pull_pod(cluster, wanted.number, member, &wanted.image);
-    let api: Api<Pod> = Api::namespaced(client.clone(), &cluster.name.namespace);
-    let created = create(&api, &pod, IMAGE_PULL, false).await;
+    let pods = Objects::new(client, &cluster.name.namespace);
+    let created = create(&pods, &pod, IMAGE_PULL, false).await;
     fault::point("after-try-image");
     match created {
         // The cache may lag behind an earlier attempt.
         Err(Error::Conflict { .. }) => {
             let name = pod.name_any();
-            let there = with_timeout("reading a pod", api.get(&name)).await?;
-            if is_owned(&there.metadata, &cluster.uid) {
+            let there = pods.get(&name, "reading a pod").await?;
+            if there.is_none_or(|there| is_owned(&there.metadata, &cluster.uid)) {
                 return Ok(None);
             }
             Err(Error::Clash { kind: "Pod", name })

@@ -3,9 +3,11 @@
 //! They are compared with the caches and applied only if they differ, so a cluster at rest causes
 //! no write.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use api::annotations;
 use api::labels::{self, COMPONENT_MEMBER as MEMBER};
-#[cfg(test)]
 use api::v1beta1::Cluster;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -49,8 +51,12 @@ pub async fn apply_all(
 
 /// Adds the labels by which Services select members to a first member from a backup, once the
 /// status says that the restore is finished. The status names the member then, and never before.
-pub async fn add_service_labels(client: &Client, current: &ClusterState) -> Result<(), Error> {
-    for pod in without_service_labels(current) {
+pub async fn add_service_labels(
+    client: &Client,
+    cluster: &Cluster,
+    pods: &BTreeMap<u32, Arc<Pod>>,
+) -> Result<(), Error> {
+    for pod in without_service_labels(cluster, pods) {
         let change = json!({"metadata": {"labels": {labels::COMPONENT: MEMBER}}});
         fault::point("before-admit");
         Objects::<Pod>::beside(client, pod.as_ref())

@@ -9,9 +9,8 @@ use api::sidecar::ClusterIdentity;
 use api::{annotations, labels, objects};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, PodStatus, Service, Volume};
-use kube::api::{DeleteParams, Preconditions};
+use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
-use kube::{Api, ResourceExt};
 use planner::NodeState;
 
 use crate::apply::objects::apply_one;
@@ -19,7 +18,7 @@ use crate::apply::sidecar::BackupContext;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::delete::remove;
-use crate::k8s::{is_not_found, with_timeout};
+use crate::k8s::objects::{DeleteOptions, Objects};
 use crate::observe::nodes::{Nodes, by_pod};
 use crate::resources::sidecar::container::COPY;
 use crate::resources::sidecar::deployment::RestartTriggers;
@@ -173,15 +172,9 @@ impl RestoreServer<'_> {
 
     /// Does not wait for the pod's node, which may be down. The pod only reads, so it may run a little longer.
     async fn delete_earlier_pod(&self, pod: &Pod) -> Result<(), Error> {
-        let (name, namespace) = (pod.name_any(), &self.backups.cluster.name.namespace);
-        tracing::info!(kind = "Pod", name, "deleting the restore server of an earlier release");
-        let api: Api<Pod> = Api::namespaced(self.backups.client.clone(), namespace);
-        let same = Preconditions { uid: pod.uid(), resource_version: None };
-        let params = DeleteParams::default().grace_period(0).preconditions(same);
-        match with_timeout("deleting a pod", api.delete(&name, &params)).await {
-            Err(error) if !is_not_found(&error) => Err(error),
-            _ => Ok(()),
-        }
+        let at_once = DeleteOptions { if_unchanged: false, grace: Some(0) };
+        let what = "deleting the restore server of an earlier release";
+        Objects::<Pod>::beside(self.backups.client, pod).delete_with(pod, at_once, what).await
     }
 
     /// Why the restore server does not answer. `error` is what the call said.

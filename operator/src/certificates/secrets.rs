@@ -5,8 +5,7 @@
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::PostParams;
-use kube::{Api, Client, Resource};
+use kube::{Client, Resource};
 use serde_json::json;
 use telemetry::Secret as Redacted;
 
@@ -15,7 +14,6 @@ use crate::error::{CertificateError, Error};
 use crate::k8s::delete::remove;
 use crate::k8s::objects::Objects;
 use crate::k8s::owner::{expect_version, is_orphan, is_owned};
-use crate::k8s::with_timeout;
 use crate::resources;
 use crate::resources::owner::{is_leaving, owned_by};
 use crate::spec::ValidatedCluster;
@@ -180,8 +178,7 @@ pub fn secret(cluster: &ValidatedCluster, name: &str, type_: &str, data: Data) -
 
 /// Reads a Secret of any owner.
 pub async fn read(client: &Client, namespace: &str, name: &str) -> Result<Option<Secret>, Error> {
-    let api: Api<Secret> = Api::namespaced(client.clone(), namespace);
-    with_timeout("reading a Secret", api.get_opt(name)).await
+    Objects::new(client, namespace).get(name, "reading a Secret").await
 }
 
 /// Writes a Secret of the operator itself over `there`, the one that was read. A Secret that has changed since is a
@@ -193,8 +190,7 @@ pub async fn replace(
     data: Data,
     there: Option<Secret>,
 ) -> Result<Secret, Error> {
-    let api: Api<Secret> = Api::namespaced(client.clone(), namespace);
-    let params = PostParams { field_manager: Some(api::FIELD_MANAGER.into()), dry_run: false };
+    let secrets = Objects::new(client, namespace);
     let is_new = there.is_none();
     let before = there.unwrap_or_default();
     let wanted = Secret {
@@ -204,9 +200,9 @@ pub async fn replace(
         ..Secret::default()
     };
     if is_new {
-        with_timeout("creating a Secret", api.create(&params, &wanted)).await
+        secrets.create(&wanted, "creating a Secret").await
     } else {
-        with_timeout("replacing a Secret", api.replace(name, &params, &wanted)).await
+        secrets.replace(&wanted, "replacing a Secret").await
     }
 }
 

@@ -15,7 +15,7 @@ use crate::apply::{
 };
 use crate::clock::now;
 use crate::controllers::context::Context;
-use crate::controllers::decision::{Decision, backup_context, decide, plan};
+use crate::controllers::decision::{Decision, backup_context, decide};
 use crate::controllers::memory::ClusterMemory;
 use crate::controllers::report::{StepAttempt, report};
 use crate::controllers::{deletion, freeze, pod_shutdown};
@@ -143,7 +143,8 @@ async fn apply_surroundings(
         return Ok(());
     }
     // A Service of another owner must not keep a restored member from the other Services.
-    let labelled = objects::add_service_labels(&ctx.client, &decided.current).await;
+    let (object, pods) = (&decided.current.cluster, &decided.current.pods);
+    let labelled = objects::add_service_labels(&ctx.client, object, pods).await;
     let refused = &mut history.refused_sizes;
     let volumes =
         volume_sizes::follow_spec(&ctx.client, &decided.cluster, &decided.current, refused).await;
@@ -171,24 +172,23 @@ async fn pull_image(decided: &Decision, ctx: &Context, history: &mut History) ->
 }
 
 /// Applies the backups once the cluster has served. A failure there does not end the reconcile.
-async fn backups(mut decided: Decision, ctx: &Context) -> (Decision, BackupState) {
-    let Decision { current, cluster, .. } = &mut decided;
+async fn backups(decided: Decision, ctx: &Context) -> (Decision, BackupState) {
+    let Decision { current, cluster, .. } = &decided;
     let backup_context = backup_context(cluster, ctx);
     let may_change = current.observed.has_served() && !cluster.desired.paused;
     // A sidecar with certificates that cannot be used would reach no member.
     let may_change = may_change && current.certificates.problem().is_none();
-    let backups = Box::pin(backup_context.apply(current, may_change)).await;
-    (decided, backups)
+    let (backups, object) = Box::pin(backup_context.apply(&current.cluster, may_change)).await;
+    (decided.with_object(object), backups)
 }
 
 /// Switches etcd's authentication on or off. The status says what keeps the operator from it.
-async fn authenticate(mut decided: Decision, ctx: &Context, history: &mut History) -> Decision {
+async fn authenticate(decided: Decision, ctx: &Context, history: &mut History) -> Decision {
     let Decision { current, cluster, plan } = &decided;
     let last = &mut history.authentication;
     let problem =
         authentication::follow_spec(&ctx.client, &ctx.caches, cluster, current, plan, last).await;
-    decided.cluster.problems.extend(problem);
-    decided
+    decided.with_problem(problem)
 }
 
 /// Takes the planned step, if a fresh read confirms it.
@@ -202,7 +202,7 @@ async fn step(
         return Ok((decided, Ok(None)));
     }
     // A cluster that is gone has nothing to report. The next reconcile sees that.
-    let Some(mut decided) = Box::pin(decide(key, ctx, ReadFrom::Fresh, history)).await? else {
+    let Some(decided) = Box::pin(decide(key, ctx, ReadFrom::Fresh, history)).await? else {
         return Ok((decided, Ok(None)));
     };
     let Some(step) = decided.plan.step.clone() else { return Ok((decided, Ok(None))) };
@@ -221,18 +221,20 @@ async fn step(
         _ => None,
     };
     let was_refused = decided.current.observed.pod_refusal.is_some();
-    let mut runner = StepRunner {
+    let runner = StepRunner {
         client: &ctx.client,
         init_image: &ctx.init_image,
         cluster: &decided.cluster,
         maintenance: &mut history.maintenance,
         sidecar,
-        current: &mut decided.current,
+        current: &decided.current,
+        object: Arc::clone(&decided.current.cluster),
     };
-    let attempt = Box::pin(runner.act(&step)).await;
+    let (attempt, object) = Box::pin(runner.act(&step)).await;
+    let decided = decided.with_object(object);
     let outcome = match &attempt {
         Ok(StepOutcome::Done) => StepResult::Done,
-        Ok(StepOutcome::NotYet(_)) => StepResult::NotYet,
+        Ok(StepOutcome::NotYet(_) | StepOutcome::Refused(_)) => StepResult::NotYet,
         Err(_) => StepResult::Failed,
     };
     if attempt.as_ref().is_err_and(is_namespace_ending) {
@@ -247,14 +249,15 @@ async fn step(
     }
     ctx.metrics.step(step_name(&step), outcome);
     log(key, &step, &attempt, &decided.plan.message);
-    if let Some(why) = decided.current.observed.pod_refusal.clone().filter(|_| !was_refused) {
-        history.refused_pods.note(&decided.cluster.desired.template, why, now());
-        // The status gets the message of the next reconcile now, so that it does not change while
-        // the operator tries again.
-        decided.plan = plan(&decided.cluster, &decided.current, now());
-        return Ok((decided, Ok(None)));
+    match attempt {
+        Ok(StepOutcome::Refused(why)) if !was_refused => {
+            history.refused_pods.note(&decided.cluster.desired.template, why.clone(), now());
+            // The status gets the message of the next reconcile now, so that it does not change while
+            // the operator tries again.
+            Ok((decided.after_refusal(why), Ok(None)))
+        }
+        attempt => Ok((decided, attempt.map(Some))),
     }
-    Ok((decided, attempt.map(Some)))
 }
 
 /// Whether a member seems to have no pod. The pod is read by name before the status says so.
@@ -284,7 +287,9 @@ fn log(
     match attempt {
         Ok(StepOutcome::Done) => tracing::info!(namespace, name, ?step, "{why}"),
         // This repeats several times a second. The status reports it once.
-        Ok(StepOutcome::NotYet(wait)) => tracing::debug!(namespace, name, ?step, wait, "{why}"),
+        Ok(StepOutcome::NotYet(wait) | StepOutcome::Refused(wait)) => {
+            tracing::debug!(namespace, name, ?step, wait, "{why}");
+        }
         Err(error) => {
             tracing::warn!(namespace, name, ?step, error = error.sentence(), "failed: {why}");
         }

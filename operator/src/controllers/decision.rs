@@ -1,5 +1,13 @@
 //! Reads all that the next step of a cluster depends on, and decides.
 
+use std::sync::Arc;
+
+use api::condition::TLS_READY;
+use api::v1beta1::Cluster;
+use jiff::Timestamp;
+use kube::runtime::reflector::{ObjectRef, Store};
+use planner::{Observed, Phase, Plan, Requeue};
+
 use crate::apply::sidecar::BackupContext;
 use crate::apply::volume_sizes::with_possible_size;
 use crate::apply::{restore_source, volume_sizes};
@@ -16,10 +24,6 @@ use crate::observe::state::ClusterState;
 use crate::observe::{adoption, earlier_cluster, name_clash, read};
 use crate::spec::pod_template::PodTemplate;
 use crate::spec::{SpecProblem, ValidatedCluster, validate};
-use api::condition::TLS_READY;
-use jiff::Timestamp;
-use kube::runtime::reflector::{ObjectRef, Store};
-use planner::{Observed, Phase, Plan, Requeue};
 
 /// What a decision depends on, and the decision.
 pub struct Decision {
@@ -29,6 +33,26 @@ pub struct Decision {
     pub cluster: ValidatedCluster,
     /// The decision.
     pub plan: Plan,
+}
+
+impl Decision {
+    /// With the Cluster object as a write has returned it.
+    pub fn with_object(self, cluster: Arc<Cluster>) -> Self {
+        Self { current: ClusterState { cluster, ..self.current }, ..self }
+    }
+
+    /// With one more problem for the status, if there is one.
+    pub fn with_problem(self, problem: Option<SpecProblem>) -> Self {
+        let problems = self.cluster.problems.into_iter().chain(problem).collect();
+        Self { cluster: ValidatedCluster { problems, ..self.cluster }, ..self }
+    }
+
+    /// Decides again, since Kubernetes has refused a pod in these words.
+    pub fn after_refusal(self, why: String) -> Self {
+        let observed = Observed { pod_refusal: Some(why), ..self.current.observed };
+        let current = ClusterState { observed, ..self.current };
+        Self { plan: plan(&self.cluster, &current, now()), current, cluster: self.cluster }
+    }
 }
 
 /// Reads all that the decision depends on, and decides.
@@ -93,7 +117,7 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
 }
 
 /// The next step, as far as the spec and the certificates allow one.
-pub fn plan(cluster: &ValidatedCluster, current: &ClusterState, now: Timestamp) -> Plan {
+fn plan(cluster: &ValidatedCluster, current: &ClusterState, now: Timestamp) -> Plan {
     // Also if its first member runs by now: the running etcd may have taken writes since the copy.
     if let Some(problem) = freeze::problem(&current.cluster) {
         return blocked(&problem);

@@ -63,6 +63,9 @@ pub async fn report(
 fn with_failure(plan: Plan, attempt: &StepAttempt) -> Plan {
     let why = match attempt {
         Ok(Some(StepOutcome::NotYet(why))) => why.clone(),
+        Ok(Some(StepOutcome::Refused(why))) => {
+            format!("Kubernetes refuses a pod with this template: {why}")
+        }
         Err(error) => error.sentence(),
         Ok(_) => return plan,
     };

@@ -6,11 +6,10 @@
 use std::sync::Arc;
 
 use api::v1beta1::{Cluster, ClusterStatus};
-use kube::api::PostParams;
-use kube::{Api, Client, ResourceExt};
+use kube::Client;
 
 use crate::error::Error;
-use crate::k8s::with_timeout;
+use crate::k8s::objects::Objects;
 
 /// Replaces the status and returns the changed cluster. Fails with [`Error::Conflict`] if the object has changed
 /// since `cluster` was read, and with [`Error::OldDefinition`] if the API server dropped a field that the operator
@@ -20,14 +19,9 @@ pub async fn write(
     cluster: &Cluster,
     status: ClusterStatus,
 ) -> Result<Arc<Cluster>, Error> {
-    let api: Api<Cluster> =
-        Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
-    let mut changed = cluster.clone();
-    changed.status = Some(status);
-    let params = PostParams { field_manager: Some(api::FIELD_MANAGER.into()), dry_run: false };
-    let name = changed.name_any();
-    let write = api.replace_status(&name, &params, &changed);
-    let written = with_timeout("writing the status", write).await?;
+    let changed = Cluster { status: Some(status), ..cluster.clone() };
+    let clusters = Objects::beside(client, cluster);
+    let written = clusters.replace_status(&changed, "writing the status").await?;
     match dropped(&changed, &written) {
         Some(field) => Err(Error::OldDefinition { field }),
         None => Ok(Arc::new(written)),

@@ -3,7 +3,7 @@
 
 use std::fmt::Debug;
 
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
@@ -46,14 +46,47 @@ impl<K: Namespaced> Objects<K> {
         Box::pin(with_timeout(what, self.0.get_opt(name))).await
     }
 
+    /// Reads the objects that have these labels.
+    pub async fn list(&self, selector: &str, what: &'static str) -> Result<Vec<K>, Error> {
+        let params = ListParams::default().labels(selector);
+        Ok(Box::pin(with_timeout(what, self.0.list(&params))).await?.items)
+    }
+
     /// Creates this object. Fails with [`Error::Conflict`] if the name is in use.
     pub async fn create(&self, object: &K, what: &'static str) -> Result<K, Error>
     where
         K: Serialize,
     {
         tracing::info!(kind = %K::kind(&()), name = object.name_any(), "{what}");
-        let params = PostParams { field_manager: Some(api::FIELD_MANAGER.into()), dry_run: false };
+        Box::pin(with_timeout(what, self.0.create(&post_params(), object))).await
+    }
+
+    /// Fails as [`Self::create`] would, and creates nothing.
+    pub async fn dry_run(&self, object: &K, what: &'static str) -> Result<K, Error>
+    where
+        K: Serialize,
+    {
+        let params = PostParams { dry_run: true, ..post_params() };
         Box::pin(with_timeout(what, self.0.create(&params, object))).await
+    }
+
+    /// Replaces the object. Fails with [`Error::Conflict`] if the object has changed since it was read.
+    pub async fn replace(&self, object: &K, what: &'static str) -> Result<K, Error>
+    where
+        K: Serialize,
+    {
+        let name = object.name_any();
+        tracing::info!(kind = %K::kind(&()), name, "{what}");
+        Box::pin(with_timeout(what, self.0.replace(&name, &post_params(), object))).await
+    }
+
+    /// The same for the status alone.
+    pub async fn replace_status(&self, object: &K, what: &'static str) -> Result<K, Error>
+    where
+        K: Serialize,
+    {
+        let name = object.name_any();
+        Box::pin(with_timeout(what, self.0.replace_status(&name, &post_params(), object))).await
     }
 
     /// Server-side apply. Fails with [`Error::Conflict`] unless the object has the UID and the resource version in
@@ -75,7 +108,8 @@ impl<K: Namespaced> Objects<K> {
         change: Value,
         what: &'static str,
     ) -> Result<K, Error> {
-        self.merge(there, change, json!({"uid": there.uid()}), what).await
+        let seen = json!({"uid": there.uid()});
+        self.send(there, Patch::Merge(with_metadata(change, seen)), what).await
     }
 
     /// Merges a change into the object. Fails with [`Error::Conflict`] if the object has changed since it was read.
@@ -85,35 +119,37 @@ impl<K: Namespaced> Objects<K> {
         change: Value,
         what: &'static str,
     ) -> Result<K, Error> {
-        let seen = json!({"uid": there.uid(), "resourceVersion": there.resource_version()});
-        self.merge(there, change, seen, what).await
+        self.send(there, Patch::Merge(if_unchanged(there, change)), what).await
     }
 
-    async fn merge(
+    /// The same as a strategic merge patch, which finds the containers of a pod by their names.
+    pub async fn patch_containers(
         &self,
         there: &impl Resource,
-        mut change: Value,
-        seen: Value,
+        change: Value,
         what: &'static str,
     ) -> Result<K, Error> {
-        if let (Value::Object(seen), Some(change)) = (seen, change.as_object_mut())
-            && let Some(meta) =
-                change.entry("metadata").or_insert_with(|| json!({})).as_object_mut()
-        {
-            meta.extend(seen);
-        }
+        self.send(there, Patch::Strategic(if_unchanged(there, change)), what).await
+    }
+
+    async fn send(
+        &self,
+        there: &impl Resource,
+        patch: Patch<Value>,
+        what: &'static str,
+    ) -> Result<K, Error> {
         let name = there.name_any();
         tracing::info!(kind = %K::kind(&()), name, "{what}");
         let params = PatchParams {
             field_manager: Some(api::FIELD_MANAGER.into()),
             ..PatchParams::default()
         };
-        Box::pin(with_timeout(what, self.0.patch(&name, &params, &Patch::Merge(change)))).await
+        Box::pin(with_timeout(what, self.0.patch(&name, &params, &patch))).await
     }
 
     /// Deletes the object. An object that does not exist any more is no error.
     pub async fn delete(&self, there: &impl Resource, what: &'static str) -> Result<(), Error> {
-        self.delete_exactly(there, None, what).await
+        self.delete_with(there, DeleteOptions::default(), what).await
     }
 
     /// Deletes the object. Fails with [`Error::Conflict`] if the object has changed since it was read.
@@ -122,23 +158,53 @@ impl<K: Namespaced> Objects<K> {
         there: &impl Resource,
         what: &'static str,
     ) -> Result<(), Error> {
-        self.delete_exactly(there, there.resource_version(), what).await
+        self.delete_with(there, DeleteOptions { if_unchanged: true, grace: None }, what).await
     }
 
-    async fn delete_exactly(
+    /// Deletes the object with these options.
+    pub async fn delete_with(
         &self,
         there: &impl Resource,
-        resource_version: Option<String>,
+        options: DeleteOptions,
         what: &'static str,
     ) -> Result<(), Error> {
         let name = there.name_any();
         tracing::info!(kind = %K::kind(&()), name, "{what}");
-        let same = Preconditions { uid: there.uid(), resource_version };
-        let params = DeleteParams::default().preconditions(same);
+        let resource_version = there.resource_version().filter(|_| options.if_unchanged);
+        let params = DeleteParams {
+            grace_period_seconds: options.grace,
+            preconditions: Some(Preconditions { uid: there.uid(), resource_version }),
+            ..DeleteParams::default()
+        };
         match Box::pin(with_timeout(what, self.0.delete(&name, &params))).await {
-            Ok(_) => Ok(()),
-            Err(error) if is_not_found(&error) => Ok(()),
-            Err(error) => Err(error),
+            Err(error) if !is_not_found(&error) => Err(error),
+            _ => Ok(()),
         }
     }
+}
+
+/// How an object is deleted.
+#[derive(Clone, Copy, Default)]
+pub struct DeleteOptions {
+    /// Fails with [`Error::Conflict`] if the object has changed since it was read.
+    pub if_unchanged: bool,
+    /// The grace period in seconds, in the place of the pod's own.
+    pub grace: Option<u32>,
+}
+
+fn post_params() -> PostParams {
+    PostParams { field_manager: Some(api::FIELD_MANAGER.into()), dry_run: false }
+}
+
+fn if_unchanged(there: &impl Resource, change: Value) -> Value {
+    with_metadata(change, json!({"uid": there.uid(), "resourceVersion": there.resource_version()}))
+}
+
+fn with_metadata(mut change: Value, more: Value) -> Value {
+    if let (Value::Object(more), Some(change)) = (more, change.as_object_mut())
+        && let Some(meta) = change.entry("metadata").or_insert_with(|| json!({})).as_object_mut()
+    {
+        meta.extend(more);
+    }
+    change
 }

@@ -113,10 +113,13 @@ pub struct SelectedBackup {
 }
 
 /// Members that no Service selects, although the status says that the restore is finished.
-pub fn without_service_labels(current: &ClusterState) -> impl Iterator<Item = &Arc<Pod>> {
-    let status = current.cluster.status.as_ref().filter(|status| status.restore.is_none());
+pub fn without_service_labels<'a>(
+    cluster: &'a Cluster,
+    pods: &'a BTreeMap<u32, Arc<Pod>>,
+) -> impl Iterator<Item = &'a Arc<Pod>> {
+    let status = cluster.status.as_ref().filter(|status| status.restore.is_none());
     let rows = status.map(|status| status.member_statuses.as_slice()).unwrap_or_default();
     let is_member = |pod: &Pod| rows.iter().any(|row| row.name == pod.name_any());
     let is_kept_out = |pod: &Pod| pod.labels().get(labels::COMPONENT).is_none_or(|it| it != MEMBER);
-    current.pods.values().filter(move |pod| is_kept_out(pod) && is_member(pod))
+    pods.values().filter(move |pod| is_kept_out(pod) && is_member(pod))
 }

@@ -7,4 +7,6 @@ pub enum StepOutcome {
     Done,
     /// etcd refuses the step for now, with this message.
     NotYet(String),
+    /// Kubernetes refuses a pod with the spec's template, in these words. The member keeps its pod.
+    Refused(String),
 }

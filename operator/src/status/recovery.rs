@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use planner::{Phase, Plan, Record, RecordChange, Restore, Step};
 
 use crate::k8s::events::ClusterEvent;
-use crate::observe::state::ClusterState;
+use crate::observe::state::{ClusterState, without_service_labels};
 use crate::status::condition::ConditionValue;
 
 /// The conditions about a recovery. `now` is the status as it was written last.
@@ -55,8 +55,8 @@ fn unrecoverable(plan: &Plan, before: &[Condition]) -> Option<ConditionValue> {
 
 /// Adds restored members that no Service leads to yet to the message of a paused cluster.
 pub fn with_unreachable_members(message: &str, current: &ClusterState, plan: &Plan) -> String {
-    let names: Vec<String> =
-        crate::observe::state::without_service_labels(current).map(|pod| pod.name_any()).collect();
+    let pods = without_service_labels(&current.cluster, &current.pods);
+    let names: Vec<String> = pods.map(|pod| pod.name_any()).collect();
     if plan.phase != Phase::Paused || names.is_empty() {
         return message.to_owned();
     }

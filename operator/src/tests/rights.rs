@@ -27,7 +27,7 @@ const USES: &[Use] = &[
     ("clusters/status", &["update"], "src/k8s/cluster_status.rs", "replace_status"),
     ("pods", &["list", "watch"], WATCHES, "(pods, on_pods) = watch"),
     ("pods", &["get"], "src/apply/step/pods.rs", "self.pods().get("),
-    ("pods", &["create"], "src/apply/create_pod.rs", "api.create("),
+    ("pods", &["create"], "src/apply/create_pod.rs", "pods.create("),
     ("pods", &["patch"], "src/apply/step/pods.rs", "marking a pod"),
     ("pods", &["delete"], "src/apply/step/pods.rs", "deleting a pod"),
     ("services", &["list", "watch"], WATCHES, "(services, on_services) = watch"),
@@ -64,7 +64,7 @@ const USES: &[Use] = &[
     ),
     ("persistentvolumeclaims", &["patch"], "src/apply/volume_sizes.rs", "resizing a claim"),
     ("persistentvolumes", &["get"], "src/observe/volumes.rs", "reading a volume"),
-    ("secrets", &["get"], "src/certificates/secrets.rs", "api.get_opt("),
+    ("secrets", &["get"], "src/certificates/secrets.rs", "reading a Secret"),
     ("secrets", &["create", "patch"], "src/certificates/secrets.rs", "self.objects().apply("),
     ("secrets", &["delete"], "src/certificates/secrets.rs", "remove::<Secret>"),
     ("poddisruptionbudgets", &["list", "watch"], WATCHES, "(budgets, on_budgets) = watch"),
@@ -99,9 +99,9 @@ const LEASE_USES: &[Use] = &[
 ];
 
 const AUTHORITY_USES: &[Use] = &[
-    ("secrets", &["get"], "src/certificates/secrets.rs", "api.get_opt("),
-    ("secrets", &["create"], "src/certificates/secrets.rs", "api.create("),
-    ("secrets", &["update"], "src/certificates/secrets.rs", "api.replace("),
+    ("secrets", &["get"], "src/certificates/secrets.rs", "reading a Secret"),
+    ("secrets", &["create"], "src/certificates/secrets.rs", "secrets.create("),
+    ("secrets", &["update"], "src/certificates/secrets.rs", "secrets.replace("),
     ("configmaps", &["get"], "src/certificates/sidecar_secrets.rs", "maps.get_opt(&bucket.config)"),
 ];
 

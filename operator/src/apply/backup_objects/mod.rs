@@ -11,18 +11,17 @@ use api::sidecar::{BackupList, StoredBackup};
 use api::v1beta1::{Backup, BackupSpec, BackupStatus};
 use api::{annotations, labels, objects};
 use jiff::Timestamp;
-use kube::api::PostParams;
 use kube::runtime::reflector::ObjectRef;
-use kube::{Api, Client, ResourceExt};
+use kube::{Client, ResourceExt};
 
 use crate::apply::backup_objects::diff::{
     ObjectDiff, StoreLocation, diff, lost_backups, status_in,
 };
 use crate::clock;
 use crate::error::Error;
+use crate::k8s::is_namespace_ending;
 use crate::k8s::objects::Objects;
 use crate::k8s::watches::Caches;
-use crate::k8s::{is_namespace_ending, with_timeout};
 use crate::sidecar::client::SidecarClient;
 use crate::spec::{ValidatedCluster, store_url};
 use crate::status::ready;
@@ -154,11 +153,8 @@ pub async fn write_status(
     backup: &Backup,
     status: BackupStatus,
 ) -> Result<(), Error> {
-    let api: Api<Backup> = Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default());
-    let mut changed = backup.clone();
-    changed.status = Some(ready::of_backup(backup, status, clock::now()));
-    let params = PostParams { field_manager: Some(api::FIELD_MANAGER.into()), dry_run: false };
-    let name = changed.name_any();
-    let call = api.replace_status(&name, &params, &changed);
-    with_timeout("writing a backup's status", call).await.map(drop)
+    let status = Some(ready::of_backup(backup, status, clock::now()));
+    let changed = Backup { status, ..backup.clone() };
+    let backups = Objects::beside(client, backup);
+    backups.replace_status(&changed, "writing a backup's status").await.map(drop)
 }

@@ -12,6 +12,7 @@ pub(crate) mod tests;
 use std::sync::Arc;
 
 use api::sidecar::store_identity;
+use api::v1beta1::Cluster;
 use api::{finalizers, objects};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
@@ -29,7 +30,6 @@ use crate::error::Error;
 use crate::k8s::delete::remove;
 use crate::k8s::finalizer;
 use crate::k8s::watches::Caches;
-use crate::observe::state::ClusterState;
 use crate::resources::sidecar::deployment::RestartTriggers;
 use crate::resources::sidecar::mode::SidecarMode;
 use crate::resources::sidecar::{config, deployment, service};
@@ -51,21 +51,37 @@ pub struct BackupContext<'a> {
 }
 
 impl BackupContext<'_> {
-    /// Reads the state of the backups. With `may_change`, creates and updates what they need, and replaces the object in
-    /// `current` when its finalizers change. Errors are part of the state.
-    pub async fn apply(&self, current: &mut ClusterState, may_change: bool) -> BackupState {
-        let wanted = match backup::validate(&current.cluster, &self.memory.defaults) {
+    /// Reads the state of the backups. With `may_change`, creates and updates what they need. Errors are part of the
+    /// state. Also returns the Cluster object, whose finalizers may have changed.
+    pub async fn apply(
+        &self,
+        object: &Arc<Cluster>,
+        may_change: bool,
+    ) -> (BackupState, Arc<Cluster>) {
+        let wanted = match backup::validate(object, &self.memory.defaults) {
             None => DesiredBackup::Nothing,
             Some(Err(problem)) => DesiredBackup::Invalid(problem),
             Some(Ok(backup)) => DesiredBackup::Valid(Box::new(backup)),
         };
-        let done = match &wanted {
-            DesiredBackup::Nothing if may_change => self.remove(current).await,
-            DesiredBackup::Valid(backup) if may_change => {
-                Box::pin(self.apply_objects(current, backup)).await
-            }
-            _ => Ok(()),
+        let changed = match &wanted {
+            DesiredBackup::Nothing if may_change => self.remove(object).await,
+            DesiredBackup::Valid(_) if may_change => self.add_finalizer(object).await,
+            _ => Ok(None),
         };
+        let (object, done) = match changed {
+            Ok(changed) => (changed.map_or_else(|| Arc::clone(object), Arc::new), Ok(())),
+            Err(error) => (Arc::clone(object), Err(error)),
+        };
+        let done = match (&wanted, done) {
+            (DesiredBackup::Valid(backup), Ok(())) if may_change => {
+                Box::pin(self.apply_objects(&object, backup)).await
+            }
+            (_, done) => done,
+        };
+        (Box::pin(self.state(wanted, done)).await, object)
+    }
+
+    async fn state(&self, wanted: DesiredBackup, done: Result<(), Error>) -> BackupState {
         let (seen, watched) = match &wanted {
             DesiredBackup::Nothing => (SidecarReport::default(), Ok(())),
             _ => match self.watch().await {
@@ -126,23 +142,22 @@ impl BackupContext<'_> {
         ObjectRef::new(&self.cluster.name.name).within(&self.cluster.name.namespace)
     }
 
-    async fn apply_objects(
-        &self,
-        current: &mut ClusterState,
-        backup: &ValidatedBackup,
-    ) -> Result<(), Error> {
-        if !finalizer::is_on(current.cluster.as_ref(), finalizers::FINAL_BACKUP) {
-            let marked =
-                finalizer::add(self.client, current.cluster.as_ref(), finalizers::FINAL_BACKUP);
-            current.cluster = Arc::new(marked.await?);
+    /// Returns the changed object; `None` if it has the finalizer already.
+    async fn add_finalizer(&self, object: &Cluster) -> Result<Option<Cluster>, Error> {
+        if finalizer::is_on(object, finalizers::FINAL_BACKUP) {
+            return Ok(None);
         }
+        finalizer::add(self.client, object, finalizers::FINAL_BACKUP).await.map(Some)
+    }
+
+    async fn apply_objects(&self, object: &Cluster, backup: &ValidatedBackup) -> Result<(), Error> {
         let backup = &self.with_access(backup).await?;
         if let Some(volume) = &backup.volume {
             let claim = BackupClaim::new(self.client, self.cluster);
             claim.ensure(&self.caches.claims, volume, &self.memory.refusals).await?;
         }
         let mode = SidecarMode::backup(self.cluster);
-        let (map, config) = config::config_map(&current.cluster, self.cluster, backup);
+        let (map, config) = config::config_map(object, self.cluster, backup);
         let triggers = RestartTriggers { config, credentials: backup.access.version.clone() };
         let image = &self.memory.defaults.sidecar_image;
         let deployment = |amounts| {
@@ -158,9 +173,10 @@ impl BackupContext<'_> {
     }
 
     /// Deletes the sidecar and its objects. The backups and their `PersistentVolumeClaim` stay.
-    async fn remove(&self, current: &mut ClusterState) -> Result<(), Error> {
-        if !finalizer::is_on(current.cluster.as_ref(), finalizers::FINAL_BACKUP) {
-            return Ok(());
+    /// Returns the object without its finalizer, if it had one.
+    async fn remove(&self, object: &Cluster) -> Result<Option<Cluster>, Error> {
+        if !finalizer::is_on(object, finalizers::FINAL_BACKUP) {
+            return Ok(None);
         }
         self.memory.forget(&self.cluster.uid);
         let (client, cluster) = (self.client, self.cluster);
@@ -169,12 +185,6 @@ impl BackupContext<'_> {
         remove::<Service>(client, &cluster.name.namespace, &cluster.uid, &name).await?;
         remove::<ConfigMap>(client, &cluster.name.namespace, &cluster.uid, &name).await?;
         SidecarSecrets::new(self.client, self.cluster).remove().await?;
-        let object = current.cluster.as_ref();
-        if let Some(cluster) =
-            finalizer::remove(self.client, object, finalizers::FINAL_BACKUP).await?
-        {
-            current.cluster = Arc::new(cluster);
-        }
-        Ok(())
+        finalizer::remove(self.client, object, finalizers::FINAL_BACKUP).await
     }
 }

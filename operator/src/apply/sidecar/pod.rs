@@ -4,14 +4,13 @@
 use api::{annotations, labels, objects};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use planner::NodeState;
 
 use crate::apply::create_pod::is_taken;
 use crate::apply::sidecar::BackupContext;
 use crate::clock;
-use crate::k8s::with_timeout;
+use crate::k8s::objects::Objects;
 use crate::observe::nodes::{Nodes, by_pod};
 use crate::resources::compute::{ComputeResources, LOGGING_SIDECAR, SIDECAR};
 use crate::sidecar::watch::SidecarReport;
@@ -71,12 +70,10 @@ impl BackupContext<'_> {
 
     async fn held_volume(&self) -> Option<String> {
         let (name, uid) = (&self.cluster.name.name, &self.cluster.uid);
-        let ours =
-            ListParams::default().labels(&labels::sidecar_selector_text(name, uid)).limit(10);
-        let pods =
-            with_timeout("listing the sidecar's pods", self.pods().list(&ours)).await.ok()?;
+        let ours = labels::sidecar_selector_text(name, uid);
+        let pods = self.pods().list(&ours, "listing the sidecar's pods").await.ok()?;
         let (nodes, now) = (Nodes::cached(self.caches), clock::now());
-        pods.items.iter().find_map(|pod| {
+        pods.iter().find_map(|pod| {
             let node = pod.spec.as_ref()?.node_name.as_deref()?;
             let state = match nodes.state(node) {
                 NodeState::Unknown => by_pod(pod, now),
@@ -86,8 +83,8 @@ impl BackupContext<'_> {
         })
     }
 
-    fn pods(&self) -> Api<Pod> {
-        Api::namespaced(self.client.clone(), &self.cluster.name.namespace)
+    fn pods(&self) -> Objects<Pod> {
+        Objects::new(self.client, &self.cluster.name.namespace)
     }
 }
 

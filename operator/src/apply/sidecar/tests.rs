@@ -1,17 +1,13 @@
 //! Which objects are created, changed and deleted for the backups of a cluster, and in which order.
 
-use std::collections::BTreeMap;
-
 use futures::StreamExt;
 use futures::future::{self, LocalBoxFuture};
 use http::StatusCode;
-use planner::Observed;
 use serde_json::{Value, json};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
 use crate::k8s::fake_api_server::FakeApiServer;
-use crate::observe::etcd::EtcdState;
 use crate::sidecar::watch::SidecarWatches;
 use crate::spec::backup_defaults::{BackupDefaults, VolumeProvisioner};
 use crate::spec::validate;
@@ -44,22 +40,6 @@ fn owned(kind: &str, name: &str, uid: &str) -> Value {
     }})
 }
 
-fn current(cluster: &Value) -> ClusterState {
-    let cluster: api::v1beta1::Cluster = serde_json::from_value(cluster.clone()).unwrap();
-    ClusterState {
-        name: validate(&cluster).name,
-        cluster: Arc::new(cluster),
-        pods: BTreeMap::new(),
-        etcd: EtcdState { answers: BTreeMap::new(), ..EtcdState::default() },
-        observed: Observed::default(),
-        image_pulls: BTreeMap::new(),
-        copied: None,
-        chosen: None,
-        claims: BTreeMap::new(),
-        certificates: Arc::default(),
-    }
-}
-
 /// Reconciles the backups of a cluster as an operator that has just started.
 fn apply(
     object: Value,
@@ -84,11 +64,11 @@ async fn apply_to(object: Value, may_change: bool, table: &FakeApiServer) -> Bac
         volumes: VolumeProvisioner::DefaultClass,
     };
     let memory = BackupMemory::new(defaults, watches);
-    let mut current = current(&object);
-    let validated = validate(&current.cluster);
+    let object: Arc<Cluster> = Arc::new(serde_json::from_value(object).unwrap());
+    let validated = validate(&object);
     let backups =
         BackupContext { client: &client, caches: &caches, memory: &memory, cluster: &validated };
-    backups.apply(&mut current, may_change).await
+    backups.apply(&object, may_change).await.0
 }
 
 #[tokio::test]

@@ -23,7 +23,6 @@ impl StepRunner<'_> {
         running: &RunningCluster,
     ) -> Result<StepOutcome, Error> {
         self.add_adoption_finalizer().await?;
-        let cluster = Arc::clone(&self.current.cluster);
         let row = |(&id, name): (&u64, &String)| OldMemberStatus {
             id: MemberId(id).to_string(),
             name: name.clone(),
@@ -32,7 +31,7 @@ impl StepRunner<'_> {
         let indexes = self.current.etcd.statuses().map(|status| status.raft_applied_index);
         let adoption = AdoptionStatus {
             old_members,
-            endpoints: cluster.spec.adoption().map(|it| it.endpoints).unwrap_or_default(),
+            endpoints: self.object.spec.adoption().map(|it| it.endpoints).unwrap_or_default(),
             raft_index: indexes.min().and_then(|it| i64::try_from(it).ok()).unwrap_or_default(),
             ..AdoptionStatus::default()
         };
@@ -47,10 +46,10 @@ impl StepRunner<'_> {
     }
 
     async fn add_adoption_finalizer(&mut self) -> Result<(), Error> {
-        let cluster = self.current.cluster.as_ref();
+        let cluster = self.object.as_ref();
         if !finalizer::is_on(cluster, ADOPTION) {
             let changed = finalizer::add(self.client, cluster, ADOPTION).await?;
-            self.current.cluster = Arc::new(changed);
+            self.object = Arc::new(changed);
         }
         Ok(())
     }
@@ -73,7 +72,7 @@ impl StepRunner<'_> {
             return self.finish_adoption().await;
         }
         self.add_adoption_finalizer().await?;
-        if let Some(policy) = self.current.cluster.spec.copied().map(AdoptPolicy::without_timeout) {
+        if let Some(policy) = self.object.spec.copied().map(AdoptPolicy::without_timeout) {
             let since = Time(restore::whole_seconds(clock::now()));
             let frozen = Some(FrozenSource { since, policy });
             let adoption = AdoptionStatus { frozen, ..AdoptionStatus::default() };
@@ -91,11 +90,11 @@ impl StepRunner<'_> {
 
     /// Does nothing if the Cluster has none.
     pub(crate) async fn remove_adoption_finalizer(&mut self) -> Result<(), Error> {
-        let cluster = self.current.cluster.as_ref();
+        let cluster = self.object.as_ref();
         if finalizer::is_on(cluster, ADOPTION)
             && let Some(changed) = finalizer::remove(self.client, cluster, ADOPTION).await?
         {
-            self.current.cluster = Arc::new(changed);
+            self.object = Arc::new(changed);
         }
         Ok(())
     }

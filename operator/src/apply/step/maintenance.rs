@@ -32,7 +32,7 @@ impl StepRunner<'_> {
         StepOutcome::Done
     }
 
-    pub(crate) async fn disarm(&self, alarm: Alarm) -> Result<StepOutcome, Error> {
+    pub(crate) async fn clear_alarm(&self, alarm: Alarm) -> Result<StepOutcome, Error> {
         let what = "disarming an alarm";
         let kind = match alarm.kind {
             planner::AlarmKind::NoSpace => AlarmKind::NoSpace,

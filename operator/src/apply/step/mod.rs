@@ -44,17 +44,19 @@ pub struct StepRunner<'a> {
     pub maintenance: &'a mut MaintenanceTasks,
     /// Calls the cluster's backup sidecar; only an order needs it.
     pub sidecar: Option<Arc<SidecarClient>>,
-    /// What was read. A write of the status replaces its Cluster object.
-    pub current: &'a mut ClusterState,
+    /// What was read.
+    pub current: &'a ClusterState,
+    /// The Cluster object: at first as it was read, then as the last write of this step returned it.
+    pub object: Arc<Cluster>,
 }
 
 impl StepRunner<'_> {
-    /// Does one step.
-    pub async fn act(&mut self, step: &Step) -> Result<StepOutcome, Error> {
+    /// Takes one step. Returns the Cluster object after it, since a step that fails may have written it.
+    pub async fn act(mut self, step: &Step) -> (Result<StepOutcome, Error>, Arc<Cluster>) {
         fault_points::before(step);
         let outcome = Box::pin(self.take(step)).await;
         fault_points::after(step);
-        outcome
+        (outcome, self.object)
     }
 
     async fn take(&mut self, step: &Step) -> Result<StepOutcome, Error> {
@@ -65,14 +67,14 @@ impl StepRunner<'_> {
             Step::FinishRestore { cluster_id, number } => {
                 self.finish_restore(*cluster_id, *number).await?;
                 // Clients must reach the member even if the cluster is paused from now on.
-                objects::add_service_labels(self.client, self.current)
+                objects::add_service_labels(self.client, &self.object, &self.current.pods)
                     .await
                     .map(|()| StepOutcome::Done)
             }
             Step::OrderBackup { id, member } => self.order_backup(id, *member).await,
             Step::DeletePod { number } => self.delete_pod(*number).await,
             Step::RecreatePod { number, image } => self.recreate_pod(*number, image.as_ref()).await,
-            Step::DeleteVolume { number } => self.delete_claim(*number).await,
+            Step::DeleteVolume { number } => self.delete_volume(*number).await,
             Step::AddLearner { number } => self.add_learner(*number).await,
             Step::PromoteLearner { id, .. } => self.promote(*id).await,
             Step::RemoveMember { id, number } => self.remove_member(*id, *number).await,
@@ -82,7 +84,7 @@ impl StepRunner<'_> {
             Step::ConfirmImage { number } => self.confirm_image(*number).await,
             Step::Compact { revision } => self.compact(*revision),
             Step::Defragment { number } => Ok(self.defragment(*number)),
-            Step::ClearAlarm(alarm) => self.disarm(*alarm).await,
+            Step::ClearAlarm(alarm) => self.clear_alarm(*alarm).await,
             Step::SetFrozen(is_frozen) => self.set_frozen(*is_frozen).await,
             Step::SetSourceFrozen(is_frozen) => Box::pin(self.set_source_frozen(*is_frozen)).await,
         }
@@ -112,8 +114,8 @@ impl StepRunner<'_> {
             RecordChange::RecoveryCancelled => {
                 self.update_status(|status| status.restore = None).await
             }
-            RecordChange::Rollout(rollout) => self.record_upgrade(rollout).await,
-            RecordChange::RolloutFinished(version) => self.finish_upgrade(version).await,
+            RecordChange::Rollout(rollout) => self.record_rollout(rollout).await,
+            RecordChange::RolloutFinished(version) => self.finish_rollout(version).await,
             RecordChange::FailedTemplate(failed) => self.fail_template(failed).await,
         }
     }
@@ -154,11 +156,9 @@ impl StepRunner<'_> {
         &mut self,
         change: impl FnOnce(&mut ClusterStatus) + Send,
     ) -> Result<StepOutcome, Error> {
-        let cluster: &Cluster = &self.current.cluster;
-        let mut changed = cluster.status.clone().unwrap_or_default();
+        let mut changed = self.object.status.clone().unwrap_or_default();
         change(&mut changed);
-        let written: Arc<Cluster> = cluster_status::write(self.client, cluster, changed).await?;
-        self.current.cluster = written;
+        self.object = cluster_status::write(self.client, &self.object, changed).await?;
         Ok(StepOutcome::Done)
     }
 }

@@ -6,20 +6,18 @@ use api::leaving::SHORT_GRACE;
 use api::quantity::thousandths;
 use api::{annotations, ports};
 use k8s_openapi::api::core::v1::{Container, Pod};
-use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use planner::Image;
 use serde_json::json;
 
 use crate::apply::create_pod::create;
 use crate::apply::end_members;
 use crate::apply::step::StepRunner;
-use crate::apply::step::rollout::notes;
+use crate::apply::step::rollout::image_annotations;
 use crate::error::Error;
+use crate::k8s::objects::{DeleteOptions, Objects};
 use crate::k8s::owner::is_owned;
-use crate::k8s::{
-    is_another, is_namespace_ending, is_not_found, is_unacceptable, message, with_timeout,
-};
+use crate::k8s::{is_another, is_namespace_ending, is_not_found, is_unacceptable, message};
 use crate::observe::etcd::host_port;
 use crate::observe::pod_image::desired_image;
 use crate::observe::shared_nodes;
@@ -36,7 +34,7 @@ impl StepRunner<'_> {
     /// Creates the first member of an empty cluster, unless an earlier cluster of this name has left volumes.
     pub async fn create_seed(&mut self, number: u32) -> Result<StepOutcome, Error> {
         self.refuse_kept_volumes().await?;
-        self.begin(number, &MemberStart::Seed).await
+        self.create_new_member(number, &MemberStart::Seed).await
     }
 
     pub(crate) async fn create_joiner(
@@ -51,42 +49,39 @@ impl StepRunner<'_> {
         let off = moving.map_or_else(Vec::new, |old| shared_nodes::crowded(self.current, old));
         let old = self.old_members();
         let start = MemberStart::Joiner { initial, ask, old, leaving, off };
-        let begun = self.begin(number, &start).await;
+        let begun = self.create_new_member(number, &start).await;
         match begun {
-            Err(error) if leaving.is_some() && is_unacceptable(&error) => Ok(self.refuse(&error)),
+            Err(error) if leaving.is_some() && is_unacceptable(&error) => Ok(refused(&error)),
             begun => self.unless_last_good_template(begun),
         }
     }
 
     /// A refused pod is no error while there is a last good template. The next reconcile decides on that.
     pub fn unless_last_good_template(
-        &mut self,
+        &self,
         made: Result<StepOutcome, Error>,
     ) -> Result<StepOutcome, Error> {
         let (wanted, record) = (&self.cluster.desired.template, &self.current.observed.record);
         let has_last_good =
-            record.last_good_template.as_ref().is_some_and(|proven| proven != wanted);
+            record.last_good_template.as_ref().is_some_and(|last_good| last_good != wanted);
         let has_failed = record.failed_template.as_ref().is_some_and(|it| it.template == *wanted);
         match made {
             // A quota is counted a moment late.
             Err(error) if message(&error).contains(EXCEEDED) => Err(error),
             Err(error) if has_last_good && !has_failed && is_unacceptable(&error) => {
-                Ok(self.refuse(&error))
+                Ok(refused(&error))
             }
             made => made,
         }
     }
 
-    /// Reports a refused template. The member keeps its pod.
-    fn refuse(&mut self, error: &Error) -> StepOutcome {
-        let why = message(error);
-        self.current.observed.pod_refusal = Some(why.clone());
-        StepOutcome::NotYet(format!("Kubernetes refuses a pod with this template: {why}"))
-    }
-
     /// Reserves a number and creates a new member. A dry run comes first: under a full quota each try would use up a
     /// number.
-    pub async fn begin(&mut self, number: u32, start: &MemberStart) -> Result<StepOutcome, Error> {
+    pub async fn create_new_member(
+        &mut self,
+        number: u32,
+        start: &MemberStart,
+    ) -> Result<StepOutcome, Error> {
         self.try_pod(&member_pod(self.cluster, number, start, self.init_image)).await?;
         self.reserve(number).await?;
         self.create(number, start).await
@@ -115,7 +110,7 @@ impl StepRunner<'_> {
 
     /// Creates the PVC of a new member, and then its pod.
     pub async fn create(&self, number: u32, start: &MemberStart) -> Result<StepOutcome, Error> {
-        self.claim(number).await?;
+        self.create_volume(number).await?;
         self.create_pod(&member_pod(self.cluster, number, start, self.init_image)).await
     }
 
@@ -129,7 +124,8 @@ impl StepRunner<'_> {
 
     /// A pod of this name exists. If the cluster owns it, an earlier attempt has created it.
     pub async fn taken(&self, name: &str) -> Result<StepOutcome, Error> {
-        let there = with_timeout("reading a pod", self.pods().get(name)).await?;
+        let there = self.pods().get(name, "reading a pod").await?;
+        let there = there.ok_or(Error::Conflict { what: "creating a pod" })?;
         if is_owned(&there.metadata, &self.cluster.uid) {
             return Ok(StepOutcome::Done);
         }
@@ -140,57 +136,41 @@ impl StepRunner<'_> {
     pub async fn mark_has_data(&self, number: u32) -> Result<StepOutcome, Error> {
         let pod = self.current.pods.get(&number);
         let Some(pod) = pod.filter(|pod| pod.metadata.deletion_timestamp.is_none()) else {
-            return self.mark_claim(number).await.map(|()| StepOutcome::Done);
+            return self.mark_volume(number).await.map(|()| StepOutcome::Done);
         };
         // The UID protects another pod of this name. A resource version would conflict with each status update of a
         // starting pod.
-        let patch = json!({
-            "metadata": {
-                "uid": pod.uid(),
-                "annotations": {annotations::SERVED: "true"},
-            }
-        });
-        let params = PatchParams {
-            field_manager: Some(api::FIELD_MANAGER.into()),
-            ..PatchParams::default()
-        };
-        let (what, call) = ("marking a pod", self.pods());
-        match with_timeout(what, call.patch(&pod.name_any(), &params, &Patch::Merge(patch))).await {
+        let change = json!({"metadata": {"annotations": {annotations::SERVED: "true"}}});
+        let what = "marking a pod";
+        match self.pods().patch(pod.as_ref(), change, what).await {
             Err(error) if is_another(&error) => return Err(Error::Conflict { what }),
             marked => marked?,
         };
-        self.mark_claim(number).await.map(|()| StepOutcome::Done)
+        self.mark_volume(number).await.map(|()| StepOutcome::Done)
     }
 
     /// Deletes a pod, and then its PVC if it has one.
     pub async fn delete_pod(&self, number: u32) -> Result<StepOutcome, Error> {
-        self.note_that_it_stays(number).await?;
+        self.annotate_failed_move(number).await?;
         self.remove_pod(number).await?;
-        self.delete_claim(number).await
+        self.delete_volume(number).await
     }
 
     /// If a new member found no node, annotates the pod that it was to replace, so that the move is not tried again.
-    async fn note_that_it_stays(&self, number: u32) -> Result<(), Error> {
+    async fn annotate_failed_move(&self, number: u32) -> Result<(), Error> {
         let new = self.current.pods.get(&number).filter(|pod| is_unscheduled(pod));
         let old = new.and_then(|pod| pod.annotations().get(annotations::INSTEAD_OF));
         let old = old.and_then(|old| self.current.pods.get(&self.current.name.number(old)?));
         match old {
-            Some(old) => self.note_where_it_was(old).await,
+            Some(old) => self.annotate_node(old).await,
             None => Ok(()),
         }
     }
 
-    async fn note_where_it_was(&self, pod: &Pod) -> Result<(), Error> {
+    async fn annotate_node(&self, pod: &Pod) -> Result<(), Error> {
         let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
-        let patch = json!({
-            "metadata": {"uid": pod.uid(), "annotations": {annotations::MOVED_FROM: node}}
-        });
-        let params = PatchParams {
-            field_manager: Some(api::FIELD_MANAGER.into()),
-            ..PatchParams::default()
-        };
-        let (what, pods) = ("marking a pod", self.pods());
-        match with_timeout(what, pods.patch(&pod.name_any(), &params, &Patch::Merge(patch))).await {
+        let change = json!({"metadata": {"annotations": {annotations::MOVED_FROM: node}}});
+        match self.pods().patch(pod, change, "marking a pod").await {
             Err(error) if !is_not_found(&error) => Err(error),
             _ => Ok(()),
         }
@@ -200,7 +180,7 @@ impl StepRunner<'_> {
     /// the new image as an annotation. If that write is lost, the member returns with the old image, which is then
     /// patched.
     pub async fn recreate_pod(
-        &mut self,
+        &self,
         number: u32,
         image: Option<&Image>,
     ) -> Result<StepOutcome, Error> {
@@ -208,13 +188,13 @@ impl StepRunner<'_> {
             self.current.observed.pods.get(&number).is_some_and(|pod| pod.shutting_down);
         match self.refusal(number).await? {
             // A pod that a user or a drain has deleted goes anyway.
-            Some(refusal) if !is_leaving => return Ok(self.refuse(&refusal)),
+            Some(refusal) if !is_leaving => return Ok(refused(&refusal)),
             _ => {}
         }
         if self.current.observed.sharing.moves == Some(number) {
             let node =
                 self.current.pods.get(&number).and_then(|pod| pod.spec.as_ref()?.node_name.clone());
-            self.annotate_claim(number, &json!({annotations::MOVED_FROM: node})).await?;
+            self.annotate_volume(number, &json!({annotations::MOVED_FROM: node})).await?;
         }
         self.remove_pod(number).await?;
         fault::point("pod-gone");
@@ -222,7 +202,7 @@ impl StepRunner<'_> {
         if let Some((pod, image)) = pod.zip(image)
             && let Some(before) = desired_image(pod)
         {
-            self.annotate_claim(number, &notes(pod, before, image, false)).await?;
+            self.annotate_volume(number, &image_annotations(pod, before, image, false)).await?;
         }
         Ok(StepOutcome::Done)
     }
@@ -251,22 +231,19 @@ impl StepRunner<'_> {
         // The resource version protects a pod that was marked since it was read. A deleted pod needs no protection.
         let is_leaving =
             self.current.observed.pods.get(&number).is_some_and(|pod| pod.shutting_down);
-        let resource_version = pod.resource_version().filter(|_| !is_leaving);
-        let same = Preconditions { uid: pod.uid(), resource_version };
-        let params = DeleteParams::default().grace_period(SHORT_GRACE.into()).preconditions(same);
-        match with_timeout("deleting a pod", self.pods().delete(&pod.name_any(), &params)).await {
-            Ok(_) => {
-                end_members::end(self.current, number).await;
-                Ok(StepOutcome::Done)
-            }
-            Err(error) if is_not_found(&error) => Ok(StepOutcome::Done),
-            Err(error) => Err(error),
-        }
+        let options = DeleteOptions { if_unchanged: !is_leaving, grace: Some(SHORT_GRACE.into()) };
+        self.pods().delete_with(pod.as_ref(), options, "deleting a pod").await?;
+        end_members::end(self.current, number).await;
+        Ok(StepOutcome::Done)
     }
 
-    pub(crate) fn pods(&self) -> Api<Pod> {
-        Api::namespaced(self.client.clone(), &self.cluster.name.namespace)
+    pub(crate) fn pods(&self) -> Objects<Pod> {
+        Objects::new(self.client, &self.cluster.name.namespace)
     }
+}
+
+fn refused(error: &Error) -> StepOutcome {
+    StepOutcome::Refused(message(error))
 }
 
 /// Whether the quota that refuses another pod takes it in the place of this one. (The words are of

@@ -75,13 +75,13 @@ impl StepRunner<'_> {
         let is_read =
             is_manual || restore_source::is_of_another(&backup.location, &self.cluster.uid);
         let origin = if is_read {
-            self.by_reader(backup, raised_by)
+            self.by_restore_server(backup, raised_by)
         } else {
             self.flush_log().await;
             self.by_sidecar(backup, raised_by)
         };
         let origin = RestoreOrigin { up_to, ..origin };
-        let begun = self.begin(number, &MemberStart::Restored(origin)).await;
+        let begun = self.create_new_member(number, &MemberStart::Restored(origin)).await;
         self.unless_last_good_template(begun)
     }
 
@@ -96,7 +96,7 @@ impl StepRunner<'_> {
     }
 
     /// The restore server serves the backup of `spec.restore`. The backup's location names the UID of its cluster.
-    fn by_reader(&self, backup: &BackupRef, raised_by: Option<i64>) -> RestoreOrigin {
+    fn by_restore_server(&self, backup: &BackupRef, raised_by: Option<i64>) -> RestoreOrigin {
         let (name, namespace) = (&self.cluster.name.name, &self.cluster.name.namespace);
         let host = objects::restore_reader_host(name, namespace);
         let from = format!("https://{host}:{}", ports::SIDECAR);

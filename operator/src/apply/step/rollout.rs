@@ -4,7 +4,6 @@ use api::v1beta1::FailedPods;
 use api::{annotations, image};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt;
-use kube::api::{Patch, PatchParams};
 use planner::version::Version;
 use planner::{FailedTemplate, Image, Rollout};
 use serde_json::{Value, json};
@@ -14,7 +13,6 @@ use crate::apply::step::StepRunner;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::containers::{ETCD_CONTAINER, RESTORE_CONTAINER, never_ran};
-use crate::k8s::with_timeout;
 use crate::observe::pod_image::{desired_image, image_change};
 use crate::record::rollout;
 use crate::status::outcome::StepOutcome;
@@ -24,7 +22,7 @@ pub const BEFORE_THE_FIRST: i32 = -1;
 
 impl StepRunner<'_> {
     /// Replaces the record whole.
-    pub async fn record_upgrade(&mut self, upgrade: &Rollout) -> Result<StepOutcome, Error> {
+    pub async fn record_rollout(&mut self, upgrade: &Rollout) -> Result<StepOutcome, Error> {
         let written = rollout::write(upgrade, &self.cluster.name);
         self.update_status(|status| {
             status.target_version = Some(written.to.version.clone());
@@ -34,13 +32,13 @@ impl StepRunner<'_> {
     }
 
     /// New pods get the last good template from now on.
-    pub async fn fail_template(&mut self, given_up: &FailedTemplate) -> Result<StepOutcome, Error> {
-        let FailedTemplate { template: policy, why: message } = given_up.clone();
+    pub async fn fail_template(&mut self, failed: &FailedTemplate) -> Result<StepOutcome, Error> {
+        let FailedTemplate { template: policy, why: message } = failed.clone();
         self.update_status(|status| status.failed_pods = Some(FailedPods { policy, message })).await
     }
 
     /// One write: from now on the members run this version.
-    pub async fn finish_upgrade(&mut self, version: &Version) -> Result<StepOutcome, Error> {
+    pub async fn finish_rollout(&mut self, version: &Version) -> Result<StepOutcome, Error> {
         self.update_status(|status| {
             status.current_version = Some(version.to_string());
             status.target_version = None;
@@ -70,8 +68,8 @@ impl StepRunner<'_> {
             annotations::ETCD_VERSION: before.version.to_string(),
             annotations::IMAGE_CHANGE: pod.annotations().get(annotations::IMAGE_CHANGE),
         });
-        let annotations = notes(pod, before, image, again);
-        self.annotate_claim(number, &annotations).await?;
+        let annotations = image_annotations(pod, before, image, again);
+        self.annotate_volume(number, &annotations).await?;
         let changed = self.patch("changing the image of a pod", pod, &annotations, &spec).await;
         if changed.is_ok() {
             // The kubelet also runs the preStop hook before it restarts the container.
@@ -79,7 +77,7 @@ impl StepRunner<'_> {
         }
         if changed.as_ref().is_err_and(is_refusal) {
             // The member keeps its image, and may return on its volume long after this rollout has failed.
-            self.annotate_claim(number, &as_it_was).await?;
+            self.annotate_volume(number, &as_it_was).await?;
         }
         changed
     }
@@ -88,12 +86,11 @@ impl StepRunner<'_> {
     pub async fn confirm_image(&self, number: u32) -> Result<StepOutcome, Error> {
         let Some(pod) = self.current.pods.get(&number) else { return Ok(StepOutcome::Done) };
         let annotations = json!({annotations::IMAGE_CHANGE: null});
-        self.annotate_claim(number, &annotations).await?;
+        self.annotate_volume(number, &annotations).await?;
         self.patch("ending the change of a pod", pod, &annotations, &json!({})).await
     }
 
-    /// A strategic merge patch, which finds containers by name. The API server refuses it if the pod has changed since
-    /// it was read.
+    /// The API server refuses the patch if the pod has changed since it was read.
     async fn patch(
         &self,
         what: &'static str,
@@ -101,21 +98,8 @@ impl StepRunner<'_> {
         annotations: &Value,
         spec: &Value,
     ) -> Result<StepOutcome, Error> {
-        let patch = json!({
-            "metadata": {
-                "uid": pod.uid(),
-                "resourceVersion": pod.resource_version(),
-                "annotations": annotations,
-            },
-            "spec": spec,
-        });
-        let params = PatchParams {
-            field_manager: Some(api::FIELD_MANAGER.into()),
-            ..PatchParams::default()
-        };
-        let call = self.pods();
-        with_timeout(what, call.patch(&pod.name_any(), &params, &Patch::Strategic(patch))).await?;
-        Ok(StepOutcome::Done)
+        let change = json!({"metadata": {"annotations": annotations}, "spec": spec});
+        self.pods().patch_containers(pod, change, what).await.map(|_| StepOutcome::Done)
     }
 }
 
@@ -129,7 +113,7 @@ fn is_refusal(error: &Error) -> bool {
 }
 
 /// The annotations of a member whose image changes from `before` to `image`.
-pub fn notes(pod: &Pod, before: Image, image: &Image, again: bool) -> Value {
+pub fn image_annotations(pod: &Pod, before: Image, image: &Image, again: bool) -> Value {
     let etcd = etcd_of(pod);
     let last = image_change(pod);
     let back = last.as_ref().is_some_and(|change| change.from == *image);

@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 
 use api::{annotations, image, labels};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use planner::Membership;
 use serde_json::{Value, json};
 
@@ -15,7 +14,7 @@ use crate::apply::step::StepRunner;
 use crate::apply::step::rollout::BEFORE_THE_FIRST;
 use crate::apply::volume_sizes::as_claimed;
 use crate::error::Error;
-use crate::k8s::{is_not_found, with_timeout};
+use crate::k8s::objects::Objects;
 use crate::observe::pod_image::desired_image;
 use crate::observe::volumes::is_ours;
 use crate::resources::member_start::MemberStart;
@@ -27,11 +26,10 @@ use crate::status::outcome::StepOutcome;
 impl StepRunner<'_> {
     /// Creates the PVC of a new member, if members have volumes. An existing PVC of the cluster comes from an earlier
     /// attempt, since each number is used once.
-    pub async fn claim(&self, number: u32) -> Result<(), Error> {
+    pub async fn create_volume(&self, number: u32) -> Result<(), Error> {
         let Some(storage) = &self.cluster.storage else { return Ok(()) };
         let claim = member_claim(self.cluster, storage, number);
-        let params = PostParams { field_manager: Some(api::FIELD_MANAGER.into()), dry_run: false };
-        match with_timeout("creating a claim", self.claims().create(&params, &claim)).await {
+        match self.claims().create(&claim, "creating a claim").await {
             Ok(_) => Ok(()),
             Err(Error::Conflict { .. }) => self.claimed(&claim.name_any()).await,
             Err(error) => Err(error),
@@ -39,7 +37,8 @@ impl StepRunner<'_> {
     }
 
     async fn claimed(&self, name: &str) -> Result<(), Error> {
-        let there = with_timeout("reading a claim", self.claims().get(name)).await?;
+        let there = self.claims().get(name, "reading a claim").await?;
+        let there = there.ok_or(Error::Conflict { what: "creating a claim" })?;
         if is_ours(&there, &self.cluster.uid) && there.labels().contains_key(labels::CLUSTER_UID) {
             return Ok(());
         }
@@ -54,8 +53,7 @@ impl StepRunner<'_> {
         }
         let (name, member) = (&self.cluster.name.name, labels::COMPONENT_MEMBER);
         let selector = format!("{}={name},{}={member}", labels::CLUSTER, labels::COMPONENT);
-        let list = ListParams::default().labels(&selector);
-        let there = with_timeout("listing the claims", self.claims().list(&list)).await?.items;
+        let there = self.claims().list(&selector, "listing the claims").await?;
         // Kubernetes deletes a PVC with its owner.
         let is_kept = |claim: &&PersistentVolumeClaim| {
             let of = claim.labels().get(labels::CLUSTER_UID);
@@ -73,7 +71,7 @@ impl StepRunner<'_> {
     }
 
     /// Annotates the member's PVC, if any, with the etcd cluster whose data it holds.
-    pub async fn mark_claim(&self, number: u32) -> Result<(), Error> {
+    pub async fn mark_volume(&self, number: u32) -> Result<(), Error> {
         let Some(claim) = self.current.claims.get(&number) else { return Ok(()) };
         let Membership::Known(members) = &self.current.observed.membership else { return Ok(()) };
         let id = etcd::ClusterId(members.cluster_id).to_string();
@@ -85,44 +83,30 @@ impl StepRunner<'_> {
             notes.insert(annotations::IMAGE, runs.reference);
             notes.insert(annotations::ETCD_VERSION, runs.version.to_string());
         }
-        self.annotate_claim(number, &json!(notes)).await
+        self.annotate_volume(number, &json!(notes)).await
     }
 
     /// Adds these annotations to the member's PVC, if any.
-    pub async fn annotate_claim(&self, number: u32, notes: &Value) -> Result<(), Error> {
+    pub async fn annotate_volume(&self, number: u32, notes: &Value) -> Result<(), Error> {
         let Some(claim) = self.current.claims.get(&number) else { return Ok(()) };
-        let patch = json!({"metadata": {"uid": claim.uid(), "annotations": notes}});
-        let params = PatchParams {
-            field_manager: Some(api::FIELD_MANAGER.into()),
-            ..PatchParams::default()
-        };
-        let (claims, name) = (self.claims(), claim.name_any());
-        let patch = Patch::Merge(patch);
-        let patched = claims.patch(&name, &params, &patch);
-        with_timeout("marking a claim", patched).await.map(drop)
+        let change = json!({"metadata": {"annotations": notes}});
+        self.claims().patch(claim.as_ref(), change, "marking a claim").await.map(drop)
     }
 
     /// Deletes the PVC that was read. Kubernetes keeps it until no pod uses it.
-    pub async fn delete_claim(&self, number: u32) -> Result<StepOutcome, Error> {
+    pub async fn delete_volume(&self, number: u32) -> Result<StepOutcome, Error> {
         let Some(claim) = self.current.claims.get(&number) else { return Ok(StepOutcome::Done) };
         if claim.metadata.deletion_timestamp.is_some() {
             return Ok(StepOutcome::Done);
         }
-        let same = Preconditions { uid: claim.uid(), resource_version: claim.resource_version() };
-        let params = DeleteParams::default().preconditions(same);
-        match with_timeout("deleting a claim", self.claims().delete(&claim.name_any(), &params))
-            .await
-        {
-            Ok(_) => Ok(StepOutcome::Done),
-            Err(error) if is_not_found(&error) => Ok(StepOutcome::Done),
-            Err(error) => Err(error),
-        }
+        self.claims().delete_unchanged(claim.as_ref(), "deleting a claim").await?;
+        Ok(StepOutcome::Done)
     }
 
     /// Creates the pod of a member on its volume. One that has held data is marked from its first
     /// moment, so that its guard refuses a volume that is empty.
     pub async fn return_member(
-        &mut self,
+        &self,
         number: u32,
         initial: Vec<u32>,
         marked: bool,
@@ -142,7 +126,7 @@ impl StepRunner<'_> {
             pod.annotations_mut().insert(annotations::SERVED.into(), "true".into());
         }
         if let Some(claim) = claim {
-            go_on_changing(&mut pod, claim);
+            continue_image_change(&mut pod, claim);
         }
         let moved_from = claim.and_then(|claim| claim.annotations().get(annotations::MOVED_FROM));
         if let Some(node) = moved_from {
@@ -150,13 +134,13 @@ impl StepRunner<'_> {
         }
         let made = self.create_pod(&pod).await;
         if made.is_ok() && moved_from.is_some() {
-            self.annotate_claim(number, &json!({annotations::MOVED_FROM: null})).await?;
+            self.annotate_volume(number, &json!({annotations::MOVED_FROM: null})).await?;
         }
         self.unless_last_good_template(made)
     }
 
-    fn claims(&self) -> Api<PersistentVolumeClaim> {
-        Api::namespaced(self.client.clone(), &self.cluster.name.namespace)
+    fn claims(&self) -> Objects<PersistentVolumeClaim> {
+        Objects::new(self.client, &self.cluster.name.namespace)
     }
 }
 
@@ -170,7 +154,7 @@ fn as_noted(cluster: ValidatedCluster, claim: &PersistentVolumeClaim) -> Validat
 }
 
 /// An image change goes on in the new pod, so that the member is rolled back if it does not start.
-fn go_on_changing(pod: &mut Pod, claim: &PersistentVolumeClaim) {
+fn continue_image_change(pod: &mut Pod, claim: &PersistentVolumeClaim) {
     let noted = claim.annotations().get(annotations::IMAGE_CHANGE);
     let change = noted.and_then(|noted| serde_json::from_str::<image::Change>(noted).ok());
     let change = change.map(|change| image::Change {

@@ -98,15 +98,7 @@ async fn act_against(step: Step, answers: &[Answer]) -> (Result<StepOutcome, Err
 }
 
 async fn act_with(
-    mut current: ClusterState,
-    step: Step,
-    answers: &[Answer],
-) -> (Result<StepOutcome, Error>, Vec<Call>) {
-    Box::pin(act_on(&mut current, step, answers)).await
-}
-
-async fn act_on(
-    current: &mut ClusterState,
+    current: ClusterState,
     step: Step,
     answers: &[Answer],
 ) -> (Result<StepOutcome, Error>, Vec<Call>) {
@@ -140,9 +132,18 @@ async fn act_on(
     };
     let cluster = &validated;
     let (client, maintenance) = (&client, &mut MaintenanceTasks::default());
-    let mut actor =
-        StepRunner { client, init_image: "guard:1", cluster, maintenance, sidecar: None, current };
-    tokio::join!(actor.act(&step), server)
+    let (current, object) = (&current, Arc::clone(&current.cluster));
+    let runner = StepRunner {
+        client,
+        init_image: "guard:1",
+        cluster,
+        maintenance,
+        sidecar: None,
+        current,
+        object,
+    };
+    let ((outcome, _), calls) = tokio::join!(runner.act(&step), server);
+    (outcome, calls)
 }
 
 fn is_trial(request: &Request<Body>) -> bool {
@@ -292,9 +293,8 @@ async fn a_member_keeps_its_pod_while_kubernetes_takes_no_other() {
             StepOutcome::Done => {
                 assert!(is_renewed && calls[1].method == Method::DELETE, "{memory}");
             }
-            StepOutcome::NotYet(why) => {
-                assert!(!is_renewed && why.contains("refuses a pod with this template"), "{why}");
-            }
+            StepOutcome::Refused(why) => assert!(!is_renewed, "{memory}: {why}"),
+            StepOutcome::NotYet(why) => panic!("{memory}: {why}"),
         }
     }
 }
@@ -312,17 +312,20 @@ async fn a_refusal_is_weighed_if_pods_can_be_made_from_something_else() {
             data: PodData::Volume { initial: [2, 7].into(), marked: false },
         },
     ] {
-        for (proven, refusal, is_weighed) in [
+        for (last_good, refusal, is_weighed) in [
             (Some("earlier"), forbidden as Answer, true),
             // There may be room in a moment.
             (Some("earlier"), over_quota, false),
             (None, forbidden, false),
         ] {
             let mut current = current();
-            current.observed.record.last_good_template = proven.map(str::to_owned);
-            let (outcome, _) = Box::pin(act_on(&mut current, step.clone(), &[refusal])).await;
-            assert_eq!(matches!(outcome, Ok(StepOutcome::NotYet(_))), is_weighed, "{outcome:?}");
-            assert_eq!(current.observed.pod_refusal.is_some(), is_weighed, "{step:?}");
+            current.observed.record.last_good_template = last_good.map(str::to_owned);
+            let (outcome, _) = Box::pin(act_with(current, step.clone(), &[refusal])).await;
+            assert_eq!(
+                matches!(outcome, Ok(StepOutcome::Refused(_))),
+                is_weighed,
+                "{step:?}: {outcome:?}"
+            );
         }
     }
 }
