@@ -1,15 +1,20 @@
 //! Writes the database of a moment into a file: the backup, rebuilt if another revision is wanted.
 
-use std::{os::unix::fs::OpenOptionsExt, path::Path};
+use std::{
+    fs::Permissions,
+    os::unix::fs::{OpenOptionsExt, PermissionsExt},
+    path::Path,
+};
 
 use anyhow::{Context, anyhow, bail};
 use archive::{
     catalogue,
     download::Download,
-    manifest::{EtcdId, Manifest},
+    manifest::EtcdId,
     timeline::{self, OtherUsers, Pieces, StoredLog},
 };
 use snapshot::build::{self, Options, Rebuilt};
+use tempfile::TempDir;
 use tokio::{
     fs::{self, File},
     io::AsyncWriteExt,
@@ -61,9 +66,9 @@ pub(super) async fn write_rows(
     let manifest = catalogue::read(&*opened.store, &listed.archive, listed.id).await?.manifest;
     let work = async {
         let download = Download::open(opened.store.clone(), &listed.archive, &manifest)?;
-        fetch(download, path, is_quiet).await?;
         let etcd_cluster = manifest.cluster.etcd_cluster_id;
         if found.revision == manifest.revision {
+            fetch(download, path, is_quiet).await?;
             return Ok(Written {
                 size: manifest.raw.size,
                 unknown_leases: 0,
@@ -71,8 +76,19 @@ pub(super) async fn write_rows(
                 other_users: None,
             });
         }
-        let (Rebuilt { checked, unknown_leases, .. }, other_users) =
-            rebuild(opened, found, &manifest, path, options).await?;
+        let beside = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+        let folder =
+            private_folder(beside.unwrap_or(Path::new("."))).with_context(|| unwritten(path))?;
+        // First, since the sidecar merges pieces with others meanwhile.
+        let log = StoredLog { store: opened.store.clone(), archive: listed.archive.clone() };
+        let pieces =
+            Pieces::download(&log, found.pieces.clone(), folder.path(), etcd_cluster).await?;
+        fetch(download, path, is_quiet).await?;
+        let (from, to) = (path.to_owned(), folder.path().join("database"));
+        let (new, revisions) = (to.clone(), [manifest.revision, found.revision]);
+        let building = spawn_blocking(move || rebuild(&from, &to, &pieces, revisions, options));
+        let (Rebuilt { checked, unknown_leases, .. }, other_users) = building.await??;
+        fs::rename(new, path).await.with_context(|| unwritten(path))?;
         Ok(Written { size: checked.size, unknown_leases, etcd_cluster, other_users })
     };
     tokio::select! {
@@ -102,31 +118,19 @@ fn unwritten(path: &Path) -> String {
     format!("{} cannot be written; check the folder and its free space", path.display())
 }
 
-/// Replaces the fetched database by one as it was at another revision.
-async fn rebuild(
-    opened: &OpenStore,
-    found: &Found,
-    manifest: &Manifest,
-    path: &Path,
-    options: Options,
-) -> anyhow::Result<(Rebuilt, Option<OtherUsers>)> {
-    let failed = || unwritten(path);
-    let beside = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    // Only this user can read it.
-    let folder = tempfile::tempdir_in(beside.unwrap_or(Path::new("."))).with_context(failed)?;
-    let log = StoredLog { store: opened.store.clone(), archive: found.listed.archive.clone() };
-    let (pieces, etcd) = (found.pieces.clone(), manifest.cluster.etcd_cluster_id);
-    let pieces = Pieces::download(&log, pieces, folder.path(), etcd).await?;
-    let new = folder.path().join("database");
-    let (from, to, revision) = (path.to_owned(), new.clone(), found.revision);
-    let revisions = [manifest.revision, revision];
-    let building = spawn_blocking(move || make(&from, &to, &pieces, revisions, options));
-    let rebuilt = building.await.with_context(failed)??;
-    fs::rename(new, path).await.with_context(failed)?;
-    Ok(rebuilt)
+/// A folder in `TMPDIR` for a database.
+pub(super) fn temporary_folder() -> anyhow::Result<TempDir> {
+    private_folder(&std::env::temp_dir())
+        .context("no temporary folder can be made; set TMPDIR to a folder with write access")
 }
 
-fn make(
+/// A new folder that only this user can read, whatever the umask.
+fn private_folder(within: &Path) -> std::io::Result<TempDir> {
+    tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in(within)
+}
+
+/// Writes the fetched database as it was at another revision.
+fn rebuild(
     from: &Path,
     to: &Path,
     pieces: &Pieces,
@@ -153,4 +157,15 @@ fn make(
         .with_context(cannot)?;
     written.sync_all().with_context(failed)?;
     Ok(rebuilt)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_this_user_can_enter_a_temporary_folder() {
+        let folder = temporary_folder().unwrap();
+        assert_eq!(folder.path().metadata().unwrap().permissions().mode() & 0o777, 0o700);
+    }
 }

@@ -38,8 +38,7 @@ impl State {
     ) -> anyhow::Result<Self> {
         let opened = OpenStore::new(store).await?;
         let found = moment::find(&opened, scope, None, at).await?;
-        let folder = tempfile::tempdir()
-            .context("no temporary folder can be made; set TMPDIR to a folder with write access")?;
+        let folder = database::temporary_folder()?;
         // With all revisions, so that it is known when keys were deleted.
         let options = Options { keep_revisions: true };
         let path = folder.path().join(NAME);

@@ -4,7 +4,7 @@
 
 use std::fs::File;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use archive::{
     catalogue::Listed,
     layout::BackupId,
@@ -39,8 +39,7 @@ pub(super) async fn compare(
     timeline.snapshots.retain(|snapshot| snapshot.id == before.id);
     let Ok(choice) = timeline.choose(moment) else { return Ok(None) };
     let open = async |listed: &Listed, pieces| {
-        let folder = tempfile::tempdir()
-            .context("no temporary folder can be made; set TMPDIR to a folder with write access")?;
+        let folder = database::temporary_folder()?;
         let (found, path) =
             (Found { listed: listed.clone(), pieces, revision }, folder.path().join("kv.db"));
         let options = Options { keep_revisions: true };

@@ -103,7 +103,10 @@ fn failed(path: &Path, error: &std::io::Error) -> Error {
 async fn fetch(source: &dyn Source, step: &Step, path: &Path) -> Result<()> {
     let failed = |error: std::io::Error| failed(path, &error);
     let mut stream = source.piece(step).await?;
-    let mut file = tokio::fs::File::create(path).await.map_err(failed)?;
+    // A piece holds the values of Secrets.
+    let mut new = tokio::fs::File::options();
+    new.write(true).create(true).truncate(true).mode(0o600);
+    let mut file = new.open(path).await.map_err(failed)?;
     while let Some(bytes) = stream.try_next().await? {
         file.write_all(&bytes).await.map_err(failed)?;
     }

@@ -235,6 +235,9 @@ async fn it_is_told_that_etcd_asked_for_passwords_and_does_not_any_more() {
     let new = tempfile::tempfile().unwrap();
     let (_, other_users) = rebuild(file, size, &pieces, 6, Options::default(), new).unwrap();
     assert_eq!(other_users, Some(OtherUsers::Opened));
+    let downloaded = std::fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap();
+    let mode = std::os::unix::fs::MetadataExt::mode(&downloaded.metadata().unwrap());
+    assert_eq!(mode & 0o777, 0o600, "other users can read the piece");
 }
 
 #[tokio::test]
