@@ -13,13 +13,14 @@ use archive::{
     prune::{self, Pruned},
     retention::{self, Candidate, Fate, Policy, Verdict},
 };
+use bytes::Bytes;
 use futures::StreamExt;
 
 use super::{OpenStore, reach};
 use crate::{
     args::{PruneArgs, ScopeArgs},
     backup::now,
-    config, output,
+    output,
 };
 
 pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
@@ -48,7 +49,8 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
         prune::pinned(&*opened.store, &found, now).await?
     };
     let policy = Policy::from(args.keep);
-    let histories = histories(candidates).into_iter();
+    let concurrent = concurrent(&opened, &found, args.dry_run).await?;
+    let histories = histories(candidates, &concurrent).into_iter();
     let mut verdicts: Vec<_> = histories
         .flat_map(|history| retention::judge_together(history, &policy, &pinned, now))
         .collect();
@@ -85,8 +87,7 @@ async fn set_kept(
 ) -> anyhow::Result<()> {
     let keep = args.keep_ids.iter().map(|id| (id, true));
     for (id, is_kept) in keep.chain(args.unkeep_ids.iter().map(|id| (id, false))) {
-        let id = config::id(id)?;
-        let archive = catalogue::by_id(found, id, args.scope.uid.as_deref())?.archive.clone();
+        let Listed { id, archive, .. } = opened.find(id, &args.scope).await?;
         if args.dry_run {
             // Only judged below.
         } else if is_kept {
@@ -101,24 +102,52 @@ async fn set_kept(
     Ok(())
 }
 
-/// Groups the backups for the rules, each group newest first. The backups of a cluster before and after a restore
-/// are one group. If two clusters with one name are backed up by turns, each has its own group, so that neither
-/// pushes out the backups of the other.
-fn histories<T>(backups: Vec<(&ArchivePath, T)>) -> Vec<Vec<(&ArchivePath, T)>> {
-    let mut turns: Vec<_> = backups.iter().map(|(archive, _)| *archive).collect();
+/// The archives that were written by turns with another one: several clusters have this name. That is recorded in the
+/// store, since the backups that remain after a prune may not show it any more.
+async fn concurrent<'a>(
+    opened: &OpenStore,
+    found: &'a [Listed],
+    dry_run: bool,
+) -> archive::Result<BTreeSet<&'a ArchivePath>> {
+    let mut turns: Vec<_> = found.iter().map(|listed| &listed.archive).collect();
     turns.dedup();
-    let archives: BTreeSet<_> = turns.iter().copied().collect();
-    if turns.len() == archives.len() {
-        return vec![backups];
+    let mut concurrent = BTreeSet::new();
+    for (index, archive) in turns.iter().enumerate() {
+        let last = turns.iter().rposition(|other| other == archive).unwrap_or(index);
+        concurrent.extend(turns.get(index..last).unwrap_or_default().iter().copied());
     }
-    output::remark(
-        "several clusters are backed up by turns under this name; the rules hold for each alone",
-    );
-    let mut of_each: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let all: BTreeSet<_> = turns.iter().copied().filter(|_| turns.len() > 1).collect();
+    for archive in all {
+        let record = archive.concurrent()?;
+        match opened.store.head(&record).await {
+            Ok(_) => _ = concurrent.insert(archive),
+            Err(archive::Error::NotFound(_)) if concurrent.contains(archive) && !dry_run => {
+                opened.store.put_if_absent(&record, Bytes::from_static(b"{}\n"), None).await?;
+            }
+            Err(archive::Error::NotFound(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(concurrent)
+}
+
+/// Groups the backups for the rules, each group newest first. The backups of a cluster before and after a restore are one
+/// group. Each concurrent archive has its own, so that it does not push out the backups of another cluster.
+fn histories<'a, T>(
+    backups: Vec<(&'a ArchivePath, T)>,
+    concurrent: &BTreeSet<&ArchivePath>,
+) -> Vec<Vec<(&'a ArchivePath, T)>> {
+    if !concurrent.is_empty() {
+        output::remark(
+            "several clusters are backed up by turns under this name; the rules hold for each alone",
+        );
+    }
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (archive, backup) in backups {
-        of_each.entry(archive).or_default().push((archive, backup));
+        let group = concurrent.contains(archive).then_some(archive);
+        groups.entry(group).or_default().push((archive, backup));
     }
-    of_each.into_values().collect()
+    groups.into_values().collect()
 }
 
 /// The folder of the selected cluster, or of its UID if one is given. It may contain only abandoned uploads.

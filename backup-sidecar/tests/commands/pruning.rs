@@ -86,12 +86,17 @@ async fn of_two_clusters_under_one_name_none_takes_the_place_of_the_others_backu
         cluster.client(0).await.put(b"plum", uid.as_bytes()).await.unwrap();
         archive.take(&cluster, &["--uid", uid]).await;
     }
-    let pruned = archive.run(&["prune", "--cluster", "kv", "--keep-last", "2"]).await;
-    assert_eq!(pruned.code, Some(0), "{}", pruned.stderr);
-    for uid in ["a", "b"] {
-        let left = archive.json(&["list", "--uid", uid]).await;
-        assert_eq!(left.as_array().unwrap().len(), 2, "{uid}: {}", pruned.stdout);
+    // After the first run, the backups that are left look like those of one cluster that was restored.
+    for run in 1..=2 {
+        let pruned = archive.run(&["prune", "--cluster", "kv", "--keep-last", "2"]).await;
+        assert_eq!(pruned.code, Some(0), "{}", pruned.stderr);
+        for uid in ["a", "b"] {
+            let left = archive.json(&["list", "--uid", uid]).await;
+            assert_eq!(left.as_array().unwrap().len(), 2, "run {run}, {uid}: {}", pruned.stdout);
+        }
     }
+    archive.json(&["prune", "--cluster", "kv", "--keep-last", "2", "--keep", "latest"]).await;
+    assert_eq!(archive.json(&["list"]).await[0]["isKept"], true);
 }
 
 /// As after a restore with only etcdutl: the revisions continue from the backup's last.

@@ -156,6 +156,11 @@ impl ArchivePath {
         format!("{VERSION}/{}/{}", namespace?, cluster?).parse()
     }
 
+    /// The key of the object which records that another cluster of this name was backed up at the same time.
+    pub fn concurrent(&self) -> Result<Key> {
+        self.folder()?.join("concurrent.json")
+    }
+
     /// The folder of the backup that was begun in this second.
     pub fn backup(&self, start: Timestamp) -> Result<Key> {
         self.folder()?.join(SNAPSHOTS)?.join(&time::print(start))
