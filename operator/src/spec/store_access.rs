@@ -8,7 +8,7 @@ pub(crate) mod tests;
 
 use std::collections::BTreeMap;
 
-use credentials::{AwsFile, decode, line, word};
+use credentials::{AwsFile, line, word};
 use k8s_openapi::ByteString;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -81,9 +81,11 @@ fn find(secret: &str, data: &Data, form: CredentialsFormat) -> Result<Credential
     match form {
         CredentialsFormat::Aws => {
             let config = file(&[CONFIG]).map(|key| (CONFIG, key));
+            if config.is_some() {
+                aws_file(data, CONFIG).map_err(|why| why.to_string())?;
+            }
             if let Some(key) = file(&[CREDENTIALS, VELERO]) {
-                let bytes = data.get(&key).map(|value| value.0.as_slice()).unwrap_or_default();
-                let file = AwsFile::read(&format!("the key {key}"), bytes);
+                let file = aws_file(data, &key);
                 file.and_then(|file| file.keys("default")).map_err(|why| why.to_string())?;
                 let files = std::iter::once((CREDENTIALS, key)).chain(config).collect();
                 return Ok(keys(files, variables(&["AWS_REGION"])));
@@ -108,12 +110,24 @@ fn find(secret: &str, data: &Data, form: CredentialsFormat) -> Result<Credential
     }
 }
 
+fn aws_file(data: &Data, key: &str) -> Result<AwsFile, credentials::Unusable> {
+    AwsFile::read(&format!("the key {key}"), bytes(data, key))
+}
+
+fn bytes<'a>(data: &'a Data, key: &str) -> &'a [u8] {
+    data.get(key).map(|value| value.0.as_slice()).unwrap_or_default()
+}
+
 /// Checks whether the sidecar can read the value of this variable.
 fn check(data: &Data, (name, key): &(&'static str, String)) -> Result<(), String> {
-    let value = data.get(key).map(|value| decode(&value.0)).unwrap_or_default();
     let what = format!("the key {key}");
+    // A container does not start with other bytes in a variable.
+    let text = str::from_utf8(bytes(data, key)).ok().filter(|text| !text.contains('\0'));
+    let value = text.ok_or_else(|| {
+        format!("{what} is not UTF-8, as PowerShell's files are not: create it with --from-literal")
+    })?;
     let is_secret = [SECRET, AZURE].contains(name);
-    let checked = if is_secret { line(&what, &value) } else { word(&what, &value) };
+    let checked = if is_secret { line(&what, value) } else { word(&what, value) };
     checked.map(drop).map_err(|why| why.to_string())
 }
 
@@ -135,7 +149,7 @@ pub fn ca(data: &Data) -> Result<String, String> {
     let key = named
         .or_else(|| only(data))
         .ok_or_else(|| lacks(&format!("the authorities' certificates as {CA}"), data))?;
-    let pem = data.get(&key).map(|value| value.0.as_slice()).unwrap_or_default();
+    let pem = bytes(data, &key);
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let trusted = certificates
         .map_err(|error| error.to_string())

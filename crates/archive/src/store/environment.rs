@@ -47,10 +47,14 @@ pub(super) struct Profile {
 }
 
 impl Profile {
-    /// Reads both files. A missing file counts as empty.
-    pub(super) fn read() -> Result<Self, Unusable> {
+    /// Reads both files. A missing file counts as empty, and so does an unusable `credentials` if its keys are not needed.
+    /// `config` may name the store, so without it requests would go to Amazon.
+    pub(super) fn read(has_keys: bool) -> Result<Self, Unusable> {
         let name = line(PROFILE)?.unwrap_or_else(|| DEFAULT.to_owned());
-        let credentials = open(CREDENTIALS_FILE, "credentials")?;
+        let credentials = match open(CREDENTIALS_FILE, "credentials") {
+            Err(_) if has_keys => AwsFile::default(),
+            file => file?,
+        };
         let config = open(CONFIG_FILE, "config")?;
         Ok(Self { name, credentials, config })
     }
@@ -103,7 +107,7 @@ impl Profile {
     }
 }
 
-/// Reads the file that a variable names, or the file with this name in `~/.aws`. The latter may be unreadable, as
+/// Reads the file that a variable names, or the file with this name in `~/.aws`. That folder may be closed, as
 /// that of root is for the user of a container.
 fn open(variable: &str, name: &str) -> Result<AwsFile, Unusable> {
     let named = line(variable)?;
@@ -113,6 +117,9 @@ fn open(variable: &str, name: &str) -> Result<AwsFile, Unusable> {
         Ok(bytes) => AwsFile::read(&name, &bytes),
         Err(error) if named.is_some() && error.kind() != ErrorKind::NotFound => {
             Err(Unusable::new(format!("{name}, which {variable} names, cannot be read ({error})")))
+        }
+        Err(error) if file.exists() => {
+            Err(Unusable::new(format!("{name} cannot be read ({error})")))
         }
         Err(_) => Ok(AwsFile::default()),
     }

@@ -193,6 +193,9 @@ async fn where_credentials_are_named_nothing_else_is_tried() {
         std::fs::write(&name, text).unwrap();
         run(expected, &[file]);
     }
+    std::fs::write(&name, "[default]\nnothing of use\n").unwrap();
+    let keys = [("AWS_ACCESS_KEY_ID", "plum"), ("AWS_SECRET_ACCESS_KEY", "plum")];
+    run("line 2 is no setting", &[keys[0], keys[1], ("AWS_CONFIG_FILE", file.1)]);
     run("AWS_SECRET_ACCESS_KEY is not", &[("AWS_ACCESS_KEY_ID", "plum")]);
     run("AWS_ACCESS_KEY_ID holds a line end", &[("AWS_ACCESS_KEY_ID", "plum\nfig")]);
     run("AWS_PROFILE names the profile backups", &[("AWS_PROFILE", "backups")]);

@@ -84,6 +84,11 @@ fn an_unreadable_value_is_refused_with_its_key() {
     assert!(of("accessKey", b"AK\nIA").unwrap_err().contains("the key accessKey"));
     let refused = of("credentials", b"[default]\nnothing of use\n").unwrap_err();
     assert!(refused.contains("the key credentials, line 2"), "{refused}");
+    let refused = of("config", b"[default]\nnothing of use\n").unwrap_err();
+    assert!(refused.contains("the key config, line 2"), "{refused}");
+    for utf16 in [&b"\xff\xfeA\0K\0"[..], b"A\0K\0"] {
+        assert!(of("secretKey", utf16).unwrap_err().contains("the key secretKey is not UTF-8"));
+    }
 }
 
 #[test]

@@ -152,14 +152,11 @@ fn unusable(error: Unusable) -> Error {
     Error::NoCredentials(error.to_string())
 }
 
-/// Reads the profile and the CA bundle that the profile or a variable names. If the variables contain keys, errors
-/// in the files are ignored.
+/// Reads the profile and the CA bundle that the profile or a variable names. If the variables contain keys, the
+/// file `credentials` may be unusable.
 async fn read_profile(has_keys: bool) -> Result<(Profile, Result<Option<CaBundle>>)> {
     let read = spawn_blocking(move || {
-        let profile = match Profile::read() {
-            Err(_) if has_keys => Profile::default(),
-            profile => profile?,
-        };
+        let profile = Profile::read(has_keys)?;
         let ca_bundle = profile.ca_bundle();
         Ok((profile, ca_bundle))
     });
