@@ -3,8 +3,8 @@
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::error::Error;
-use crate::k8s::is_unacceptable;
 use crate::k8s::objects::Objects;
+use crate::k8s::{is_unacceptable, message};
 use crate::resources::compute::ComputeResources;
 
 /// Creates a pod, or only asks whether it could be created. Containers for which the spec names no CPU and memory get
@@ -19,12 +19,18 @@ pub async fn create(
     match post(pods, &complete, dry_run).await {
         Err(refusal) if complete != *pod && is_unacceptable(&refusal) => {
             match post(pods, pod, dry_run).await {
-                Err(error) if is_unacceptable(&error) => Err(refusal),
+                // The namespace wants amounts, so what keeps the pod out is said of the pod that has them.
+                Err(error) if is_unacceptable(&error) && is_about_amounts(&error) => Err(refusal),
                 created => created,
             }
         }
         created => created,
     }
+}
+
+fn is_about_amounts(error: &Error) -> bool {
+    let message = message(error).to_lowercase();
+    ["cpu", "memory", "resources"].iter().any(|word| message.contains(word))
 }
 
 /// Whether Kubernetes would take just this pod.
@@ -48,15 +54,16 @@ mod tests {
 
     const PODS: &str = "/api/v1/namespaces/shop/pods";
 
-    /// What becomes of a pod where Kubernetes refuses those with too little CPU, or all.
-    async fn created(resources: Option<Value>, refuses_all: bool) -> Result<Value, String> {
+    /// What becomes of a pod where Kubernetes refuses those with too little CPU, and others with `refusal`.
+    async fn created(
+        resources: Option<Value>,
+        refusal: Option<&'static str>,
+    ) -> Result<Value, String> {
         let table = FakeApiServer::default();
         let answer = move |pod: &Value| {
             let asks = !pod["spec"]["containers"][0]["resources"]["requests"].is_null();
-            (asks || refuses_all).then(|| {
-                let why = if asks { "minimum cpu usage is 100m" } else { "must specify cpu" };
-                (StatusCode::FORBIDDEN, why)
-            })
+            let why = if asks { Some("minimum cpu usage is 100m") } else { refusal };
+            why.map(|why| (StatusCode::FORBIDDEN, why))
         };
         table.judge(PODS, answer);
         let (client, _server) = table.serve();
@@ -70,16 +77,18 @@ mod tests {
 
     #[tokio::test]
     async fn amounts_that_nobody_asked_for_give_way_and_others_do_not() {
-        let pod = created(None, false).await.unwrap();
+        let pod = created(None, None).await.unwrap();
         assert_eq!(pod["spec"]["containers"][0]["resources"], Value::Null);
         let named = json!({"requests": {"cpu": "10m"}});
-        let refusal = created(Some(named), false).await.unwrap_err();
+        let refusal = created(Some(named), None).await.unwrap_err();
         assert!(refusal.contains("minimum cpu usage"), "{refusal}");
     }
 
     #[tokio::test]
-    async fn where_both_are_refused_the_first_refusal_is_reported() {
-        let refusal = created(None, true).await.unwrap_err();
+    async fn where_both_are_refused_the_refusal_that_needs_a_change_is_reported() {
+        let refusal = created(None, Some("must specify cpu")).await.unwrap_err();
         assert!(refusal.contains("minimum cpu usage"), "{refusal}");
+        let refusal = created(None, Some("the label team is missing")).await.unwrap_err();
+        assert!(refusal.contains("the label team"), "{refusal}");
     }
 }
