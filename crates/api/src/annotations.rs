@@ -71,6 +71,9 @@ pub const INSTEAD_OF: &str = "etcd.coreos.com/instead-of";
 /// the member moves with its volume, also on the `PersistentVolumeClaim`.
 pub const MOVED_FROM: &str = "etcd.coreos.com/moved-from";
 
+/// Beside [`MOVED_FROM`]: when the move failed. Absent: when the pod was created.
+pub const MOVE_FAILED: &str = "etcd.coreos.com/move-failed";
+
 /// On the sidecar's pod template: a hash of its configuration, so that a change restarts it.
 pub const CONFIG_HASH: &str = "etcd.coreos.com/config-hash";
 

@@ -29,5 +29,8 @@ pub const LIMIT: u16 = 110;
 /// (`ResourcesRemainingError` in Kubernetes' namespace controller).
 pub const GRACE: u16 = 120;
 
-/// The grace period of a pod that does not need to wait. The operator uses it for its own deletions.
+/// The grace period of a container that does not need to wait.
 pub const SHORT_GRACE: u16 = 30;
+
+/// The grace period of the operator's own deletions, which need not wait. People and tools choose round numbers.
+pub const OPERATOR_GRACE: u16 = 29;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use api::leaving::SHORT_GRACE;
+use api::leaving::OPERATOR_GRACE;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -51,11 +51,12 @@ impl WaitingPods {
     }
 }
 
-/// Whether the pod was deleted with a short grace period, as this operator does it. Its etcd is not
-/// to wait.
+/// Whether the pod was deleted by the operator, or by force. Its etcd is not to wait.
 pub fn is_let_go(pod: &Pod) -> bool {
     let grace = pod.metadata.deletion_grace_period_seconds;
-    is_deleted(pod) && grace.is_some_and(|grace| grace <= SHORT_GRACE.into()) && has_hook(pod)
+    is_deleted(pod)
+        && grace.is_some_and(|grace| [0, OPERATOR_GRACE.into()].contains(&grace))
+        && has_hook(pod)
 }
 
 pub(crate) fn is_deleted(pod: &Pod) -> bool {
@@ -70,7 +71,7 @@ mod tests {
     use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER};
 
     #[test]
-    fn a_pod_with_a_short_grace_period_may_end_whatever_was_decided_before() {
+    fn a_pod_that_the_operator_has_deleted_may_end_whatever_was_decided_before() {
         let now = "2026-11-24T10:00:00Z".parse().unwrap();
         let pod = |uid: &str, grace: Option<i64>| -> Pod {
             let container = |name: &str, state: Value| json!([{"name": name, "image": "", "imageID": "", "ready": true, "restartCount": 0, "state": state}]);
@@ -98,7 +99,8 @@ mod tests {
             ("ends", Some(120), Some(false)),
             ("new", Some(120), Some(true)),
             ("new", None, None),
-            ("stays", Some(30), Some(false)),
+            ("new", Some(30), Some(true)),
+            ("stays", Some(29), Some(false)),
             ("new", Some(0), Some(false)),
         ] {
             assert_eq!(waiting.stays(&pod(uid, grace), now), expected, "{uid} with {grace:?}");

@@ -152,6 +152,18 @@ mod tests {
     }
 
     #[test]
+    fn a_node_is_being_shut_down_only_while_its_kubelet_says_so() {
+        let says = |status: &str, message: &str| {
+            let ready = json!({"type": "Ready", "status": status, "message": message});
+            is_ending(&serde_json::from_value(json!({"status": {"conditions": [ready]}})).unwrap())
+        };
+        assert!(says("False", "node is shutting down"));
+        assert!(says("False", "[container runtime is down, node is shutting down]"));
+        assert!(!says("False", "container runtime is down"));
+        assert!(!says("True", "node is shutting down"));
+    }
+
+    #[test]
     fn a_ready_node_is_ready_whatever_its_other_taints() {
         assert_eq!(state(&node("True", "dedicated")), NodeState::Ready);
     }

@@ -1,6 +1,6 @@
 //! Pods that are to end, and whose etcd runs until the operator lets it end.
 
-use api::leaving::SHORT_GRACE;
+use api::leaving::OPERATOR_GRACE;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use planner::PodState;
@@ -9,12 +9,11 @@ use crate::observe::pods::state::pod_state;
 use crate::resources::pre_stop::has_hook;
 
 /// Whether the etcd of this pod waits, because the pod is being deleted or its node is being shut
-/// down. A pod that is deleted with a short grace period, as the operator does it, is to end at
-/// once.
+/// down. A pod that the operator has deleted is to end at once.
 pub fn waits(pod: &Pod, is_node_ending: bool, now: Timestamp) -> bool {
     let grace = pod.metadata.deletion_grace_period_seconds.unwrap_or_default();
     let is_to_end = match &pod.metadata.deletion_timestamp {
-        Some(end) => grace > SHORT_GRACE.into() && now < end.0,
+        Some(end) => grace != i64::from(OPERATOR_GRACE) && now < end.0,
         None => is_node_ending,
     };
     is_to_end && has_hook(pod) && matches!(pod_state(pod), PodState::Running { .. })
@@ -56,12 +55,14 @@ mod tests {
         for (meta, hook, state, is_node_ending, expected) in [
             (deleted(300, later), &hook, &runs, false, true),
             (deleted(300, over), &hook, &runs, false, false),
-            (deleted(30, later), &hook, &runs, false, false),
+            (deleted(30, later), &hook, &runs, false, true),
+            (deleted(10, later), &hook, &runs, false, true),
+            (deleted(29, later), &hook, &runs, false, false),
             (deleted(300, later), &json!({}), &runs, false, false),
             (deleted(300, later), &hook, &ended, false, false),
             (json!({}), &hook, &runs, false, false),
             (json!({}), &hook, &runs, true, true),
-            (deleted(30, later), &hook, &runs, true, false),
+            (deleted(29, later), &hook, &runs, true, false),
         ] {
             assert_eq!(
                 waits(&meta, hook, state, is_node_ending),

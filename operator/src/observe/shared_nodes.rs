@@ -4,7 +4,7 @@
 //! A member moves if another node would then have fewer members than its own node has now. A member
 //! of a cluster of one or two also moves if its node accepts no pods any more, since the disruption
 //! budget would not let the node be drained. The scheduler has the last word. A member for which it
-//! found no other node gets an annotation that says so, and stays until its pod is recreated.
+//! found no other node gets an annotation that says so, and the next try comes hours later.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -23,6 +23,10 @@ use crate::observe::state::ClusterState;
 /// A new member that no node accepts for this long has failed. An autoscaler adds a node within
 /// some minutes.
 const UNSCHEDULABLE_FOR: SignedDuration = SignedDuration::from_mins(5);
+
+/// The time after a failed move until the next one. A try costs a pod that waits, or the restart of a member with a volume.
+const RETRY: SignedDuration = SignedDuration::from_hours(1);
+const RETRY_WITH_VOLUME: SignedDuration = SignedDuration::from_hours(24);
 
 /// The nodes on which `PersistentVolumes` can be used, by the volume's name. A volume's nodes never
 /// change.
@@ -74,7 +78,7 @@ impl VolumeNodes {
             let is_late = |since: Timestamp| now.duration_since(since) >= UNSCHEDULABLE_FOR;
             return Ok((!unschedulable.is_some_and(|it| is_late(it.since))).then_some(old));
         }
-        for (number, better) in candidates(nodes, current, node, sharing) {
+        for (number, better) in candidates(nodes, current, node, sharing, now) {
             let usable = self.usable(client, current, number).await?;
             if better.iter().any(|other| usable.as_ref().is_none_or(|it| is_selected(other, it))) {
                 return Ok(Some(number));
@@ -120,11 +124,13 @@ fn candidates(
     current: &ClusterState,
     node: &str,
     sharing: &[u32],
+    now: Timestamp,
 ) -> Vec<(u32, Vec<Arc<Node>>)> {
     let by_node = members_by_node(current);
     let pods = || sharing.iter().filter_map(|number| current.pods.get(number));
+    let pause = if current.claims.is_empty() { RETRY } else { RETRY_WITH_VOLUME };
     let has_tried = |pod: &Arc<Pod>| {
-        pod.annotations().get(annotations::MOVED_FROM).is_some_and(|it| it == node)
+        failed_move(pod, node).is_some_and(|time| now.duration_since(time) < pause)
     };
     // A member that found no other node shows that there is none for the members beside it.
     if pods().any(has_tried) {
@@ -141,6 +147,13 @@ fn candidates(
         (!better.is_empty()).then_some((*number, better))
     };
     sharing.iter().rev().filter_map(one).collect()
+}
+
+/// When the member last failed to leave this node.
+fn failed_move(pod: &Pod, node: &str) -> Option<Timestamp> {
+    pod.annotations().get(annotations::MOVED_FROM).filter(|it| *it == node)?;
+    let noted = pod.annotations().get(annotations::MOVE_FAILED).and_then(|it| it.parse().ok());
+    noted.or_else(|| Some(pod.creation_timestamp()?.0))
 }
 
 /// The nodes that a replacement of this member must avoid.
@@ -201,9 +214,104 @@ fn message(current: &ClusterState, node: &str, sharing: &[u32]) -> Option<String
     let names: Vec<String> = sharing.iter().map(|number| current.name.member(*number)).collect();
     (voters >= 3 && !is_enough).then(|| {
         format!(
-            "{} are on node {node}, without which the quorum is lost; once another node has room, delete the pod of \
-             one of them",
+            "{} are on node {node}, without which the quorum is lost; once another node has room, one of them moves \
+             within a day, or at once if you delete its pod",
             names.join(" and ")
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use planner::{Member, Members, Membership, Observed};
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::observe::etcd::EtcdState;
+    use crate::spec::validate;
+
+    const NOW: &str = "2026-11-24T10:00:00Z";
+
+    /// Members 0 and 1 are on node a, member 2 on node b. The pod of member 0 has these annotations.
+    fn current(annotations: &Value) -> ClusterState {
+        let cluster: api::v1beta1::Cluster = serde_json::from_value(json!({
+            "metadata": {"name": "kv", "namespace": "shop", "uid": "u-1"}, "spec": {"size": 3},
+        }))
+        .unwrap();
+        let pod = |(number, node): (u32, &str)| {
+            let annotations = if number == 0 { annotations } else { &json!({}) };
+            let metadata =
+                json!({"annotations": annotations, "creationTimestamp": "2026-11-24T09:30:00Z"});
+            let pod = json!({"metadata": metadata, "spec": {"nodeName": node, "containers": []}});
+            (number, Arc::new(serde_json::from_value(pod).unwrap()))
+        };
+        let member = |number: u32| Member {
+            id: u64::from(number) + 1,
+            number: Some(number),
+            started: true,
+            learner: false,
+            healthy: true,
+        };
+        let members = Members {
+            cluster_id: 7,
+            leader: Some(1),
+            learner_limit: 1,
+            members: (0..3).map(member).collect(),
+        };
+        ClusterState {
+            name: validate(&cluster).name,
+            cluster: Arc::new(cluster),
+            pods: [(0, "a"), (1, "a"), (2, "b")].map(pod).into(),
+            claims: BTreeMap::new(),
+            image_pulls: BTreeMap::new(),
+            etcd: EtcdState::default(),
+            copied: None,
+            observed: Observed { membership: Membership::Known(members), ..Observed::default() },
+            chosen: None,
+            certificates: Arc::default(),
+        }
+    }
+
+    /// The member that leaves node a, and where it may go.
+    fn moves(current: &ClusterState, nodes: &[&str]) -> Option<(u32, Vec<String>)> {
+        let node = |name: &&str| {
+            let status = json!({"conditions": [{"type": "Ready", "status": "True"}]});
+            let node = json!({"metadata": {"name": name}, "spec": {}, "status": status});
+            Arc::new(serde_json::from_value(node).unwrap())
+        };
+        let nodes: Vec<_> = nodes.iter().map(node).collect();
+        let (node, sharing) = fullest(&members_by_node(current)).unwrap();
+        let all = candidates(&nodes, current, &node, &sharing, NOW.parse().unwrap());
+        all.first().map(|(number, to)| (*number, to.iter().map(|it| it.name_any()).collect()))
+    }
+
+    #[test]
+    fn the_newest_member_moves_to_a_free_node_and_without_one_the_status_names_the_node() {
+        let current = current(&json!({}));
+        assert_eq!(moves(&current, &["a", "b", "c"]), Some((1, vec!["c".to_owned()])));
+        assert_eq!(moves(&current, &["a", "b"]), None);
+        let message = message(&current, "a", &[0, 1]).unwrap();
+        assert!(message.starts_with("kv-0000 and kv-0001 are on node a"), "{message}");
+    }
+
+    #[test]
+    fn a_failed_move_is_tried_again_after_a_pause() {
+        for (failed, has_volume, is_tried) in [
+            (None, false, false),
+            (Some("2026-11-24T09:01:00Z"), false, false),
+            (Some("2026-11-24T09:00:00Z"), false, true),
+            (Some("2026-11-24T09:00:00Z"), true, false),
+            (Some("2026-11-23T10:00:00Z"), true, true),
+        ] {
+            let time = failed.unwrap_or_default();
+            let mut current =
+                current(&json!({annotations::MOVED_FROM: "a", annotations::MOVE_FAILED: time}));
+            current.claims.extend(has_volume.then(|| (0, Arc::default())));
+            assert_eq!(
+                moves(&current, &["a", "b", "c"]).is_some(),
+                is_tried,
+                "{failed:?}, {has_volume}"
+            );
+        }
+    }
 }

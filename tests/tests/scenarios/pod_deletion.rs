@@ -26,8 +26,11 @@ async fn pods_deleted_one_after_the_other_lose_nothing() -> Result<()> {
         )?;
         let before = tokio::try_join!(three.ready(3), one.ready(1))?;
         let writers = [three.writer(), one.writer()];
-        for pod in before.0.pods.iter().chain(&before.1.pods) {
-            delete(sandbox, pod).await?;
+        for (index, pod) in before.0.pods.iter().chain(&before.1.pods).enumerate() {
+            // The last one is the only member, and gets the grace period that many tools choose.
+            let params = DeleteParams::default();
+            let params = if index == 3 { params.grace_period(30) } else { params };
+            request(sandbox.api::<Pod>().delete(&pod.name_any(), &params)).await?;
             gone(sandbox, std::slice::from_ref(pod), TIMEOUT).await?;
             sandbox.say(&format!("{} is gone", pod.name_any()));
         }

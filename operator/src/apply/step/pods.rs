@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::leaving::SHORT_GRACE;
+use api::leaving::OPERATOR_GRACE;
 use api::quantity::thousandths;
 use api::{annotations, ports};
 use k8s_openapi::api::core::v1::{Container, Pod};
@@ -14,6 +14,7 @@ use crate::apply::create_pod::create;
 use crate::apply::end_members;
 use crate::apply::step::StepRunner;
 use crate::apply::step::rollout::image_annotations;
+use crate::clock;
 use crate::error::Error;
 use crate::k8s::objects::{DeleteOptions, Objects};
 use crate::k8s::owner::is_owned;
@@ -156,7 +157,7 @@ impl StepRunner<'_> {
         self.delete_volume(number).await
     }
 
-    /// If a new member found no node, annotates the pod that it was to replace, so that the move is not tried again.
+    /// If a new member found no node, annotates the pod that it was to replace, so that the next try waits.
     async fn annotate_failed_move(&self, number: u32) -> Result<(), Error> {
         let new = self.current.pods.get(&number).filter(|pod| is_unscheduled(pod));
         let old = new.and_then(|pod| pod.annotations().get(annotations::INSTEAD_OF));
@@ -169,7 +170,8 @@ impl StepRunner<'_> {
 
     async fn annotate_node(&self, pod: &Pod) -> Result<(), Error> {
         let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
-        let change = json!({"metadata": {"annotations": {annotations::MOVED_FROM: node}}});
+        let failed = json!({annotations::MOVED_FROM: node, annotations::MOVE_FAILED: clock::now()});
+        let change = json!({"metadata": {"annotations": failed}});
         match self.pods().patch(pod, change, "marking a pod").await {
             Err(error) if !is_not_found(&error) => Err(error),
             _ => Ok(()),
@@ -231,7 +233,8 @@ impl StepRunner<'_> {
         // The resource version protects a pod that was marked since it was read. A deleted pod needs no protection.
         let is_leaving =
             self.current.observed.pods.get(&number).is_some_and(|pod| pod.shutting_down);
-        let options = DeleteOptions { if_unchanged: !is_leaving, grace: Some(SHORT_GRACE.into()) };
+        let options =
+            DeleteOptions { if_unchanged: !is_leaving, grace: Some(OPERATOR_GRACE.into()) };
         self.pods().delete_with(pod.as_ref(), options, "deleting a pod").await?;
         end_members::end(self.current, number).await;
         Ok(StepOutcome::Done)
