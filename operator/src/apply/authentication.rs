@@ -40,9 +40,8 @@ pub async fn follow_spec(
         return None;
     }
     let is_on_already = is_on && was_on(current);
-    // Once authentication is on, applications need the password of their Secret also while a member is missing.
-    let may_change =
-        plan.phase == Phase::Running || is_on_already && current.observed.record.restore.is_none();
+    let is_restoring = current.observed.record.restore.is_some();
+    let may_change = may_change(plan.phase, is_on_already && !is_restoring);
     let member = current.etcd.list.as_ref().filter(|_| may_change);
     let waits_for = match (member, users) {
         (None, _) => "all members are healthy",
@@ -76,6 +75,11 @@ pub async fn follow_spec(
     let verb = if is_on { "on" } else { "off" };
     let message = format!("etcd's authentication is switched {verb} once {waits_for}");
     (!is_on_already).then(|| problem(reason::WAITING, message))
+}
+
+/// Once authentication is on, applications need the password of their Secret also while a member is missing.
+fn may_change(phase: Phase, is_on: bool) -> bool {
+    phase == Phase::Running || is_on && phase != Phase::Paused
 }
 
 fn problem(reason: &'static str, message: String) -> SpecProblem {
@@ -210,5 +214,11 @@ mod tests {
         {
             assert!(!mounts(&other, "orders-root"), "{other:?}");
         }
+    }
+
+    #[test]
+    fn users_are_set_while_a_member_is_missing_and_never_in_a_paused_cluster() {
+        assert!(may_change(Phase::Running, false) && may_change(Phase::Healing, true));
+        assert!(!may_change(Phase::Healing, false) && !may_change(Phase::Paused, true));
     }
 }

@@ -86,11 +86,17 @@ impl EtcdConnections {
         if is_root(&client, &status).await {
             return (Some(client), status);
         }
-        // Without a quorum etcd accepts no login. The status that it gives without one has to do.
-        let Ok(client) = Box::pin(self.sign_in(&endpoint, user)).await else {
-            return (Some(client), status);
+        let client = match Box::pin(self.sign_in(&endpoint, user)).await {
+            Ok(client) => client,
+            Err(refused @ etcd::Error::AuthRequired(_)) => return (Some(client), Err(refused)),
+            // Without a quorum etcd accepts no login. The status that it gives without one has to do.
+            Err(_) => return (Some(client), status),
         };
         let status = client.status().await;
+        if !is_root(&client, &status).await {
+            let refused = etcd::Error::AuthRequired("the user does not have the role root".into());
+            return (Some(client), status.and(Err(refused)));
+        }
         if let Ok(MemberStatus { is_learner, .. }) = status {
             let session = EtcdLogin { endpoint, client: client.clone(), is_learner };
             self.sessions().insert(address.to_owned(), session);
@@ -166,7 +172,7 @@ impl EtcdConnections {
 }
 
 /// Whether a member of this version gives its status also to clients without a login (CVE-2026-33413, fixed in 3.5.28
-/// and in the 3.6 of that time). No tested version does.
+/// and in the 3.6 of that time).
 fn has_open_status(status: &Result<MemberStatus, etcd::Error>) -> bool {
     let version = status.as_ref().ok().and_then(|status| status.version.parse::<Version>().ok());
     version.is_some_and(|it| {
@@ -219,7 +225,12 @@ mod tests {
         let version = Version::V3_6;
         let cluster = Cluster::start(version, 1).await;
         let url = cluster.members[0].place.client_url.clone();
-        for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        for words in [
+            "user add root:secret",
+            "user add fig:leaf",
+            "user grant-role root root",
+            "auth enable",
+        ] {
             let mut ctl = Command::new(version.program("etcdctl"));
             ctl.args(["--endpoints", &url]).args(words.split(' '));
             assert!(ctl.output().unwrap().status.success(), "{words}");
@@ -239,6 +250,11 @@ mod tests {
         assert!(is_let_in(&root).await);
         let before = index(&root).await;
         assert_eq!([index(&root).await, index(&root).await], [before; 2]);
+        for other in [User::new("root", "typo"), User::new("fig", "leaf")] {
+            let access = EtcdConnections::new(UrlScheme::default(), None, Some(other));
+            let status = access.ask(address, "localhost", ANSWER_TIMEOUT).await.1;
+            assert!(matches!(status, Err(etcd::Error::AuthRequired(_))), "{status:?}");
+        }
     }
 
     /// With `TLS.static` and a certificate without the name of root, the password counts.

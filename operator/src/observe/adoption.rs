@@ -3,11 +3,12 @@
 //! Each sentence says what to do. The check is repeated until nothing is wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::objects;
-use api::v1beta1::TlsPolicy;
-use etcd::{AlarmKind, Member, MemberList, MemberStatus};
+use api::v1beta1::{AdoptMode, Cluster, TlsPolicy};
+use etcd::{AlarmKind, Endpoint, Member, MemberList, MemberStatus, Tls};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Service;
 use kube::runtime::reflector::ObjectRef;
@@ -18,14 +19,17 @@ use planner::version::{LOWEST, Version};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::certificates::check::readable;
+use crate::certificates::secrets::{SecretContent, read as read_secret};
 use crate::k8s::objects::Objects;
 use crate::k8s::owner::{is_orphan, is_owned};
 use crate::k8s::watches::{Caches, GuardedCluster};
 use crate::observe::copy_source::{CopySource, frozen};
 use crate::observe::member_answer::OldMemberAnswer;
-use crate::observe::old_members::is_own;
+use crate::observe::old_members::{is_own, without_slash};
 use crate::observe::state::ClusterState;
 use crate::spec::ValidatedCluster;
+use crate::spec::tls::CertificateRole;
 
 /// Time for a connection to the peer port of a member.
 const CONNECT: Duration = Duration::from_secs(2);
@@ -57,15 +61,41 @@ async fn to_copy(
     cluster: &ValidatedCluster,
     caches: &Caches,
 ) -> Result<RunningCluster, String> {
-    source.list.members.iter().try_for_each(|it| owned(it, &|name| exists(name, caches)))?;
+    // By its ID, since a Cluster in another Kubernetes may have the name of one in this.
+    let owner = owner(&source.list, cluster, caches);
+    source
+        .list
+        .members
+        .iter()
+        .try_for_each(|it| owned(it, &|name| owner.as_ref() == Some(name)))?;
     source.fits(&current.cluster, cluster)?;
     has_room(source.size, cluster)?;
     // These checks make calls, and a failed one must not hold up a copy that has begun.
     if frozen(&current.cluster).is_none() && current.observed.record.restore.is_none() {
         has_client_service(client, cluster).await?;
         source.admits(&current.certificates).await?;
+        if current.cluster.spec.copied().is_some_and(|policy| policy.freeze) {
+            has_no_other_operator(&source.list, caches).await?;
+        }
     }
     Ok(source.running())
+}
+
+/// Another operator would end the freeze. Only the members of this Kubernetes answer under their names.
+async fn has_no_other_operator(list: &MemberList, caches: &Caches) -> Result<(), String> {
+    let Some((member, url)) = list.members.iter().find_map(|it| Some((it, it.peer_urls.first()?)))
+    else {
+        return Ok(());
+    };
+    match owned(member, &|name| is_unseen(name, caches)) {
+        Err(why) if connect(url).await.is_ok() => Err(why),
+        _ => Ok(()),
+    }
+}
+
+/// Another operator may manage a Cluster in a namespace that this one does not watch.
+fn is_unseen(name: &ClusterName, caches: &Caches) -> bool {
+    caches.namespace.as_ref().is_some_and(|watched| *watched != name.namespace)
 }
 
 fn exists(name: &ClusterName, caches: &Caches) -> bool {
@@ -96,27 +126,56 @@ async fn to_join(
     caches: &Caches,
 ) -> Result<RunningCluster, String> {
     let found = found(&current.etcd.old, current.etcd.list.as_ref().map(|(list, _)| list))?;
-    // Another operator may manage a Cluster in a namespace that this one does not watch.
-    let is_unseen =
-        |name: &ClusterName| caches.namespace.as_ref().is_some_and(|it| *it != name.namespace);
-    is_free(&found, &cluster.name, |name| is_unseen(name) || exists(name, caches))?;
-    not_taken(&found, cluster, caches)?;
+    is_free(&found, &cluster.name, |name| is_unseen(name, caches) || exists(name, caches))?;
+    if let Some(ClusterName { name, namespace }) = owner(found.list, cluster, caches) {
+        return Err(format!("Cluster {name} in namespace {namespace} has taken it over already"));
+    }
+    is_first(&found, &current.cluster, &caches.clusters.state())?;
     fits(&found, cluster, current.cluster.spec.tls.as_ref())?;
     has_client_service(client, cluster).await?;
-    let urls = found
-        .members
-        .iter()
-        .flat_map(|(member, _)| member.peer_urls.iter().map(move |url| (*member, url)));
-    let reached =
-        urls.map(async |(member, url)| connect(url).await.map_err(|why| (member, url, why)));
-    let mut reached = join_all(reached).await.into_iter();
-    match reached.find_map(Result::err) {
-        None => Ok(found.running()),
-        Some((member, url, why)) => Err(format!(
-            "new members must reach {} at {url}, which does not work from here ({why}): correct its peer URL with \
-             `etcdctl member update {} --peer-urls=`, or open the way",
-            member.name, member.id
+    let peers = peer_certificate(client, current, cluster).await?;
+    let members = found.members.iter().map(|(member, _)| *member);
+    let urls = members.flat_map(|member| member.peer_urls.iter().map(move |url| (member, url)));
+    let reached = urls.map(async |(member, url)| is_reached(member, url, peers.as_ref()).await);
+    join_all(reached).await.into_iter().collect::<Result<(), String>>()?;
+    Ok(found.running())
+}
+
+/// The certificate with which new members call the old ones.
+async fn peer_certificate(
+    client: &Client,
+    current: &ClusterState,
+    cluster: &ValidatedCluster,
+) -> Result<Option<Tls>, String> {
+    let of_user = current.cluster.spec.tls.as_ref().and_then(|tls| tls.static_tls.as_ref());
+    let Some(name) = of_user.and_then(|it| it.member.as_ref()?.peer_secret.as_ref()) else {
+        return Ok(None);
+    };
+    let secret = read_secret(client, &cluster.name.namespace, name).await;
+    let secret = secret.map_err(|error| error.sentence())?;
+    let secret = secret
+        .ok_or_else(|| format!("Secret {name}, which spec.TLS names, is missing: create it"))?;
+    let content = SecretContent::find(name, &secret, CertificateRole::Peer)?;
+    readable(&content).map(Some).map_err(|refused| refused.sentence)
+}
+
+/// Checks that a new member could call this old one.
+async fn is_reached(member: &Member, url: &str, tls: Option<&Tls>) -> Result<(), String> {
+    let Member { name, id, .. } = member;
+    connect(url).await.map_err(|why| {
+        format!(
+            "new members must reach {name} at {url}, which does not work from here ({why}): correct its peer URL with \
+             `etcdctl member update {id} --peer-urls=`, or open the way"
+        )
+    })?;
+    let Some(tls) = tls else { return Ok(()) };
+    let endpoint = Endpoint { url: url.to_owned(), server_name: None };
+    match etcd::refusal(&endpoint, Some(tls), CONNECT).await {
+        Some(etcd::Error::Tls { detail, .. }) => Err(format!(
+            "its member {name} and the certificate of TLS.static.member.peerSecret do not trust each other ({detail}): \
+             sign that with the authority of --peer-trusted-ca-file"
         )),
+        _ => Ok(()),
     }
 }
 
@@ -255,18 +314,36 @@ fn owned(member: &Member, is_there: &impl Fn(&ClusterName) -> bool) -> Result<()
     })
 }
 
-/// Checks that no other Cluster has taken this etcd cluster over.
-fn not_taken(found: &Found<'_>, cluster: &ValidatedCluster, caches: &Caches) -> Result<(), String> {
-    let id = found.list.cluster_id.to_string();
+/// The other Cluster whose status names this etcd cluster.
+fn owner(list: &MemberList, cluster: &ValidatedCluster, caches: &Caches) -> Option<ClusterName> {
+    let id = list.cluster_id.to_string();
     let is_other = |it: &GuardedCluster| {
         let status = it.0.as_ref().ok().and_then(|it| it.status.as_ref());
         it.uid().as_ref() != Some(&cluster.uid)
             && status.is_some_and(|status| status.cluster_id.as_ref() == Some(&id))
     };
-    let other = caches.clusters.state().into_iter().find(|it| is_other(it));
-    other.map_or(Ok(()), |other| {
+    let other = caches.clusters.state().into_iter().find(|it| is_other(it))?;
+    Some(ClusterName { namespace: other.namespace()?, name: other.name_any() })
+}
+
+/// Checks that no older Cluster is about to join these members. Two that are created together would both find them free, and
+/// then remove the members of each other.
+fn is_first(found: &Found<'_>, own: &Cluster, all: &[Arc<GuardedCluster>]) -> Result<(), String> {
+    let announced = found.members.iter().flat_map(|(member, _)| &member.client_urls);
+    let named = own.spec.adoption().map(|policy| policy.endpoints).unwrap_or_default();
+    let urls: BTreeSet<String> = announced.chain(&named).map(|url| without_slash(url)).collect();
+    let age = |it: &Cluster| (it.creation_timestamp(), it.uid());
+    let joins = |other: &&Cluster| {
+        let policy = other.spec.adoption().filter(|policy| policy.mode == AdoptMode::Join);
+        !other.status.as_ref().is_some_and(|status| status.served)
+            && other.metadata.deletion_timestamp.is_none()
+            && policy
+                .is_some_and(|it| it.endpoints.iter().any(|url| urls.contains(&without_slash(url))))
+    };
+    let mut others = all.iter().filter_map(|it| it.0.as_ref().ok()).filter(joins);
+    others.find(|other| age(other) < age(own)).map_or(Ok(()), |other| {
         Err(format!(
-            "Cluster {} in namespace {} has taken it over already",
+            "Cluster {} in namespace {} is to take it over, too: delete one of the two",
             other.name_any(),
             other.namespace().unwrap_or_default()
         ))
@@ -458,6 +535,33 @@ mod tests {
         let named = check("http://10.1.2.3:2380", "orders-0001", true).unwrap_err();
         assert!(named.contains("under another name"), "{named}");
         check("http://etcd-0.etcd.shop.svc:2380", "etcd-0", true).unwrap();
+    }
+
+    #[test]
+    fn of_two_clusters_that_name_the_same_etcd_only_the_first_joins_it() {
+        let cluster = |uid: &str, adopt: serde_json::Value| -> Cluster {
+            let metadata =
+                json!({"name": uid, "uid": uid, "creationTimestamp": "2026-11-24T10:00:00Z"});
+            serde_json::from_value(
+                json!({"metadata": metadata, "spec": {"size": 1, "adopt": adopt}}),
+            )
+            .unwrap()
+        };
+        let (list, answers) = (list(1), [answer(Ok(status(0)))]);
+        let found = found(&answers, Some(&list)).ok().unwrap();
+        let check = |own: &Cluster, other: Cluster| {
+            let all = [own.clone(), other].map(|it| Arc::new(kube::core::DeserializeGuard(Ok(it))));
+            is_first(&found, own, &all)
+        };
+        let (announced, other) = (&list.members[0].client_urls, ["http://etcd.shop:2379"]);
+        let own = cluster("b", json!({"endpoints": other}));
+        for endpoints in [json!(announced), json!(other)] {
+            let why = check(&own, cluster("a", json!({"endpoints": endpoints}))).unwrap_err();
+            assert!(why.contains("Cluster a"), "{why}");
+        }
+        check(&own, cluster("c", json!({"endpoints": announced}))).unwrap();
+        check(&own, cluster("a", json!({"endpoints": announced, "mode": "Copy"}))).unwrap();
+        check(&own, cluster("a", json!({"endpoints": ["http://elsewhere:2379"]}))).unwrap();
     }
 
     #[test]

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use api::v1beta1::{ClusterStatus, Phase};
 use kube::ResourceExt;
 use serde_json::{Value, json};
+use tests::scenario::data::etcdctl;
 use tests::scenario::namespaced_operator::{self, Images};
 use tests::scenario::{OldEtcd, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, until};
 use tests::watcher::Watcher;
@@ -60,12 +61,15 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
         let watcher = Watcher::start(old.clone()).await?;
         let writer = writer::Writer::start(old.clone());
 
-        let tls = json!({"static": {
-            "member": {"peerSecret": "members", "serverSecret": "members"}, "operatorSecret": "operators",
-        }});
-        let (adopt, auth) = (old.endpoints(1), json!({"rootSecret": "etcd-root"}));
-        let spec = json!({"size": 3, "adopt": adopt, "TLS": tls, "auth": auth});
-        let cluster = sandbox.cluster("kv", spec).await?;
+        let spec = |peers: &str| {
+            let member = json!({"peerSecret": peers, "serverSecret": "members"});
+            let tls = json!({"static": {"member": member, "operatorSecret": "operators"}});
+            json!({"size": 3, "adopt": old.endpoints(1), "TLS": tls, "auth": {"rootSecret": "etcd-root"}})
+        };
+        let (other, host) = (Authority::new()?, format!("*.kv.{}.svc.cluster.local", sandbox.namespace()));
+        put(sandbox, "others", OPERATOR, other.sign(&other.pem, "members", &[host], false)?).await?;
+        refused(sandbox, "kv", spec("others"), "do not trust each other").await?;
+        let cluster = sandbox.cluster("kv", spec("members")).await?;
         let joined = |status: &ClusterStatus| {
             status.phase == Some(Phase::Running) && status.ready.as_deref() == Some("3/3")
         };
@@ -78,6 +82,45 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
         keys::have_leases(&client, &before).await?;
         ensure!(client.member_list().await?.members.len() == 3, "old members are left");
         keys::same(&before, &client.get_prefix(PREFIX.as_bytes()).await?)
+    })
+    .await
+}
+
+/// As charts set it up by default. This version answers most calls without a login.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn an_etcd_with_a_password_alone_is_copied_and_joined_only_with_that_of_root() -> Result<()> {
+    Sandbox::run("adopt-password", async |sandbox| {
+        let old = OldEtcd::start(sandbox, "3.5.17", None).await?;
+        for words in ["put fig leaf", "user add root:plum", "user add app:pear", "user grant-role root root", "auth enable"] {
+            old.etcdctl(sandbox, words).await?;
+        }
+        for (secret, user, password) in [("typo", "root", "plun"), ("app", "app", "pear"), ("root", "root", "plum")] {
+            put_user(sandbox, secret, user, password).await?;
+        }
+        let copy = |secret: &str, freeze: bool| {
+            let adopt = json!({"endpoints": old.urls(1), "mode": "Copy", "freeze": freeze, "auth": {"rootSecret": secret}});
+            json!({"size": 1, "version": "3.5.35", "adopt": adopt, "auth": {"rootSecret": "root"}})
+        };
+        let join = |secret: &str| json!({"size": 1, "adopt": old.endpoints(1), "auth": {"rootSecret": secret}});
+        for secret in ["typo", "app"] {
+            for spec in [copy(secret, true), join(secret)] {
+                refused(sandbox, "wrong", spec, "those of its user root").await?;
+            }
+        }
+        old.etcdctl(sandbox, "--user=root:plum put late write").await?;
+
+        for (name, spec) in [("copy", copy("root", false)), ("kv", join("root"))] {
+            let cluster = sandbox.cluster(name, spec).await?;
+            let is_ready = |status: &ClusterStatus| {
+                status.phase == Some(Phase::Running) && status.adoption.is_none()
+            };
+            cluster.until("it serves alone", TIMEOUT, is_ready).await?;
+            let get = ["--user=root:plum", "get", "--prefix", ""];
+            let keys = etcdctl(sandbox, &cluster, &format!("{name}-0000"), &get).await?;
+            ensure!(keys.split_whitespace().eq(["fig", "leaf", "late", "write"]), "{name}: {keys}");
+        }
+        Ok(())
     })
     .await
 }
@@ -266,6 +309,9 @@ async fn a_running_etcd_that_does_not_fit_is_left_alone() -> Result<()> {
                 .extend(more.as_object().cloned().unwrap_or_default());
             refused(sandbox, name, spec, words).await?;
         }
+        let copy = json!({"endpoints": [of_other], "mode": "Copy", "freeze": true});
+        refused(sandbox, "copy", json!({"size": 1, "adopt": copy}), "belongs to Cluster other")
+            .await?;
         let client = old.client().await?;
         for number in 0..20_u8 {
             client.put(&[number], &vec![number; 1 << 20]).await?;
@@ -297,7 +343,9 @@ async fn a_cluster_of_another_operator_is_left_alone() -> Result<()> {
         Box::pin(Sandbox::run_without_operator("adopt-ours", async |ours| {
             namespaced_operator::deploy(ours, &Images::tagged("dev"), &[]).await?;
             let spec = json!({"size": 1, "adopt": {"endpoints": [url]}});
-            refused(ours, "copy", spec, "belongs to Cluster kv").await
+            refused(ours, "join", spec, "belongs to Cluster kv").await?;
+            let copy = json!({"endpoints": [url], "mode": "Copy", "freeze": true});
+            refused(ours, "copy", json!({"size": 1, "adopt": copy}), "belongs to Cluster kv").await
         }))
         .await?;
         managed.ready(1).await.map(drop)
@@ -365,10 +413,14 @@ async fn with_tls_and_root(sandbox: &Sandbox) -> Result<OldEtcd> {
     for words in ["user add root:plum", "user grant-role root root", "auth enable"] {
         old.etcdctl(sandbox, words).await?;
     }
-    let user = json!({
-        "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/basic-auth",
-        "metadata": {"name": "etcd-root"}, "stringData": {"username": "root", "password": "plum"},
-    });
-    sandbox.kubectl(&["apply", "-f", "-"], &user.to_string()).await?;
+    put_user(sandbox, "etcd-root", "root", "plum").await?;
     Ok(old)
+}
+
+async fn put_user(sandbox: &Sandbox, secret: &str, user: &str, password: &str) -> Result<()> {
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/basic-auth",
+        "metadata": {"name": secret}, "stringData": {"username": user, "password": password},
+    });
+    sandbox.kubectl(&["apply", "-f", "-"], &secret.to_string()).await.map(drop)
 }
