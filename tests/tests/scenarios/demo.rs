@@ -10,7 +10,7 @@ use tests::scenario::{Sandbox, XTASK};
 /// Less than nextest's limit, so that the error is a message.
 const LIMIT: Duration = Duration::from_secs(400);
 
-const STEPS: [&str; 19] = [
+const STEPS: [&str; 20] = [
     "install the operator",
     "start an S3 server",
     "create a cluster of three",
@@ -20,15 +20,16 @@ const STEPS: [&str; 19] = [
     "grow to five, kill the operator meanwhile",
     "shrink to three",
     "read every key back and compare",
+    "delete a prefix by mistake",
+    "find the moment in the change log",
+    "make a cluster as it was the second before",
+    "compare the prefix with before",
     "kill all three members with their data",
     "the operator brings the data back by itself",
     "compare it with what was there",
     "kill two of three with their data",
     "the survivor is saved, the cluster comes back",
     "compare it with what was acknowledged",
-    "delete a prefix by mistake",
-    "make a cluster as it was just before",
-    "compare the prefix with before",
     "delete it all",
 ];
 

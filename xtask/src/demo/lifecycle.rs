@@ -16,7 +16,7 @@ use crate::cluster::{
 
 const FIRST_KEYS: u32 = 100;
 /// Prefix of the keys that are written once at the beginning.
-pub(super) const KINDS: &str = "kinds/";
+const KINDS: &str = "kinds/";
 
 /// Returns how many numbered keys were written.
 pub(super) async fn run(demo: &DemoCluster<'_>, report: &mut Report) -> Result<u32> {

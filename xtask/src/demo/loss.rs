@@ -1,4 +1,4 @@
-//! The second part: the data of a majority is lost, twice, and the operator restores it.
+//! The last part: the data of a majority is lost, twice, and the operator restores it.
 
 use std::time::{Duration, Instant};
 

@@ -31,12 +31,13 @@ What it shows, on a real Kubernetes, while a client writes all the time:
   1. A cluster of three comes up and is backed up to an S3 server every few seconds. Its
      leader is killed, it grows to five while the operator is killed, it shrinks to three.
      Every key is read back.
-  2. All members are killed with their data. The operator restores the newest backup and the
+  2. A prefix is deleted by mistake. The change log shows when, and a new cluster has it as it
+     was the second before.
+  3. All members are killed with their data. The operator restores the newest backup and the
      changes since then by itself. Every key is compared: value, mod and create revision,
      version, lease. What is missing of the last seconds is counted.
-  3. Two of three are killed with their data. What the survivor holds is stored first; the
+  4. Two of three are killed with their data. What the survivor holds is stored first; the
      cluster comes back with the last acknowledged write.
-  4. A prefix is deleted by mistake. A new cluster has it as it was just before.
 It ends with a table of what was done, how long each step took and what came out, and removes
 what it made. The exit code is 0 only if every step came out as it should.
 

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! lifecycle   a cluster loses a member, grows while the operator is killed, and shrinks
+//! mistake     keys are deleted, and a new cluster has them again
 //! loss        all members are killed with their data; then all but one
-//! copy        a new cluster is restored from a backup
 //! ```
 //!
 //! Meanwhile a client writes and the cluster is backed up.
@@ -116,8 +116,8 @@ impl<'a> Setup<'a> {
             report.left_out(what, "as --no-backups asks");
             return Ok(());
         }
-        Box::pin(loss::run(&demo, report, written)).await?;
-        Box::pin(mistake::run(&demo, report)).await
+        let written = Box::pin(mistake::run(&demo, report, written)).await?;
+        Box::pin(loss::run(&demo, report, written)).await
     }
 
     /// Runs a step, and adds its result to the report.

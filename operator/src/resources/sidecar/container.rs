@@ -100,7 +100,9 @@ fn time_to_start() -> Lifecycle {
 }
 
 fn env(backup: &ValidatedBackup) -> Vec<EnvVar> {
-    let mut env = vec![value("ETCD_BACKUP_LOG_FORMAT", "json")];
+    // The store is for commands that a person runs by `kubectl exec`.
+    let mut env =
+        vec![value("ETCD_BACKUP_LOG_FORMAT", "json"), value("ETCD_BACKUP_STORE", &backup.store)];
     env.extend(env_of_program());
     env.extend(store::env(&backup.access));
     env
