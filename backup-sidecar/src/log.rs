@@ -150,10 +150,16 @@ impl Work {
             snapshots: snapshots.clone(),
             keep,
             lock,
-            compacted: BTreeMap::new(),
+            manifests: BTreeMap::new(),
         };
         let (watched, member) = watch::channel(None);
-        let users = Users { watched: member, events: events.clone(), snapshots: snapshots.clone() };
+        let users = Users {
+            store: store.clone(),
+            archive: archive.clone(),
+            watched: member,
+            events: events.clone(),
+            snapshots: snapshots.clone(),
+        };
         let main = Watcher {
             members,
             cluster_info,

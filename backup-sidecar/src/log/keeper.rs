@@ -42,8 +42,8 @@ pub(super) struct Keeper {
     pub(super) keep: SignedDuration,
     /// For how long the store locks merged pieces.
     pub(super) lock: Option<SignedDuration>,
-    /// The compacted revisions of known backups: their manifests never change.
-    pub(super) compacted: BTreeMap<BackupId, u64>,
+    /// The compacted revision of each known backup, and whether it has passwords: manifests never change.
+    pub(super) manifests: BTreeMap<BackupId, (u64, bool)>,
 }
 
 impl Keeper {
@@ -119,14 +119,15 @@ impl Keeper {
     /// Lists the backups, and reads the manifests of new ones.
     async fn backups(&mut self) -> archive::Result<Vec<Listed>> {
         let listed = catalogue::list(&*self.store, &self.archive).await?;
-        self.compacted.retain(|id, _| listed.iter().any(|one| one.id == *id));
-        let is_new = |one: &&Listed| !self.compacted.contains_key(&one.id);
+        self.manifests.retain(|id, _| listed.iter().any(|one| one.id == *id));
+        let is_new = |one: &&Listed| !self.manifests.contains_key(&one.id);
         let unknown = listed.iter().filter(is_new).cloned().collect();
         let mut read = std::pin::pin!(catalogue::read_all(&self.store, unknown));
         while let Some((one, committed)) = read.next().await {
             match committed {
-                Ok(committed) => {
-                    _ = self.compacted.insert(one.id, committed.manifest.compact_revision);
+                Ok(catalogue::Committed { manifest, .. }) => {
+                    self.manifests
+                        .insert(one.id, (manifest.compact_revision, manifest.auth_enabled));
                 }
                 Err(Error::NotFound(_) | Error::Damaged { .. } | Error::UnknownFormat { .. }) => {}
                 Err(error) => return Err(error),
@@ -137,13 +138,15 @@ impl Keeper {
 
     /// One whose manifest cannot be read counts as damaged.
     fn base(&self, listed: &Listed, present: Timestamp) -> Base {
-        let compacted = self.compacted.get(&listed.id);
+        let known = self.manifests.get(&listed.id).copied();
+        let (compacted, auth_enabled) = known.unwrap_or((listed.id.revision(), false));
         Base {
             revision: listed.id.revision(),
-            compacted: compacted.copied().unwrap_or(listed.id.revision()),
+            compacted,
             start: listed.id.start(),
             committed: listed.committed,
-            is_sound: compacted.is_some() && listed.flaw(None).is_none(),
+            is_sound: known.is_some() && listed.flaw(None).is_none(),
+            auth_enabled,
             // A restore that has begun with it may need the log after it.
             is_read: listed.is_read(present),
         }

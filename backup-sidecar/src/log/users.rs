@@ -1,11 +1,16 @@
-//! Looks for what no watch tells: whether etcd's users or the layout of its database were changed. Only backups hold these,
+//! Notices what no watch brings: whether etcd's users or the layout of its database were changed. Only backups hold these,
 //! so one is taken then.
 //!
 //! etcd's metrics would not do: `auth enable` changes none of them (`AuthEnable` in `server/auth/store.go`).
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use archive::log::{Auth, UsersChanged};
+use archive::{
+    catalogue,
+    layout::ArchivePath,
+    log::{Auth, UsersChanged},
+    store::Store,
+};
 use etcd::MemberClient;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
@@ -18,8 +23,10 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// At most one backup in this time.
 const BACKUP_INTERVAL: Duration = Duration::from_mins(5);
 
-/// Looks at the users for as long as the log is written.
+/// Asks for the users for as long as the log is written.
 pub(super) struct Users {
+    pub(super) store: Arc<dyn Store>,
+    pub(super) archive: ArchivePath,
     /// The member that is being watched.
     pub(super) watched: watch::Receiver<Option<MemberClient>>,
     pub(super) events: mpsc::Sender<Event>,
@@ -44,10 +51,14 @@ impl Users {
                 Ok(observed) => {
                     // Each time, since a restore reads no piece without changes. It fails only when the log ends.
                     drop(self.events.send(Event::Auth(observed.auth)).await);
-                    due = due.or_else(|| observed.order(last.as_ref()?));
+                    due = match &last {
+                        Some(last) => due.or_else(|| observed.order(last)),
+                        None if observed.auth.enabled => self.order_at_start().await,
+                        None => None,
+                    };
                     last = Some(observed);
                 }
-                Err(error) => tracing::debug!("etcd does not tell of its users: {error}"),
+                Err(error) => tracing::debug!("the state of etcd's users cannot be read: {error}"),
             }
             let may_order = ordered.is_none_or(|time| time.elapsed() > BACKUP_INTERVAL);
             if let Some(order) = due.take_if(|_| may_order) {
@@ -55,6 +66,14 @@ impl Users {
                 ordered = Some(Instant::now());
             }
         }
+    }
+
+    /// The ID of an order, if authentication was switched on after the newest backup while no log was written.
+    async fn order_at_start(&self) -> Option<String> {
+        let listed = catalogue::list(&*self.store, &self.archive).await.ok()?;
+        let id = catalogue::newest(&listed)?.id;
+        let manifest = catalogue::read(&*self.store, &self.archive, id).await.ok()?.manifest;
+        (!manifest.auth_enabled).then(|| UsersChanged { revision: manifest.revision }.order(now()))
     }
 }
 

@@ -12,7 +12,8 @@ use crate::{
 
 testbed::on_each_version!(
     data_that_was_behind_passwords_comes_back_behind_them,
-    users_that_were_changed_while_no_log_was_written_are_told,
+    passwords_from_a_time_without_a_log_get_a_backup,
+    users_that_were_changed_while_no_log_was_written_are_reported,
 );
 
 /// Writes until the log has noted the users so often, and has a backup. Returns the last revision.
@@ -37,22 +38,43 @@ async fn fetch(archive: &Archive, revision: u64) -> Value {
     archive.json(&["fetch", "--revision", &revision, "-o", file.to_str().unwrap()]).await
 }
 
+fn etcdctl(version: Version, cluster: &Cluster, line: &str) {
+    let url = format!("--endpoints={}", cluster.members[0].place.client_url);
+    let words: Vec<_> = line.split(' ').chain([url.as_str()]).collect();
+    output(version.program("etcdctl"), &words);
+}
+
+/// An etcd with the user root whose authentication is off.
+async fn with_root(version: Version) -> Cluster {
+    let cluster = Cluster::start(version, 1).await;
+    for line in ["user add root:secret", "role add root", "user grant-role root root"] {
+        etcdctl(version, &cluster, line);
+    }
+    cluster
+}
+
+async fn passwords_from_a_time_without_a_log_get_a_backup(version: Version) {
+    let (cluster, archive) = (with_root(version).await, Archive::in_a_folder());
+    let child = follow(&archive, &cluster).await;
+    until_noted(&archive, &cluster.client(0).await, 1).await;
+    stop(child).await;
+    etcdctl(version, &cluster, "auth enable");
+    let child = follow_with(&archive, &cluster, &["--user", "root:secret"]).await;
+    until("the newest backup has passwords", async || {
+        (archive.json(&["list"]).await[0]["authEnabled"] == true).then_some(())
+    })
+    .await;
+    stop(child).await;
+}
+
 /// `auth enable` leaves the revision of the users as it is.
 async fn data_that_was_behind_passwords_comes_back_behind_them(version: Version) {
-    let (cluster, archive) = (Cluster::start(version, 1).await, Archive::in_a_folder());
-    let url = format!("--endpoints={}", cluster.members[0].place.client_url);
-    let etcdctl = |line: &str| {
-        let words: Vec<_> = line.split(' ').chain([url.as_str()]).collect();
-        output(version.program("etcdctl"), &words);
-    };
-    for line in ["user add root:secret", "role add root", "user grant-role root root"] {
-        etcdctl(line);
-    }
+    let (cluster, archive) = (with_root(version).await, Archive::in_a_folder());
     let child = follow_with(&archive, &cluster, &["--user", "root:secret"]).await;
     until_noted(&archive, &cluster.client(0).await, 1).await;
     // The sidecar notices the change only after these puts.
     testbed::member::send_signal(child.id().unwrap(), "STOP");
-    etcdctl("auth enable");
+    etcdctl(version, &cluster, "auth enable");
     let root = root(&cluster, 0).await;
     let (secret, _) = (put(&root).await, put(&root).await);
     testbed::member::send_signal(child.id().unwrap(), "CONT");
@@ -63,7 +85,7 @@ async fn data_that_was_behind_passwords_comes_back_behind_them(version: Version)
     assert!(shown.contains(r#""authEnabled":true"#), "{shown}");
 }
 
-async fn users_that_were_changed_while_no_log_was_written_are_told(version: Version) {
+async fn users_that_were_changed_while_no_log_was_written_are_reported(version: Version) {
     let (cluster, archive) = (Cluster::start(version, 1).await, Archive::in_a_folder());
     let client = cluster.client(0).await;
     let child = follow(&archive, &cluster).await;

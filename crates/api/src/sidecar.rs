@@ -193,6 +193,9 @@ pub struct StoredBackup {
     pub raft_applied_index: Option<u64>,
     /// The revision up to which history was compacted.
     pub compact_revision: i64,
+    /// Whether etcd's authentication is on in it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auth_enabled: bool,
     /// Bytes of the database.
     pub raw_size: u64,
     /// Bytes that are stored.

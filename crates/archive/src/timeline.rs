@@ -64,6 +64,8 @@ pub struct Snapshot {
     pub run: Option<RunId>,
     /// The change for which it was taken.
     pub users_changed: Option<UsersChanged>,
+    /// Whether etcd's authentication is on in it.
+    pub auth_enabled: bool,
     /// Whether nothing bad is known of it.
     pub is_sound: bool,
 }
@@ -231,18 +233,20 @@ impl<'a> History<'a> {
             let snapshot = after.min_by_key(|one| one.id)?;
             Some(Choice { snapshot, pieces: Vec::new(), revision })
         };
-        match followed {
-            Some(choice) if !self.has_other_users(&choice) => Some(choice),
-            followed => later().or(followed),
-        }
+        let Some(followed) = followed else { return later() };
+        // Data that was behind passwords rather comes back with older users than without any.
+        let is_as_closed =
+            |later: &Choice<'_>| later.snapshot.auth_enabled || !followed.snapshot.auth_enabled;
+        let later = later().filter(|later| self.has_other_users(&followed) && is_as_closed(later));
+        Some(later.unwrap_or(followed))
     }
 
-    /// Whether users were changed between the chosen backup and the revision.
+    /// Whether a later backup was taken for users that were changed by this revision. The change may count from before the
+    /// chosen backup, since it is noticed late.
     fn has_other_users(&self, choice: &Choice<'_>) -> bool {
-        let between = choice.snapshot.id.revision()..=choice.revision;
         let later = self.snapshots.iter().filter(|one| one.id > choice.snapshot.id);
         let mut changes = later.filter_map(|one| one.users_changed);
-        !choice.pieces.is_empty() && changes.any(|change| between.contains(&change.revision))
+        !choice.pieces.is_empty() && changes.any(|change| change.revision <= choice.revision)
     }
 
     /// The last revision before this one that can be had.

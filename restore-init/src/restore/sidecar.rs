@@ -214,6 +214,7 @@ fn snapshot(backup: &StoredBackup) -> Option<Snapshot> {
         // The pieces are chosen later, by the manifest.
         run: None,
         users_changed: backup.request.as_deref().and_then(UsersChanged::of_order),
+        auth_enabled: backup.auth_enabled,
         is_sound: backup.damaged.is_none(),
     })
 }

@@ -84,7 +84,7 @@ fn keeper(
         snapshots,
         keep,
         lock: None,
-        compacted: BTreeMap::new(),
+        manifests: BTreeMap::new(),
     };
     (keeper, orders)
 }

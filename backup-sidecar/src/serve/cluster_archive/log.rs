@@ -64,6 +64,7 @@ impl ClusterArchive {
             start: one.id.start(),
             committed: one.committed,
             is_sound: !self.candidate(one).is_damaged,
+            auth_enabled: false,
             is_read: one.is_read(now),
         };
         listed.iter().map(base).collect()

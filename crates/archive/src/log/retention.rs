@@ -41,6 +41,8 @@ pub struct Base {
     pub committed: Timestamp,
     /// False if it is known to be damaged: nothing can be restored from it.
     pub is_sound: bool,
+    /// Whether etcd's authentication is on in it.
+    pub auth_enabled: bool,
     /// Whether a client reads it, for instance to restore it with the log.
     pub is_read: bool,
 }
@@ -55,8 +57,14 @@ impl Base {
             start: listed.id.start(),
             committed: listed.committed,
             is_sound: manifest.is_some() && !Candidate::of(listed, committed).is_damaged,
+            auth_enabled: manifest.is_some_and(|read| read.manifest.auth_enabled),
             is_read: false,
         }
+    }
+
+    /// Whether `later` is the first backup with passwords. Revisions since then are refused from this one.
+    fn is_closed_by(&self, later: &Self) -> bool {
+        later.auth_enabled && !self.auth_enabled
     }
 
     /// Whether a backup must stay between these two. `time` is how long the log is kept.
@@ -115,7 +123,7 @@ pub fn first(bases: &[Base], border: Timestamp) -> Option<Base> {
 
 /// The backups that must stay as long as the log: its [`first`], or the oldest while all are younger than that; one for each
 /// stretch of [`LONGEST`] revisions, so that no restore reads more; and one for each quarter of the time, without which the
-/// log could never begin later, and would grow.
+/// log could never begin later, and would grow. The first one with passwords stays, too.
 pub fn needed(bases: &[Base], now: Timestamp, keep: SignedDuration) -> Vec<Base> {
     let border = now.checked_sub(keep).unwrap_or(Timestamp::MIN);
     let oldest =
@@ -129,6 +137,9 @@ pub fn needed(bases: &[Base], now: Timestamp, keep: SignedDuration) -> Vec<Base>
         let is_far = needed.last().is_some_and(|from| from.is_far(base, keep));
         if is_far && needed.last() != Some(&last) {
             needed.push(last);
+        }
+        if last.is_closed_by(base) {
+            needed.push(*base);
         }
         last = *base;
     }

@@ -78,6 +78,7 @@ impl From<&Manifest> for Snapshot {
             compact_revision: manifest.compact_revision,
             run: manifest.log.as_ref().map(|place| place.run),
             users_changed: manifest.request.as_deref().and_then(UsersChanged::of_order),
+            auth_enabled: manifest.auth_enabled,
             is_sound: true,
         }
     }

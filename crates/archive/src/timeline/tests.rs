@@ -14,6 +14,7 @@ fn snapshot(cluster: u64, minute: i64, compacted: u64, revision: u64) -> Snapsho
         compact_revision: compacted,
         run: None,
         users_changed: None,
+        auth_enabled: false,
         is_sound: true,
     }
 }

@@ -135,12 +135,15 @@ pub fn same(
         return BackupSelection::None(format!("of {}: {why}", description(query)));
     };
     let (id, last, time) = (&backup.id, backup.revision, backup.finish_time);
+    let missing = origin.up_to.filter(|up_to| *up_to > revision).map_or_else(String::new, |up_to| {
+        format!("; the changes up to revision {up_to} are missing, since the change log no longer has them")
+    });
     BackupSelection::One {
         backup: Box::new(reference(backup)),
         before: None,
         message: format!(
             "backup {id} (revision {last}, complete at {time}) of {}, with which this cluster \
-             began: it has not stored a backup of its own yet",
+             began: it has not stored a backup of its own yet{missing}",
             description(query)
         ),
         highest: highest(all),
@@ -391,7 +394,12 @@ mod tests {
             "an earlier cluster has used them"
         );
         assert_eq!(revision, Some(17), "it goes back to just the same data");
-        assert!(message.contains("with which this cluster began"), "{message}");
+        assert!(message.ends_with("a backup of its own yet"), "{message}");
+        let logged = LastRestoreStatus { up_to: Some(25), ..origin("b", "ab") };
+        assert!(matches!(
+            same(&query(BackupTarget::Latest), &logged, 20, &all()),
+            BackupSelection::One { message, .. } if message.contains("up to revision 25 are missing")
+        ));
         for gone in [origin("z", "ab"), origin("b", "cd")] {
             let choice = same(&query(BackupTarget::Latest), &gone, 17, &all());
             assert!(

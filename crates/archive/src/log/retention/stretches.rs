@@ -36,7 +36,7 @@ pub(super) fn find(runs: &[Run], bases: &[Base]) -> Vec<Stretch> {
             all.push(next);
             continue;
         };
-        if next.last > before.last {
+        if next.last > before.last || before.newest.is_closed_by(base) {
             // The log before it does not lead there.
             before.begins.push(*base);
         } else if before.begins.last().is_some_and(|from| from.is_far(base, time))

@@ -53,7 +53,15 @@ fn run(number: u32, minutes: std::ops::Range<u64>, continues: Option<(RunId, u64
 fn base(minute: u64, history: u64) -> Base {
     let (revision, compacted) = (minute * 10 + 3, minute.saturating_sub(history) * 10);
     let start = at(minute);
-    Base { revision, compacted, start, committed: start, is_sound: true, is_read: false }
+    Base {
+        revision,
+        compacted,
+        start,
+        committed: start,
+        is_sound: true,
+        auth_enabled: false,
+        is_read: false,
+    }
 }
 
 fn left(runs: &[Run], expired: &Expired) -> Vec<Run> {
@@ -149,6 +157,13 @@ fn a_backup_stays_for_each_stretch_that_a_restore_can_read() {
     // A young log begins with the oldest.
     assert_eq!(needed(&bases, at(120), HOUR * 9)[0], bases[0]);
     assert_eq!(needed(&[], at(120), HOUR), []);
+}
+
+#[test]
+fn the_first_backup_with_passwords_stays() {
+    let bases =
+        [10, 20, 30, 40].map(|minute| Base { auth_enabled: minute >= 30, ..base(minute, 0) });
+    assert_eq!(needed(&bases, at(50), HOUR * 24), [bases[0], bases[2]]);
 }
 
 /// Otherwise the oldest backup would be followed by nothing but the newest ones for ever, and the log could not be cut.

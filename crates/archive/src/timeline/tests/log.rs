@@ -97,11 +97,16 @@ fn the_log_leads_on_from_the_backup_before() {
 #[test]
 fn after_a_change_of_the_users_the_next_backup_comes_first() {
     let mut timeline = timeline(vec![run(1, &[(390, 800, "10:40:00")])], None);
-    for (changed, wanted, from) in [(650, 649, 400), (650, 650, 700), (500, 550, 400)] {
+    for (changed, wanted, from) in
+        [(650, 649, 400), (650, 650, 700), (500, 550, 400), (399, 650, 700)]
+    {
         let order = UsersChanged { revision: changed }.order(at("10:29:00"));
         timeline.snapshots[0].users_changed = UsersChanged::of_order(&order);
         assert_eq!(found(&timeline, Moment::Revision(wanted)).unwrap().0, from, "{wanted}");
     }
+    timeline.snapshots[1].auth_enabled = true;
+    let (from, ..) = found(&timeline, Moment::Revision(650)).unwrap();
+    assert_eq!(from, 400, "the next backup is without passwords");
 }
 
 /// A restore chooses a backup, and then asks that one alone for the time.
