@@ -13,6 +13,9 @@ image:
   # An etcd version such as 3.6.16, with or without v. Empty: the operator chooses one when the cluster is made, and
   # keeps it.
   tag: ""
+  # Such as sha256:…; then tag says which version that image has.
+  digest: ""
+  # Names of Secrets.
   pullSecrets: []
 
 auth:
@@ -34,7 +37,7 @@ persistence:
   size: 8Gi
   # Empty: the default class.
   storageClass: ""
-  # True: the volumes stay when the release is uninstalled. A new cluster of the same name then does not start before
+  # True: the volumes stay when the Cluster is deleted. A new cluster of the same name then does not start before
   # you have said what becomes of them; its message has the command.
   keep: true
 

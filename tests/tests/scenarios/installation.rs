@@ -126,7 +126,13 @@ async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_
         // A new installation takes over what the uninstallation left, without further flags.
         helm.run(&["install", "operator", &now, "--wait"], &operator("info")).await?;
         namespaced_operator::wait_ready(sandbox).await?;
-        helm.run(&["uninstall", "kv"], &Value::Null).await?;
+        helm.run(&["upgrade", "kv", &chart("etcd")?, "--reuse-values", "--wait"], &Value::Null)
+            .await?;
+        helm.run(&["uninstall", "kv", "--wait"], &Value::Null).await?;
+        sandbox.kubectl(&["get", "secret", "kv-etcd-root"], "").await?;
+        let stays = ["get", "etcd", &cluster, "-o=jsonpath={.metadata.deletionTimestamp}"];
+        ensure!(sandbox.kubectl(&stays, "").await?.is_empty(), "the cluster is being deleted");
+        sandbox.kubectl(&["delete", "etcd", &cluster], "").await?;
         volumes_stay(sandbox, &cluster).await
     })
     .await
@@ -224,7 +230,7 @@ async fn charts_with_any_values_make_what_kubernetes_accepts_or_say_what_to_writ
             (&etcd, and_placed(json!({
                 "fullnameOverride": "orders", "replicaCount": 5,
                 "image": {"registry": "mirror.example:5000", "repository": "etcd", "tag": "v3.6.16",
-                          "pullSecrets": [{"name": "pull"}]},
+                          "digest": digest, "pullSecrets": [{"name": "pull"}, "other"]},
                 "auth": {"client": {"secureTransport": true},
                          "rbac": {"create": true, "existingSecret": "root"}},
                 "persistence": {"size": "20Gi", "storageClass": "fast"},
@@ -242,6 +248,15 @@ async fn charts_with_any_values_make_what_kubernetes_accepts_or_say_what_to_writ
                          "--validate=strict", "--filename=-"];
             sandbox.kubectl(&check, &made).await.with_context(|| values.to_string())?;
         }
+        let parent = tempfile::tempdir()?;
+        let depends = json!({"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": [
+            {"name": "etcd", "version": "*", "repository": format!("file://{etcd}")}]});
+        std::fs::write(parent.path().join("Chart.yaml"), depends.to_string())?;
+        let parent = text(parent.path())?;
+        helm.run(&["dependency", "build", &parent], &Value::Null).await?;
+        let values = json!({"global": {"team": "shop"}, "etcd": {"replicaCount": 5}});
+        let made = helm.run(&["template", "shop", &parent], &values).await?;
+        ensure!(made.contains("name: shop-etcd") && made.contains("size: 5"), "{made}");
         for (values, sentence) in [
             (json!({"disasterRecovery": {"enabled": true}}), "absent; write backup"),
             (json!({"replicas": 3}), "'replicas' not allowed"),

@@ -11,6 +11,10 @@
 {{- /* Where a value has nothing to say, its field is left out: the operator has defaults of its own. */}}
 {{- define "etcd.spec" -}}
 {{- $pod := dict }}
+{{- $pullSecrets := list }}
+{{- range .Values.image.pullSecrets }}
+{{- $pullSecrets = append $pullSecrets (kindIs "string" . | ternary (dict "name" .) .) }}
+{{- end }}
 {{- range $field, $value := dict
   "resources" .Values.resources
   "nodeSelector" .Values.nodeSelector
@@ -20,18 +24,18 @@
   "priorityClassName" .Values.priorityClassName
   "annotations" .Values.podAnnotations
   "labels" .Values.podLabels
-  "imagePullSecrets" .Values.image.pullSecrets
+  "imagePullSecrets" $pullSecrets
   "etcdEnv" .Values.extraEnvVars }}
 {{- if $value }}{{ $_ := set $pod $field $value }}{{ end }}
 {{- end }}
 {{- $spec := dict "size" .Values.replicaCount "repository" (printf "%s/%s" .Values.image.registry .Values.image.repository) }}
+{{- with .Values.image.digest }}{{ $_ := set $spec "repository" (printf "%s@%s" $spec.repository .) }}{{ end }}
 {{- with .Values.image.tag }}{{ $_ := set $spec "version" (trimPrefix "v" .) }}{{ end }}
 {{- with $pod }}{{ $_ := set $spec "pod" . }}{{ end }}
 {{- with .Values.backup }}{{ $_ := set $spec "backup" . }}{{ end }}
-{{- if .Values.auth.client.secureTransport }}
-{{- $_ := set $spec "TLS" (dict "auto" dict) }}
-{{- else if .Values.auth.rbac.create }}
-{{- $_ := set $spec "auth" (dict "rootSecret" (include "etcd.rootSecret" .)) }}
+{{- if .Values.auth.client.secureTransport }}{{ $_ := set $spec "TLS" (dict "auto" dict) }}{{ end }}
+{{- if .Values.auth.rbac.create }}
+{{- $_ := set $spec "auth" (dict "enabled" true "rootSecret" (include "etcd.rootSecret" .)) }}
 {{- end }}
 {{- with .Values.persistence }}
 {{- if .enabled }}
