@@ -12,6 +12,8 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/test.yaml
+    with:
+      all: true
   release:
     needs: test
     runs-on: ubuntu-24.04
@@ -48,15 +50,15 @@ jobs:
       - name: Build and push the image
         run: |
           docker buildx build --file Containerfile --platform linux/amd64,linux/arm64 --provenance=mode=max \
-            --tag "$IMAGE:$VERSION" --metadata-file image.json --push .
-          echo "DIGEST=$(jq --raw-output '."containerimage.digest"' image.json)" >>"$GITHUB_ENV"
+            --tag "$IMAGE:$VERSION" --metadata-file "$RUNNER_TEMP/image.json" --push .
+          echo "DIGEST=$(jq --raw-output '."containerimage.digest"' "$RUNNER_TEMP/image.json")" >>"$GITHUB_ENV"
 
       - name: Take the programs out of it
         run: |
-          docker buildx build --file Containerfile --platform linux/amd64,linux/arm64 --target programs --output type=local,dest=programs .
+          docker buildx build --file Containerfile --platform linux/amd64,linux/arm64 --target programs --output "type=local,dest=$RUNNER_TEMP/programs" .
           for arch in amd64 arm64; do
             tar --create --gzip --file "dist/etcd-operator-$VERSION-linux-$arch.tar.gz" \
-              --directory "programs/linux_$arch/usr/local/bin" etcd-operator etcd-backup-sidecar etcd-restore-init
+              --directory "$RUNNER_TEMP/programs/linux_$arch/usr/local/bin" etcd-operator etcd-backup-sidecar etcd-restore-init
           done
 
       - name: Write install.yaml and push the charts
@@ -70,6 +72,7 @@ jobs:
           for chart in etcd-operator etcd; do
             helm package "deploy/charts/$chart" --destination dist
             helm push "dist/$chart-$VERSION.tgz" "oci://$CHARTS"
+            cosign sign --yes "$CHARTS/$chart:$VERSION"
           done
 
       - name: List what is in it, and sign

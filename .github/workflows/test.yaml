@@ -5,19 +5,27 @@ on:
   push:
     branches: [main]
   workflow_call:
+    inputs:
+      all:
+        description: Run cargo xtask test --all
+        type: boolean
+        default: false
 permissions:
   contents: read
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: ${{ inputs.all && 300 || 120 }}
     container:
       # Debian with rustup and a C compiler.
       image: docker.io/library/rust:1.95-bookworm
       # The tests run a Kubernetes, with containers and network namespaces of its own.
-      options: --privileged --cgroupns=host
+      # Their files need a volume: an overlay cannot be mounted on that of this container.
+      options: --privileged --cgroupns=host --volume /var/lib/etcd-operator-kube --volume /var/lib/containers
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # --all builds the first release
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
@@ -27,4 +35,4 @@ jobs:
         with:
           path: ~/.cache/etcd-operator/programs
           key: programs-${{ hashFiles('tests/programs/**', 'tests/src/localkube/programs.rs') }}
-      - run: cargo xtask test
+      - run: cargo xtask test ${{ inputs.all && '--all' || '' }}

@@ -83,14 +83,24 @@ pub(crate) fn programs_folder(profile: Profile) -> Result<PathBuf> {
     }))
 }
 
+/// How long it takes on two cores to compile the programs: seconds if they were compiled before.
+pub(crate) fn expected(profile: Profile) -> Result<Duration> {
+    let folder = programs_folder(profile)?;
+    Ok(match profile {
+        _ if PROGRAMS.iter().all(|name| folder.join(name).is_file()) => Duration::from_secs(10),
+        Profile::Dev => Duration::from_secs(100),
+        Profile::Release => Duration::from_mins(10),
+    })
+}
+
 async fn build(profile: Profile, progress: &Progress) -> Result<()> {
     let mut cargo = cargo_build(profile);
     cargo.args(PROGRAMS.iter().flat_map(|name| ["--bin", name]));
-    let (name, expected) = match profile {
-        Profile::Dev => ("compile the programs", Duration::from_secs(100)),
-        Profile::Release => ("compile the programs for release", Duration::from_mins(13)),
+    let name = match profile {
+        Profile::Dev => "compile the programs",
+        Profile::Release => "compile the programs for release",
     };
-    progress.step(name, expected, command::run(&mut cargo, BUILD_LIMIT)).await?;
+    progress.step(name, expected(profile)?, command::run(&mut cargo, BUILD_LIMIT)).await?;
     Ok(())
 }
 

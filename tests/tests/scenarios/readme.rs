@@ -6,6 +6,7 @@ use tests::scenario::Sandbox;
 use crate::shell::{Shell, commands};
 
 const README: &str = include_str!("../../../README.md");
+const INSTALL: &str = include_str!("../../../deploy/install.yaml");
 
 /// Lines that build images or clusters are left out. The shared operator is deployed already, so its manifests
 /// are only checked.
@@ -19,7 +20,11 @@ async fn a_first_cluster_comes_up_by_the_lines_of_the_readme() -> Result<()> {
         for line in lines {
             let builds = ["docker ", "kind "].iter().any(|word| line.starts_with(word));
             let apply = "kubectl apply --server-side -f";
-            if !builds {
+            if builds {
+                let image = line.split(' ').find(|word| word.contains("etcd-operator:"));
+                let named = format!("image: {}\n", image.context("no image is named")?);
+                ensure!(INSTALL.contains(&named), "install.yaml has another image than {line}");
+            } else {
                 let check = format!("{apply} - --dry-run=server --force-conflicts <");
                 sandbox.say(line);
                 output = shell.run(&line.replace(apply, &check)).await.context(line.to_owned())?;

@@ -77,7 +77,7 @@ async fn prepare(
         tokio::try_join!(crate::images::make(Profile::Dev), programs)?;
         Ok("one image with three static programs".to_owned())
     };
-    let expected = programs::expected(Etcd::Default)? + Duration::from_secs(5);
+    let expected = programs::expected(Etcd::Default)? + crate::images::expected(Profile::Dev)?;
     Box::pin(report.step(progress, "build the images", expected, images)).await?;
     if matches!(backups, Backups::Local) {
         crate::test::tools::seaweedfs(progress).await?;
