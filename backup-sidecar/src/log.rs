@@ -3,7 +3,7 @@
 //! ```text
 //! watcher: watch and marks ──> packer: pieces ──> queue: memory, disk ──> shipper: four puts ──> store
 //!    always reads                8 MiB at most       16 MiB, 1 GiB                                ^
-//!                                                     keeper: merges, deletes, finds holes ───────┘
+//!                                                     maintenance: merges, deletes, finds holes ───────┘
 //! ```
 //!
 //! Each stage is a task. The watch is always read to its end, so that etcd never waits for the store. `archive::log`
@@ -12,8 +12,8 @@
 mod begin;
 mod command;
 mod follow;
-mod keeper;
 mod leases;
+mod maintenance;
 mod members;
 mod merge;
 mod pack;
@@ -39,8 +39,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{cluster_info::ClusterInfoSource, config::Members, metrics::LogMetrics};
 
-use keeper::Keeper;
 use leases::Leases;
+use maintenance::Maintenance;
 use pack::{Event, Packer};
 use queue::Queue;
 use ship::Shipper;
@@ -143,7 +143,7 @@ impl Work {
             queue: queue.clone(),
             state: state.clone(),
         };
-        let keeper = Keeper {
+        let maintenance = Maintenance {
             store: store.clone(),
             archive: archive.clone(),
             state: state.clone(),
@@ -184,7 +184,7 @@ impl Work {
             }
         });
         stages.spawn(shipper.run(items));
-        stages.spawn(keeper.run());
+        stages.spawn(maintenance.run());
         stages.spawn(main.run());
         tokio::select! {
             _ = stages.join_next() => {}

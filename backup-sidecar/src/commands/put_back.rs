@@ -46,7 +46,7 @@ async fn put_back(
     is_meant: bool,
     is_json: bool,
 ) -> anyhow::Result<Done> {
-    // Anew, for a member forgets a user's token after some minutes.
+    // A new login, since a member forgets a user's token after some minutes.
     let client = choose(&find(members).await?, state)?;
     let (differences, revision) =
         (difference::find(state, &client, prefix).await?, state.found.revision);

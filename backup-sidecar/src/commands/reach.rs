@@ -13,7 +13,7 @@ use super::OpenStore;
 /// Logs that are listed concurrently.
 const CONCURRENT_LISTS: usize = 16;
 
-/// Looks at the log of each archive that has one of these backups. Archives without a log are left out.
+/// Lists the log of each archive that has one of these backups. Archives without a log are left out.
 pub(super) async fn find(
     opened: &OpenStore,
     backups: impl IntoIterator<Item = (ArchivePath, Base)>,

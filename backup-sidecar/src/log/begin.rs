@@ -15,7 +15,7 @@ pub(super) struct Written {
     pub(super) raft_index: u64,
 }
 
-/// What a linearizable read tells.
+/// The answer to a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Present {
     pub(super) revision: u64,
@@ -25,7 +25,7 @@ pub(super) struct Present {
 
 /// Why a run cannot go on from what was written. It begins with the present, and a backup closes the gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Anew {
+pub(super) enum RestartReason {
     #[error("there is no change log yet")]
     First,
     #[error("etcd has another cluster ID than before")]
@@ -44,7 +44,7 @@ pub(super) enum Anew {
     Missing,
 }
 
-impl Anew {
+impl RestartReason {
     /// A fixed word for metrics.
     pub(super) fn reason(self) -> &'static str {
         match self {
@@ -59,7 +59,7 @@ impl Anew {
         }
     }
 
-    /// Whether etcd may write faster than a watch can follow. Then the log begins anew from time to time only.
+    /// Whether etcd may write faster than a watch can follow. Then the log restarts from time to time only.
     pub(super) fn is_overload(self) -> bool {
         matches!(self, Self::TooFar | Self::TooLarge)
     }
@@ -77,14 +77,17 @@ impl Anew {
 }
 
 /// Whether a watch may go on from what was written. What comes again must still be compared.
-pub(super) fn begin(written: Option<&Written>, present: &Present) -> Result<Written, Anew> {
-    let written = written.ok_or(Anew::First)?;
+pub(super) fn begin(
+    written: Option<&Written>,
+    present: &Present,
+) -> Result<Written, RestartReason> {
+    let written = written.ok_or(RestartReason::First)?;
     if present.cluster != written.cluster {
-        Err(Anew::OtherCluster)
+        Err(RestartReason::OtherCluster)
     } else if present.revision < written.end.revision || present.raft_index < written.raft_index {
-        Err(Anew::WentBack)
+        Err(RestartReason::WentBack)
     } else if present.revision - written.before.revision > MAX_BEHIND {
-        Err(Anew::TooFar)
+        Err(RestartReason::TooFar)
     } else {
         Ok(*written)
     }
@@ -106,29 +109,29 @@ mod tests {
             (present(100, 7, 500), None),
             (present(101, 7, 501), None),
             (present(10_090, 7, 20_000), None),
-            (present(10_091, 7, 20_000), Some(Anew::TooFar)),
-            (present(99, 7, 600), Some(Anew::WentBack)),
-            (present(100, 7, 499), Some(Anew::WentBack)),
-            (present(101, 8, 501), Some(Anew::OtherCluster)),
-            (present(1, 8, 1), Some(Anew::OtherCluster)),
+            (present(10_091, 7, 20_000), Some(RestartReason::TooFar)),
+            (present(99, 7, 600), Some(RestartReason::WentBack)),
+            (present(100, 7, 499), Some(RestartReason::WentBack)),
+            (present(101, 8, 501), Some(RestartReason::OtherCluster)),
+            (present(1, 8, 1), Some(RestartReason::OtherCluster)),
         ] {
             let begun = begin(Some(&written), &present);
             assert_eq!(begun.err(), expected, "{present:?}");
-            assert_eq!(begin(None, &present), Err(Anew::First));
+            assert_eq!(begin(None, &present), Err(RestartReason::First));
         }
     }
 
     #[test]
     fn only_a_watch_that_has_failed_is_opened_again_at_the_same_place() {
         let failed = WatchEnd::Failed(etcd::Error::NoLeader);
-        assert_eq!(Anew::after(&failed), None);
-        for (end, anew) in [
-            (WatchEnd::Compacted { oldest: 5 }, Anew::Compacted),
-            (WatchEnd::Behind { behind: 20_000 }, Anew::TooFar),
-            (WatchEnd::TooLarge, Anew::TooLarge),
-            (WatchEnd::Missing { expected: 5, came: 7 }, Anew::Missing),
+        assert_eq!(RestartReason::after(&failed), None);
+        for (end, restart) in [
+            (WatchEnd::Compacted { oldest: 5 }, RestartReason::Compacted),
+            (WatchEnd::Behind { behind: 20_000 }, RestartReason::TooFar),
+            (WatchEnd::TooLarge, RestartReason::TooLarge),
+            (WatchEnd::Missing { expected: 5, came: 7 }, RestartReason::Missing),
         ] {
-            assert_eq!(Anew::after(&end), Some(anew));
+            assert_eq!(RestartReason::after(&end), Some(restart));
         }
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout};
 
 use super::{
-    begin::{Anew, Written},
+    begin::{RestartReason, Written},
     leases::Leases,
     pack::Event,
 };
@@ -30,10 +30,10 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) enum End {
     /// It does not answer a mark; its watch is still open.
-    Silent(Error),
+    Unreachable(Error),
     /// Its watch has ended or brings nothing.
     Watch(WatchEnd),
-    /// Nobody takes the changes.
+    /// The packer has ended.
     Closed,
 }
 
@@ -63,7 +63,7 @@ impl Follower {
     pub(super) async fn go_on(
         client: MemberClient,
         written: Written,
-    ) -> Result<Result<Self, Anew>, WatchEnd> {
+    ) -> Result<Result<Self, RestartReason>, WatchEnd> {
         let mut at = written.before;
         let mut watch = client.watch(at.revision.saturating_add(1)).await?;
         let mut ahead = Vec::new();
@@ -76,13 +76,13 @@ impl Follower {
                     continue;
                 }
                 let Some(next) = at.after(&change(&revision)) else {
-                    return Ok(Err(Anew::Missing));
+                    return Ok(Err(RestartReason::Missing));
                 };
                 at = next;
             }
         }
         if at != written.end {
-            return Ok(Err(Anew::OtherChanges));
+            return Ok(Err(RestartReason::OtherChanges));
         }
         Ok(Ok(Self::new(client, watch, ahead, written)))
     }
@@ -94,7 +94,7 @@ impl Follower {
         Self { client, watch, ahead, written, marks, answered, asking, interval }
     }
 
-    /// Follows until the member does not answer or the watch ends. After [`End::Silent`] it may be called again.
+    /// Follows until the member does not answer or the watch ends. After [`End::Unreachable`] it may be called again.
     pub(super) async fn run(&mut self, events: &mpsc::Sender<Event>, leases: &mut Leases) -> End {
         let Err(end) = self.follow(events, leases).await;
         end
@@ -106,27 +106,27 @@ impl Follower {
         leases: &mut Leases,
     ) -> Result<Infallible, End> {
         let ahead = std::mem::take(&mut self.ahead);
-        self.hand_on(ahead, events, leases).await?;
+        self.forward(ahead, events, leases).await?;
         loop {
             tokio::select! {
                 revisions = self.watch.next() => {
-                    self.hand_on(revisions.map_err(End::Watch)?, events, leases).await?;
+                    self.forward(revisions.map_err(End::Watch)?, events, leases).await?;
                 }
                 _ = self.interval.tick(), if self.asking.is_none() => {
                     self.asking = Some(mark(self.client.clone()).boxed());
                 }
                 answer = answer(&mut self.asking) => {
                     self.asking = None;
-                    let mark = answer.map_err(End::Silent)?;
+                    let mark = answer.map_err(End::Unreachable)?;
                     self.answered = Instant::now();
                     self.marks.push_back((mark, self.answered));
                 }
             }
-            self.hand_on_marks(events).await?;
+            self.forward_marks(events).await?;
         }
     }
 
-    async fn hand_on(
+    async fn forward(
         &mut self,
         revisions: Vec<Revision>,
         events: &mpsc::Sender<Event>,
@@ -150,7 +150,7 @@ impl Follower {
     }
 
     /// A mark stands behind the changes up to its revision. If these do not come, the watch has lost them.
-    async fn hand_on_marks(&mut self, events: &mpsc::Sender<Event>) -> Result<(), End> {
+    async fn forward_marks(&mut self, events: &mpsc::Sender<Event>) -> Result<(), End> {
         while let Some((mark, came)) = self.marks.front().copied() {
             if mark.revision > self.written.end.revision {
                 let late = || Error::Timeout(format!("revision {} does not come", mark.revision));

@@ -75,7 +75,7 @@ async fn answer(
             Ok(Some(ttl)) => drop(events.send(Event::Lease(Lease { id, ttl })).await),
             // It came and went within a moment.
             Ok(None) => {}
-            Err(error) => tracing::debug!("etcd does not tell the time of lease {id:x}: {error}"),
+            Err(error) => tracing::debug!("the time of lease {id:x} cannot be read: {error}"),
         }
         asked.0.fetch_sub(1, Ordering::Relaxed);
         sleep(PAUSE).await;

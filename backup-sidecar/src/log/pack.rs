@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{
     leases::Asked,
-    queue::{Parcel, Queue, Run},
+    queue::{Queue, QueuedPiece, Run},
 };
 
 /// A piece is closed when it has so many bytes, before compression.
@@ -32,7 +32,7 @@ pub(super) enum Event {
     Mark(Mark),
     Lease(Lease),
     Auth(Auth),
-    /// Store what has come, and tell the last revision in the store.
+    /// Store what has come, and answer with the last revision in the store.
     Flush(oneshot::Sender<u64>),
 }
 
@@ -84,7 +84,7 @@ impl Open {
     }
 
     /// Whether it says more than the piece before.
-    fn is_worth_it(&self) -> bool {
+    fn has_news(&self) -> bool {
         self.writer.has_changes() || self.time.as_second() > self.last.as_second()
     }
 }
@@ -167,7 +167,7 @@ impl Packer {
     /// Hands the piece to the queue and begins the next one. Never waits for the store.
     async fn close(&self, open: &mut Option<Open>) -> archive::log::Result<()> {
         let Some(closed) = open.take() else { return Ok(()) };
-        if !closed.is_worth_it() {
+        if !closed.has_news() {
             let begun = Instant::now();
             *open = Some(Open { begun, ..closed });
             return Ok(());
@@ -178,7 +178,7 @@ impl Packer {
         let idle = if marked == Some(piece.end.revision) { IDLE } else { IDLE.min(self.pace) };
         *open = Some(Open::new(run.clone(), piece.end, time, idle));
         let bytes = compress(piece.raw).await?;
-        self.queue.push(Parcel { run, name: piece.name, until: time, bytes }).await;
+        self.queue.push(QueuedPiece { run, name: piece.name, until: time, bytes }).await;
         Ok(())
     }
 }

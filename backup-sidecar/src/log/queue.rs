@@ -33,7 +33,7 @@ pub(super) struct Run {
 
 /// A compressed piece.
 #[derive(Debug)]
-pub(super) struct Parcel {
+pub(super) struct QueuedPiece {
     pub(super) run: Arc<Run>,
     pub(super) name: PieceName,
     /// The time of its last mark.
@@ -45,10 +45,10 @@ pub(super) struct Parcel {
 pub(super) enum Item {
     /// A run begins.
     Begin(Arc<Run>),
-    Piece(Parcel),
+    Piece(QueuedPiece),
     /// A piece whose bytes are in this file.
-    Spilled(Parcel, PathBuf),
-    /// Tells the last revision in the store once all before it is there.
+    Spilled(QueuedPiece, PathBuf),
+    /// Answers with the last revision in the store once all before it is there.
     Flush(oneshot::Sender<u64>),
 }
 
@@ -82,28 +82,28 @@ impl Queue {
     }
 
     /// Takes a piece, also if the queue is full. The watch is closed when [`Self::full`] returns.
-    pub(super) async fn push(&self, parcel: Parcel) {
-        let length = length(&parcel.bytes);
+    pub(super) async fn push(&self, piece: QueuedPiece) {
+        let length = length(&piece.bytes);
         let is_over = self.waiting.borrow().memory.saturating_add(length) > self.limits.memory;
         let file = match &self.folder {
-            Some(folder) if is_over => self.spill(folder.clone(), &parcel).await,
+            Some(folder) if is_over => self.spill(folder.clone(), &piece).await,
             _ => None,
         };
         let item = if let Some(file) = file {
             self.count(|waiting| waiting.disk = waiting.disk.saturating_add(length));
-            Item::Spilled(Parcel { bytes: Bytes::new(), ..parcel }, file)
+            Item::Spilled(QueuedPiece { bytes: Bytes::new(), ..piece }, file)
         } else {
             self.count(|waiting| waiting.memory = waiting.memory.saturating_add(length));
-            Item::Piece(parcel)
+            Item::Piece(piece)
         };
         // It fails only when the process ends.
         drop(self.items.send(item));
     }
 
     /// Writes the bytes into a file. It need not be durable: after a crash the next run begins where the store's log ends.
-    async fn spill(&self, folder: PathBuf, parcel: &Parcel) -> Option<PathBuf> {
-        let file = folder.join(format!("{}-{}", parcel.run.info.run, parcel.name));
-        match tokio::fs::write(&file, &parcel.bytes).await {
+    async fn spill(&self, folder: PathBuf, piece: &QueuedPiece) -> Option<PathBuf> {
+        let file = folder.join(format!("{}-{}", piece.run.info.run, piece.name));
+        match tokio::fs::write(&file, &piece.bytes).await {
             Ok(()) => Some(file),
             Err(error) => {
                 let file = file.display();

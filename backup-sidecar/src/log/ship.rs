@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use super::{
-    queue::{Item, Parcel, Queue, Run, length},
+    queue::{Item, Queue, QueuedPiece, Run, length},
     state::State,
 };
 
@@ -89,14 +89,14 @@ impl Shipper {
             sleep(pause.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
             pause = LONGEST_PAUSE.min(pause * 2);
         };
-        let (Parcel { run, name, until, .. }, is_on_disk) = match item {
+        let (QueuedPiece { run, name, until, .. }, is_on_disk) = match item {
             Item::Begin(_) => return Shipped::Run,
             Item::Flush(reply) => return Shipped::Flush(reply),
-            Item::Piece(parcel) => (parcel, false),
-            Item::Spilled(parcel, file) => {
+            Item::Piece(piece) => (piece, false),
+            Item::Spilled(piece, file) => {
                 // A file that stays takes room only.
                 drop(tokio::fs::remove_file(file).await);
-                (parcel, true)
+                (piece, true)
             }
         };
         Shipped::Piece { run: run.info.run, revision: name.last, until, bytes, is_on_disk }
@@ -117,8 +117,8 @@ impl Shipper {
         match item {
             Item::Begin(run) => self.begin(run).await.map(|()| 0),
             Item::Flush(_) => Ok(0),
-            Item::Piece(parcel) => self.put(parcel, None).await,
-            Item::Spilled(parcel, file) => self.put(parcel, Some(file)).await,
+            Item::Piece(piece) => self.put(piece, None).await,
+            Item::Spilled(piece, file) => self.put(piece, Some(file)).await,
         }
     }
 
@@ -132,8 +132,8 @@ impl Shipper {
     }
 
     /// Gives the number of bytes.
-    async fn put(&self, parcel: &Parcel, file: Option<&PathBuf>) -> archive::Result<u64> {
-        let Parcel { run, name, bytes, .. } = parcel;
+    async fn put(&self, piece: &QueuedPiece, file: Option<&PathBuf>) -> archive::Result<u64> {
+        let QueuedPiece { run, name, bytes, .. } = piece;
         self.begin(run).await?;
         let bytes = match file {
             Some(file) => tokio::fs::read(file).await.map(Bytes::from).map_err(|error| {
@@ -145,7 +145,7 @@ impl Shipper {
         let key = run.info.run.piece(&self.archive, name)?;
         let length = length(&bytes);
         if self.store.put_if_absent(&key, bytes, None).await? == Put::AlreadyThere {
-            // Nobody else has this run's name, so it can only be a piece of the same changes.
+            // No other writer has this run's name, so it can only be a piece of the same changes.
             tracing::warn!(%key, "the piece is in the store already, with other bytes");
         }
         Ok(length)

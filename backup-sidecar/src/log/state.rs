@@ -66,7 +66,7 @@ impl From<&Hole> for HoleStatus {
 pub(crate) struct State {
     status: Arc<Mutex<LogStatus>>,
     /// A run has begun that goes on from nothing.
-    anew: Arc<Notify>,
+    restart: Arc<Notify>,
     metrics: LogMetrics,
 }
 
@@ -115,12 +115,12 @@ impl State {
     }
 
     /// A backup is being taken from which a new run goes on.
-    pub(super) fn begin_anew(&self) {
-        self.anew.notify_one();
+    pub(super) fn restart(&self) {
+        self.restart.notify_one();
     }
 
-    pub(super) async fn begun_anew(&self) {
-        self.anew.notified().await;
+    pub(super) async fn restarted(&self) {
+        self.restart.notified().await;
     }
 
     /// A run could not go on, or a watch had to be opened elsewhere.

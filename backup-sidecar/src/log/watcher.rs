@@ -1,4 +1,4 @@
-//! Keeps one member watched: chooses it, goes on where the log ended, and takes another one when it is silent.
+//! Keeps one member watched: chooses it, goes on where the log ended, and takes another one when it is unreachable.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
-    begin::{Anew, Present, Written, begin},
+    begin::{Present, RestartReason, Written, begin},
     follow::{End, Follower, begin_at},
     leases::Leases,
     members::{find, first_to_answer, keep_signed_in, present},
@@ -53,13 +53,13 @@ pub(super) struct Watcher {
     pub(super) queue: Queue,
     pub(super) snapshots: Snapshots,
     pub(super) state: State,
-    /// Tells which member is being watched.
+    /// The member that is being watched.
     pub(super) watched: watch::Sender<Option<MemberClient>>,
     /// Where the log ends, and in which run.
     pub(super) end: Option<(RunId, Written)>,
     /// The run of this process, once it has one.
     pub(super) run: Option<RunId>,
-    /// When the log last began anew because etcd was too fast.
+    /// When the log last restarted because etcd was too fast.
     pub(super) overload: Option<Instant>,
 }
 
@@ -81,7 +81,7 @@ enum Interruption {
 }
 
 impl Watcher {
-    /// Returns when nobody takes the changes any more.
+    /// Returns when the packer has ended.
     pub(super) async fn run(mut self) {
         let mut pause = FIRST_PAUSE;
         loop {
@@ -148,7 +148,7 @@ impl Watcher {
             let (why, is_silent) = match end {
                 None => return Err(Interruption::Full),
                 Some(End::Closed) => return Err(Interruption::Closed),
-                Some(End::Silent(error)) => (WatchEnd::Failed(error), true),
+                Some(End::Unreachable(error)) => (WatchEnd::Failed(error), true),
                 Some(End::Watch(end)) => (end, false),
             };
             if let Some(other) = first_to_answer(members, chosen).await {
@@ -160,7 +160,7 @@ impl Watcher {
                 );
                 return Ok(other.clone());
             }
-            // As a rule nothing is acknowledged while nobody answers. But the members may be others by now.
+            // As a rule nothing is acknowledged while no member answers. But the members may be others by now.
             let has_expired = matches!(why, WatchEnd::Failed(Error::AuthRequired(_)));
             if !is_silent || has_expired || follower.answered.elapsed() > SILENCE {
                 return Err(why.into());
@@ -168,19 +168,19 @@ impl Watcher {
         }
     }
 
-    /// Opens a watch that goes on from the end of the log, or begins anew.
+    /// Opens a watch that goes on from the end of the log, or restarts.
     async fn open(&mut self, client: &MemberClient) -> Result<Follower, Interruption> {
         let present = present(client).await?;
         let begun = begin(self.end.as_ref().map(|(_, written)| written), &present);
-        let anew = match begun {
+        let restart = match begun {
             Ok(written) => match Follower::go_on(client.clone(), written).await {
                 Ok(Ok(follower)) => return Box::pin(self.go_on(follower, &present)).await,
-                Ok(Err(anew)) => anew,
-                Err(end) => Anew::after(&end).ok_or(end)?,
+                Ok(Err(restart)) => restart,
+                Err(end) => RestartReason::after(&end).ok_or(end)?,
             },
-            Err(anew) => anew,
+            Err(restart) => restart,
         };
-        self.begin_anew(client, anew).await
+        self.restart(client, restart).await
     }
 
     /// A new process writes a new run, which goes on from the earlier one.
@@ -199,10 +199,10 @@ impl Watcher {
         Ok(follower)
     }
 
-    async fn begin_anew(
+    async fn restart(
         &mut self,
         client: &MemberClient,
-        why: Anew,
+        why: RestartReason,
     ) -> Result<Follower, Interruption> {
         if why.is_overload() {
             if let Some(last) = self.overload {
@@ -216,9 +216,9 @@ impl Watcher {
         let follower = Follower::begin(client.clone(), written).await?;
         self.begin_run(run, &written, None).await?;
         self.end = Some((run, written));
-        self.state.begin_anew();
-        if why != Anew::First {
-            tracing::warn!("the change log begins anew, and a backup is taken: {why}");
+        self.state.restart();
+        if why != RestartReason::First {
+            tracing::warn!("the change log restarts, and a backup is taken: {why}");
             self.state.broke(why.reason());
         }
         self.snapshots.ask(run);

@@ -39,7 +39,7 @@ impl LogMetrics {
         registry.register_with_unit("log_waiting", help, bytes(), self.waiting.clone());
         let help = "Bytes of the change log that were stored";
         registry.register_with_unit("log_stored", help, bytes(), self.stored.clone());
-        let help = "How often another member was watched or the log began anew, by reason";
+        let help = "How often another member was watched or the log restarted, by reason";
         registry.register("log_breaks", help, self.breaks.clone());
     }
 

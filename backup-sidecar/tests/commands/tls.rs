@@ -89,8 +89,8 @@ async fn etcdctls_flags_lead_to_an_etcd_that_asks_for_a_certificate() {
     assert_eq!(archive.ids().await.len(), 1);
     assert_eq!(archive.run(&["verify", "--all"]).await.code, Some(0));
 
-    let stranger = Files::new();
-    once(&[stranger.flag("--cacert", "ca.crt"), cert, key]).await.fails(1);
+    let untrusted = Files::new();
+    once(&[untrusted.flag("--cacert", "ca.crt"), cert, key]).await.fails(1);
     once(&[cacert]).await.fails(1);
     assert_eq!(archive.ids().await.len(), 1);
 }

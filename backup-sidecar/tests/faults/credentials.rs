@@ -26,7 +26,7 @@ async fn a_bucket_that_was_removed_is_named_with_what_to_do() {
     let run = Run::of(once.env("ETCD_BACKUP_STORE", proxy.url("plums")).spawn().unwrap()).await;
     let sentence = run.fails(1);
     assert!(sentence.contains("the bucket plums does not exist; create it"), "{sentence}");
-    assert!(!server.has_bucket("plums"), "it was made anew");
+    assert!(!server.has_bucket("plums"), "it was created again");
     for words in [&["list"][..], &["verify", "--all"], &["prune", "--keep-last", "1"]] {
         let run = archive.run(words).await;
         assert!(run.fails(1).contains("the bucket plums does not exist"), "{words:?}");

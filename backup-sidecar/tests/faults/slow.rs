@@ -14,13 +14,13 @@ async fn a_slow_store_gets_its_backup_however_long_it_takes() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
     // At 1 KiB/s a database of some kilobytes, and a larger one on a line that is faster, whose
-    // patience is shorter than the whole.
-    for (pace, megabytes, patience, at_least) in [(1 << 10, 0, 60, 2), (768 << 10, 8, 10, 10)] {
+    // timeout is shorter than the whole.
+    for (pace, megabytes, timeout, at_least) in [(1 << 10, 0, 60, 2), (768 << 10, 8, 10, 10)] {
         fill(&cluster, megabytes).await;
         let proxy = Proxy::start(&server, move |_| Deed::Slow(pace));
         let mut once = archive.once(&cluster, &["--json"]);
         once.env("ETCD_BACKUP_STORE", proxy.url("plums"));
-        once.env("ETCD_BACKUP_PATIENCE", format!("{patience}s"));
+        once.env("ETCD_BACKUP_PATIENCE", format!("{timeout}s"));
         let start = Instant::now();
 
         let run = Run::of(once.spawn().unwrap()).await;

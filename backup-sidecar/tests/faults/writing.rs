@@ -25,9 +25,9 @@ impl Place {
         Self { cluster, server, archive }
     }
 
-    fn once_through(&self, proxy: &Proxy, patience: &str) -> Child {
+    fn once_through(&self, proxy: &Proxy, timeout: &str) -> Child {
         let mut once = self.archive.once(&self.cluster, &["--json"]);
-        once.env("ETCD_BACKUP_STORE", proxy.url(BUCKET)).env("ETCD_BACKUP_PATIENCE", patience);
+        once.env("ETCD_BACKUP_STORE", proxy.url(BUCKET)).env("ETCD_BACKUP_PATIENCE", timeout);
         once.spawn().unwrap()
     }
 

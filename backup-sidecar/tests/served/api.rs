@@ -116,8 +116,8 @@ async fn who_shows_no_certificate_of_the_authority_gets_no_answer_and_the_client
     let archive = Archive::in_a_folder();
     let site = Site::of(&cluster, &archive, HOUR, 0);
     let _running = site.start(&archive, &[]).await;
-    let stranger = Authority::new();
-    for own in [None, Some(&stranger)] {
+    let untrusted = Authority::new();
+    for own in [None, Some(&untrusted)] {
         let answer = site.ask_as(&site.authority.trusted_by(own)).await;
         assert!(answer.is_err(), "{answer:?}");
     }

@@ -37,7 +37,7 @@ pub use refusal::Refusal;
 pub use source::{Source, StoredLog};
 pub use users::OtherUsers;
 
-/// A log that is written has a mark each minute at least, also while nobody writes into etcd.
+/// A log that is written has a mark each minute at least, also while no client writes into etcd.
 const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
 
 /// Everything that may lead to a moment.

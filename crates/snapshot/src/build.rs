@@ -1,4 +1,4 @@
-//! Writes databases of etcd, and makes one anew as it was at a revision.
+//! Writes databases of etcd, and rebuilds one as it was at a revision.
 //!
 //! ```text
 //! snapshot ─> its rows up to the revision ─┐

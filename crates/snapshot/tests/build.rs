@@ -1,4 +1,4 @@
-//! Databases that are written anew: random trees and histories, with and without a change log.
+//! Databases that are rebuilt: random trees and histories, with and without a change log.
 
 #![allow(
     clippy::unwrap_used,

@@ -181,7 +181,7 @@ pub fn problems(
     if let Some(message) = pending(current) {
         return problem(reason::VOLUME_PENDING, message);
     }
-    if let Some(message) = unkept(cluster, current) {
+    if let Some(message) = not_kept(cluster, current) {
         return problem(reason::VOLUME_NOT_KEPT, message);
     }
     let wanted = cluster.storage.as_ref().and_then(size)?;
@@ -237,7 +237,7 @@ fn going(cluster: &ValidatedCluster, current: &ClusterState) -> Option<String> {
 
 /// The volumes are to outlive the cluster, and one still has the cluster as its owner. That changes
 /// within a moment, unless the cluster is paused.
-fn unkept(cluster: &ValidatedCluster, current: &ClusterState) -> Option<String> {
+fn not_kept(cluster: &ValidatedCluster, current: &ClusterState) -> Option<String> {
     cluster.storage.as_ref().filter(|storage| storage.keep)?;
     let claim = current.claims.values().find(|claim| is_owned(&claim.metadata, &cluster.uid))?;
     let paused = if cluster.desired.paused {

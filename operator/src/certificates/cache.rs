@@ -48,7 +48,7 @@ pub struct Certificates {
     pub notice: Option<String>,
     /// Authorities that have to sign now, and that some members do not trust yet.
     pub next_authorities: Vec<String>,
-    /// etcd's users while the operator looks after its authentication.
+    /// etcd's users while the operator manages its authentication.
     pub users: Option<EtcdUsers>,
     /// Whether the operator's certificate names etcd's user root.
     pub is_root: bool,

@@ -1,6 +1,6 @@
 //! The Secret `<cluster>-connection`: what an application needs to connect to the cluster.
 //!
-//! It names a user once the operator has etcd's authentication to look after. So it also records that, until
+//! It names a user once the operator manages etcd's authentication. So it also records that, until
 //! authentication is off again.
 
 use api::{objects, ports};
@@ -23,7 +23,7 @@ pub const USER: [&str; 2] = ["username", "password"];
 /// The other keys that the operator writes. More keys are the user's.
 const KEYS: [&str; 4] = [ENDPOINTS, TRUSTED, CURRENT.0, CURRENT.1];
 
-/// The users that etcd has while the operator looks after its authentication.
+/// The users that etcd has while the operator manages its authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdUsers {
     /// The user root.

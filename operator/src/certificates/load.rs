@@ -40,7 +40,7 @@ pub struct LoadedSecrets {
     pub own: Option<SecretContent>,
     /// The operator's user in etcd.
     pub user: Option<User>,
-    /// etcd's users while the operator looks after its authentication.
+    /// etcd's users while the operator manages its authentication.
     pub users: Option<EtcdUsers>,
     /// The certificates that clients need, under their keys. `None` if they are not known now.
     pub for_clients: Option<Data>,

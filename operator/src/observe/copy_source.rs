@@ -166,7 +166,7 @@ impl CopySource {
             Some(user) => self.client.try_login(user).await.map(|it| it != Login::Refused),
             None => self.client.auth_state().await.map(|it| !it.is_enabled),
         };
-        if is_admitted.map_err(|error| format!("it does not tell of its users: {error}"))? {
+        if is_admitted.map_err(|error| format!("its users cannot be checked: {error}"))? {
             return Ok(());
         }
         Err("its users are copied, and would lock the operator out: name a Secret with the password of its user root in \

@@ -50,7 +50,7 @@ impl MaintenanceTasks {
         auto_compaction: AutoCompaction,
         now: Timestamp,
     ) -> DatabaseState {
-        self.settle(now);
+        self.collect_result(now);
         let past = match auto_compaction {
             AutoCompaction::Periodic(period) => {
                 self.revision_before(databases.revision, period, now)
@@ -72,7 +72,7 @@ impl MaintenanceTasks {
     }
 
     /// Notes the result of the task, if it has ended.
-    fn settle(&mut self, now: Timestamp) {
+    fn collect_result(&mut self, now: Timestamp) {
         let Some((running, call)) = &mut self.running else { return };
         let Some(ended) = call.now_or_never() else { return };
         let task = running.task;

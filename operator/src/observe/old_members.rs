@@ -58,9 +58,10 @@ pub async fn ask(
     };
     if let Some((list, _)) = &list {
         let answering: BTreeSet<MemberId> = old.iter().filter_map(OldMemberAnswer::id).collect();
-        let silent = list.members.iter().filter(|member| !answering.contains(&member.id));
-        let silent = silent.filter(|member| !is_own(member, name));
-        let announced = silent.flat_map(|member| &member.client_urls).map(|url| without_slash(url));
+        let unreachable = list.members.iter().filter(|member| !answering.contains(&member.id));
+        let unreachable = unreachable.filter(|member| !is_own(member, name));
+        let announced =
+            unreachable.flat_map(|member| &member.client_urls).map(|url| without_slash(url));
         let announced = announced.filter(|url| !named.contains(url)).collect();
         old.extend(ask_all(&announced, access).await);
         old.retain(has_data);

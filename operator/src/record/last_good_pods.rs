@@ -40,7 +40,7 @@ mod tests {
     use crate::spec::validate;
 
     /// A cluster whose pods request this much memory.
-    fn cluster(memory: &str, proven: Option<&Value>) -> Cluster {
+    fn cluster(memory: &str, last_good: Option<&Value>) -> Cluster {
         let pod =
             json!({"labels": {"memory": memory}, "resources": {"limits": {"memory": memory}}});
         serde_json::from_value(json!({
@@ -48,7 +48,7 @@ mod tests {
             "kind": "Cluster",
             "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"},
             "spec": {"size": 1, "pod": pod, "etcd": {"snapshotCount": 500}},
-            "status": {"served": true, "currentVersion": "3.6.16", "provenPods": proven},
+            "status": {"served": true, "currentVersion": "3.6.16", "provenPods": last_good},
         }))
         .unwrap()
     }
@@ -82,14 +82,14 @@ mod tests {
         assert_eq!(remember("another", Phase::Running), None);
         let untold = Observed::default();
         assert_eq!(remembered(&before, &untold, &policy, Phase::Running), None);
-        let proven = remember(&policy, Phase::Running);
-        assert!(proven.is_some());
+        let last_good = remember(&policy, Phase::Running);
+        assert!(last_good.is_some());
 
-        let after = cluster("9Ti", proven.as_ref());
+        let after = cluster("9Ti", last_good.as_ref());
         let read = || PodTemplate::read(&after);
         assert_eq!(read().unwrap().policy(), policy);
         let mut wanted = validate(&after);
-        let given_up =
+        let failed =
             FailedTemplate { template: wanted.desired.template.clone(), why: "no room".into() };
         let mut observed = running(&policy);
         observed.record = Record { last_good_template: Some(policy.clone()), ..Record::default() };
@@ -99,7 +99,7 @@ mod tests {
             wanted.desired.template,
             "nothing is given up"
         );
-        observed.record.failed_template = Some(given_up);
+        observed.record.failed_template = Some(failed);
         wanted = wanted.for_new_pods(&observed, read());
         assert_eq!(template_hash(&wanted.pod, &wanted.etcd), policy);
         assert_eq!(wanted.pod.labels["memory"], "9Ti", "labels are as the spec says");

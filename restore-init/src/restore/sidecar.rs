@@ -145,7 +145,7 @@ impl Sidecar {
         Ok(list.map_err(|error| other(&url, format!("the list cannot be read: {error}")))?)
     }
 
-    /// When the data was written, by the clock of the store. An older sidecar does not tell.
+    /// When the data was written, by the clock of the store. An older sidecar does not send it.
     pub(crate) async fn written(
         &self,
         manifest: &Manifest,

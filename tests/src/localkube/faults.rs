@@ -52,7 +52,7 @@ impl LocalKube {
     }
 
     /// Leaves the node's folder as a boot does: nothing mounted, an empty /run. containerd then makes all
-    /// pods anew. Both are done where the daemons are: the copy of the mount table that
+    /// pods again. Both are done where the daemons are: the copy of the mount table that
     /// `ip netns exec` made for this program still has the mounts, and would keep their folders.
     async fn forget_memory(&self, node: Node) -> Result<(), Error> {
         let daemons = MountNamespace::of_daemons(&self.paths);

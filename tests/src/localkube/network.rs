@@ -115,7 +115,7 @@ async fn ip(netns: Option<&str>, lines: &[String]) -> Result<(), Error> {
     Ok(())
 }
 
-/// The setting belongs to the namespace of whoever opens the file.
+/// The setting belongs to the namespace of the process that opens the file.
 async fn forward_packets(netns: &str) -> Result<(), Error> {
     let mut set = command("nsenter");
     set.arg(format!("--net={NETNS_DIR}/{netns}"));

@@ -1,4 +1,4 @@
-//! Certificates and kubeconfigs of one local Kubernetes, made anew at each start.
+//! Certificates and kubeconfigs of one local Kubernetes, created at each start.
 
 use std::path::Path;
 

@@ -223,7 +223,7 @@ impl Source {
             Ok(())
         };
         let made = cache::folder_made_once(dir, all).await?;
-        // Still alone: whoever waits for the same is about to do this too.
+        // Under the lock: a process that waits for the same is about to do this too.
         cache::point_to(&cache::folder()?.join(self.folder), &made)
     }
 

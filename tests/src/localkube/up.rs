@@ -67,7 +67,7 @@ pub async fn down(progress: &Progress) -> Result<(), Error> {
     progress.step("take the local Kubernetes down", Duration::from_secs(3), removal).await
 }
 
-/// Imports project images that were made anew into the nodes that run.
+/// Imports project images that were rebuilt into the nodes that run.
 pub async fn load(progress: &Progress) -> Result<(), Error> {
     let paths = Paths::machine();
     let _alone = lock::acquire(&paths.lock(), LOCK_LIMIT).await?;

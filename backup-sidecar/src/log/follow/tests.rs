@@ -36,7 +36,7 @@ async fn what_comes_again_must_be_what_the_log_has() {
 
     let other = Position { chain: begin().chain, ..written.end };
     let other = go_on(Written { end: other, ..written }).await.unwrap();
-    assert_eq!(other.err(), Some(Anew::OtherChanges));
+    assert_eq!(other.err(), Some(RestartReason::OtherChanges));
 
     client.compact(4, PATIENCE).await.unwrap();
     let compacted = go_on(written).await.err().unwrap();

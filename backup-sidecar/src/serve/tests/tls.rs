@@ -18,11 +18,11 @@ async fn is_served(site: &Site, authority: &Authority, own: Option<&Authority>) 
 #[tokio::test]
 async fn only_clients_with_a_certificate_of_the_authority_are_served() {
     let site = Site::new().await;
-    let stranger = Authority::new();
+    let untrusted = Authority::new();
     assert!(is_served(&site, &site.authority, Some(&site.authority)).await);
-    assert!(!is_served(&site, &site.authority, Some(&stranger)).await);
+    assert!(!is_served(&site, &site.authority, Some(&untrusted)).await);
     assert!(!is_served(&site, &site.authority, None).await);
-    assert!(!is_served(&site, &stranger, Some(&site.authority)).await);
+    assert!(!is_served(&site, &untrusted, Some(&site.authority)).await);
     let pair = site.authority.sign(CLIENT, rcgen::ExtendedKeyUsagePurpose::ServerAuth);
     let as_server = Client::connect(site.address, &site.authority, Some(&pair)).await;
     if let Ok(mut client) = as_server {

@@ -2,7 +2,7 @@
 //!
 //! Each rule is CEL, evaluated by the API server; its message says what to write instead. They
 //! stand together, by part of the spec, so that their wording stays alike; the fields name them. Where a rule checks a
-//! range, the schema does not check it too: a person would be told twice, once badly.
+//! range, the schema does not check it too: the user would get two messages, one of them unclear.
 
 mod backup;
 mod etcd;

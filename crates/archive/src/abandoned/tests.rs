@@ -100,7 +100,7 @@ async fn what_is_old_only_by_a_clock_that_is_ahead_stays() {
     let mut live = store.begin_upload(&fixture::archive().data(id).unwrap(), None).await.unwrap();
     live.write(Bytes::from_static(b"plums")).await.unwrap();
     let found = async || find(&store, &archive, tomorrow()).await.unwrap();
-    assert_eq!(found().await.len(), 2, "by the clock of whoever cleans up");
+    assert_eq!(found().await.len(), 2, "by the clock of the program that cleans up");
 
     assert_eq!(remove(&store, &found().await).await.unwrap(), 0);
 

@@ -48,7 +48,7 @@ pub struct Base {
 }
 
 impl Base {
-    /// From the list and the manifest. Nobody reads it.
+    /// From the list and the manifest. No client reads it.
     pub fn of(listed: &catalogue::Listed, committed: &Result<Committed>) -> Self {
         let (revision, manifest) = (listed.id.revision(), committed.as_ref().ok());
         Self {

@@ -175,7 +175,7 @@ impl S3 {
 
     async fn head_object(&self, key: &Key) -> Result<HeadObjectOutput> {
         let head = self.client()?.head_object().bucket(&*self.bucket).key(self.path(key));
-        match self.call(Call::LOOK, key, || head.clone().send()).await {
+        match self.call(Call::HEAD, key, || head.clone().send()).await {
             Ok(head) if response::is_page(head.content_type()) => Err(self.is_no_store()),
             Err(bare @ (Error::Denied { .. } | Error::Other { .. })) => {
                 Err(self.error_of_get(key).await.unwrap_or(bare))
@@ -189,7 +189,7 @@ impl S3 {
     async fn error_of_get(&self, key: &Key) -> Option<Error> {
         let get = self.client().ok()?.get_object().bucket(&*self.bucket).key(self.path(key));
         let get = get.range("bytes=0-0");
-        self.call(Call::LOOK, key, || get.clone().send()).await.err()
+        self.call(Call::HEAD, key, || get.clone().send()).await.err()
     }
 
     fn is_no_store(&self) -> Error {

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The default of a minute and a half is too long for a test.
-const PATIENCE: Timeouts = Timeouts {
+const TIMEOUTS: Timeouts = Timeouts {
     call: Duration::from_secs(20),
     idle: Duration::from_secs(10),
     attempt: Duration::from_secs(5),
@@ -43,7 +43,7 @@ async fn busy(busy: Duration, size: usize) -> (Server, Arc<dyn Store>) {
         }
     })
     .await;
-    let store = open(&format!("s3://plums/p?endpoint={}", server.endpoint), PATIENCE).await;
+    let store = open(&format!("s3://plums/p?endpoint={}", server.endpoint), TIMEOUTS).await;
     (server, store)
 }
 

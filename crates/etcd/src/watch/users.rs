@@ -1,4 +1,4 @@
-//! Whether etcd's users have changed, which no watch tells.
+//! Whether etcd's users have changed, which no watch reports.
 
 use etcd_client::Channel;
 use tokio::time::timeout;

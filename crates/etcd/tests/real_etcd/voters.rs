@@ -48,10 +48,10 @@ async fn leadership_is_handed_over_by_the_leader_alone(version: Version) {
     let follower = cluster.client((leader + 1) % 3).await;
     let leader = cluster.client(leader).await;
     let to = follower.status().await.unwrap().member_id;
-    let stranger = etcd::MemberId(42);
+    let unknown = etcd::MemberId(42);
 
     assert_eq!(follower.move_leader(to).await, Err(Error::NotLeader));
-    assert_eq!(leader.move_leader(stranger).await, Err(Error::BadLeaderTransferee));
+    assert_eq!(leader.move_leader(unknown).await, Err(Error::BadLeaderTransferee));
     leader.move_leader(to).await.unwrap();
 
     let seen = follower.status().await.unwrap().leader;

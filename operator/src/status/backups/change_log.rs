@@ -10,7 +10,7 @@ use crate::status::backups::{BackupCondition, seconds, unhealthy};
 /// The beginning moves on as old changes are deleted. The status follows in steps, so that it is not written all the time.
 const STEP: SignedDuration = SignedDuration::from_mins(10);
 /// The log may be behind for this time, and for ten times `maxLoss`.
-const PATIENCE: SignedDuration = SignedDuration::from_secs(30);
+const LEAST_DELAY: SignedDuration = SignedDuration::from_secs(30);
 const DEFAULT_MAX_LOSS: SignedDuration = SignedDuration::from_secs(2);
 
 /// The report in the form of the status.
@@ -52,7 +52,7 @@ pub(super) fn behind(
         (report.waiting > 0).then(|| "the store takes less than etcd's clients write".to_owned());
     let problem = report.problem.clone().or(slow)?;
     let max_loss = policy.max_loss.map_or(DEFAULT_MAX_LOSS, api::duration::Duration::get);
-    let allowed = max_loss.saturating_mul(10).max(PATIENCE);
+    let allowed = max_loss.saturating_mul(10).max(LEAST_DELAY);
     let message = match report.until {
         Some(until) if now.duration_since(until) <= allowed => return None,
         Some(until) => {

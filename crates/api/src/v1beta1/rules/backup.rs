@@ -35,7 +35,7 @@ pub(crate) const STORAGE_TYPE: [Rule; 1] = [Rule {
 }];
 
 /// Five fields of the characters that a CronJob's schedule has, or a word that stands for them.
-/// Whether it ever comes true is seen by who reads it, and told by a condition.
+/// The operator checks whether it is ever due, and reports that in a condition.
 pub(crate) const SCHEDULE: [Rule; 1] = [Rule {
     rule: r"self.matches('^ *([0-9A-Za-z*,/?-]+( +[0-9A-Za-z*,/?-]+){4}|@(yearly|annually|monthly|weekly|daily|midnight|hourly)) *$')",
     message: "schedule must have the five fields of a CronJob (minute, hour, day of month, month, \

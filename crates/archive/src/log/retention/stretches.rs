@@ -22,7 +22,7 @@ pub struct Stretch {
     newest: Base,
 }
 
-/// Looks at what is there, and so needs not know how long the log is kept.
+/// Uses only what is stored, so the time for which the log is kept need not be known.
 pub(super) fn find(runs: &[Run], bases: &[Base]) -> Vec<Stretch> {
     let mut going: Vec<_> =
         bases.iter().filter(|base| base.is_sound && goes_on(runs, base)).collect();

@@ -68,7 +68,7 @@ pub(super) async fn region_of(client: &Client, bucket: &str) -> Result<String> {
                 // Without an answer the region stays unknown, as when a node starts before its network.
                 let endpoint = Endpoint::new(bucket, None, DEFAULT_REGION);
                 let name = format!("the bucket {bucket}");
-                return Err(translate(&name, &endpoint, Call::LOOK, bucket, &error).error);
+                return Err(translate(&name, &endpoint, Call::HEAD, bucket, &error).error);
             };
             region_in(answer).map(str::to_owned)
         }

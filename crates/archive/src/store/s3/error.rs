@@ -23,7 +23,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    pub(super) const LOOK: Self = Self::new("looking at", "s3:GetObject and s3:ListBucket");
+    pub(super) const HEAD: Self = Self::new("looking at", "s3:GetObject and s3:ListBucket");
     pub(super) const READ: Self = Self::new("reading", "s3:GetObject and s3:ListBucket");
     pub(super) const DELETE: Self = Self::new("deleting", "s3:DeleteObject");
     pub(super) const DELETE_VERSION: Self = Self::new("deleting", "s3:DeleteObjectVersion");

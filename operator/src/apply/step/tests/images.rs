@@ -134,9 +134,9 @@ async fn what_runs_on_a_volume_is_noted_at_its_claim_before_the_pod_is_changed()
     assert_eq!(notes[annotations::IMAGE], "r.test/etcd:v3.7.3");
     assert_eq!(notes, &calls[1].body["metadata"]["annotations"]);
     let current = on_a_volume(running("r.test/etcd:v3.7.3"), &json!({}));
-    let settle = Step::ConfirmImage { number: 2 };
+    let confirm = Step::ConfirmImage { number: 2 };
     let claim: Answer = |_| (StatusCode::OK, json!({"metadata": {"name": "data-orders-0002"}}));
-    let (_, calls) = Box::pin(act_with(current, settle, &[claim, our_pod])).await;
+    let (_, calls) = Box::pin(act_with(current, confirm, &[claim, our_pod])).await;
     assert_eq!(paths(&calls), both);
     assert_eq!(calls[0].body["metadata"]["annotations"], json!({annotations::IMAGE_CHANGE: null}));
 }

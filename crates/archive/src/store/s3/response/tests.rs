@@ -87,12 +87,12 @@ fn another_region_is_named_however_it_is_told() {
         (400, "AuthorizationHeaderMalformed"),
     ] {
         let said = Response { status, code, region: Some("eu-west-1"), ..Response::default() };
-        let error = to_error(&said, Call::LOOK);
+        let error = to_error(&said, Call::HEAD);
         let words = "the bucket b is in the region eu-west-1, not in us-east-1";
         assert!(error.to_string().starts_with(words), "{status} {code}: {error}");
         assert_eq!(error.reason(), "WrongAddress");
         let own = Response { region: Some("us-east-1"), ..said };
-        assert!(!to_error(&own, Call::LOOK).to_string().contains("is in the region"));
+        assert!(!to_error(&own, Call::HEAD).to_string().contains("is in the region"));
     }
 }
 

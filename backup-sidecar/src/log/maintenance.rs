@@ -32,9 +32,9 @@ const ENDED: SignedDuration = SignedDuration::from_mins(10);
 /// The longest time that the pod before this one may go on writing.
 const REPLACED: SignedDuration = SignedDuration::from_mins(5);
 
-/// Looks after the log in the store.
+/// Merges and deletes the stored pieces.
 #[derive(Debug)]
-pub(super) struct Keeper {
+pub(super) struct Maintenance {
     pub(super) store: Arc<dyn Store>,
     pub(super) archive: ArchivePath,
     pub(super) state: State,
@@ -46,10 +46,10 @@ pub(super) struct Keeper {
     pub(super) manifests: BTreeMap<BackupId, (u64, bool)>,
 }
 
-impl Keeper {
+impl Maintenance {
     pub(super) async fn run(mut self) {
         loop {
-            let done = timeout(TIMEOUT, self.look_after()).await;
+            let done = timeout(TIMEOUT, self.maintain()).await;
             let done =
                 done.unwrap_or_else(|_| Err(Error::Timeout("the care of the log".into()).into()));
             if let Err(error) = &done {
@@ -62,14 +62,14 @@ impl Keeper {
             if done.is_ok() && self.state.status().since.is_some() {
                 tokio::select! {
                     () = sleep(INTERVAL) => continue,
-                    () = self.state.begun_anew() => {}
+                    () = self.state.restarted() => {}
                 }
             }
             sleep(RETRY).await;
         }
     }
 
-    async fn look_after(&mut self) -> log::Result<()> {
+    async fn maintain(&mut self) -> log::Result<()> {
         let listed = self.backups().await?;
         let runs = log::list(&*self.store, &self.archive).await?;
         let before = now();

@@ -72,12 +72,12 @@ async fn back_up(store: &dyn Store, revision: u64, age: i64) {
     world::put(store, &archive(), &manifest, bytes::Bytes::from_static(world::GZIPPED)).await;
 }
 
-fn keeper(
+fn maintenance(
     store: &Arc<impl Store + 'static>,
     keep: SignedDuration,
-) -> (Keeper, tokio::sync::mpsc::Receiver<String>) {
+) -> (Maintenance, tokio::sync::mpsc::Receiver<String>) {
     let (snapshots, orders) = Snapshots::new();
-    let keeper = Keeper {
+    let maintenance = Maintenance {
         store: store.clone(),
         archive: archive(),
         state: State::new(LogMetrics::default()),
@@ -86,7 +86,7 @@ fn keeper(
         lock: None,
         manifests: BTreeMap::new(),
     };
-    (keeper, orders)
+    (maintenance, orders)
 }
 
 #[tokio::test]
@@ -95,13 +95,13 @@ async fn what_is_kept_is_merged_and_can_be_reached_from_a_backup() {
     let run = write(&*store, 40).await;
     back_up(&*store, 10, 30).await;
     back_up(&*store, 20, 20).await;
-    let (mut keeper, _orders) = keeper(&store, SignedDuration::from_hours(1));
-    keeper.state.stored(run, 40, now(), 1);
-    keeper.look_after().await.unwrap();
+    let (mut maintenance, _orders) = maintenance(&store, SignedDuration::from_hours(1));
+    maintenance.state.stored(run, 40, now(), 1);
+    maintenance.maintain().await.unwrap();
     let runs = log::list(&*store, &archive()).await.unwrap();
     assert_eq!(runs[0].pieces.len(), 1);
     assert!(path(&runs, 0, 40).is_ok());
-    let status = keeper.state.status();
+    let status = maintenance.state.status();
     assert!(status.since.is_some() && status.holes.is_empty(), "{status:?}");
 }
 
@@ -111,8 +111,8 @@ async fn what_no_backup_needs_goes_when_its_time_is_over() {
     write(&*store, 40).await;
     back_up(&*store, 20, 19).await;
     back_up(&*store, 30, 9).await;
-    let (mut keeper, _orders) = keeper(&store, SignedDuration::ZERO);
-    keeper.look_after().await.unwrap();
+    let (mut maintenance, _orders) = maintenance(&store, SignedDuration::ZERO);
+    maintenance.maintain().await.unwrap();
     let runs = log::list(&*store, &archive()).await.unwrap();
     assert!(path(&runs, 30, 40).is_ok() && path(&runs, 28, 40).is_err(), "{runs:?}");
     assert_eq!(catalogue::list(&*store, &archive()).await.unwrap().len(), 2);
@@ -131,7 +131,7 @@ async fn a_restore_keeps_the_log_after_a_kept_backup_and_keeping_alone_does_not(
         if is_read {
             catalogue::want(&*store, &archive(), id, now()).await.unwrap();
         }
-        keeper(&store, SignedDuration::ZERO).0.look_after().await.unwrap();
+        maintenance(&store, SignedDuration::ZERO).0.maintain().await.unwrap();
         let runs = log::list(&*store, &archive()).await.unwrap();
         assert_eq!(path(&runs, 20, 30).is_ok(), is_read);
     }
@@ -165,12 +165,12 @@ async fn two_writers_that_are_killed_between_any_two_calls_lose_nothing_that_is_
             for (left, run) in
                 [calls, calls, usize::MAX, usize::MAX].into_iter().zip(runs.repeat(2))
             {
-                let (mut keeper, _orders) = keeper(&store, keep);
-                keeper.state.stored(run, 0, now(), 1);
+                let (mut maintenance, _orders) = maintenance(&store, keep);
+                maintenance.state.stored(run, 0, now(), 1);
                 store.left.store(left, Ordering::SeqCst);
-                is_killed |= keeper.look_after().await.is_err() && left == calls;
+                is_killed |= maintenance.maintain().await.is_err() && left == calls;
                 assert_eq!(read(&store.store, 3, 11).await, [4, 5, 6, 7, 8, 9, 10, 11], "{calls}");
-                assert_eq!(keeper.state.status().conflict, None);
+                assert_eq!(maintenance.state.status().conflict, None);
             }
             let runs = log::list(&*store, &archive()).await.unwrap();
             assert!(runs.iter().all(|run| run.pieces.len() == 1), "{calls}: {runs:?}");
