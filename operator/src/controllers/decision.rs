@@ -37,17 +37,20 @@ pub struct Decision {
 
 impl Decision {
     /// With the Cluster object as a write has returned it.
+    #[must_use]
     pub fn with_object(self, cluster: Arc<Cluster>) -> Self {
         Self { current: ClusterState { cluster, ..self.current }, ..self }
     }
 
     /// With one more problem for the status, if there is one.
+    #[must_use]
     pub fn with_problem(self, problem: Option<SpecProblem>) -> Self {
         let problems = self.cluster.problems.into_iter().chain(problem).collect();
         Self { cluster: ValidatedCluster { problems, ..self.cluster }, ..self }
     }
 
     /// Decides again, since Kubernetes has refused a pod in these words.
+    #[must_use]
     pub fn after_refusal(self, why: String) -> Self {
         let observed = Observed { pod_refusal: Some(why), ..self.current.observed };
         let current = ClusterState { observed, ..self.current };

@@ -17,8 +17,13 @@ use crate::volumes::storage;
 const MAX_LOSS: Duration = Duration::from_secs(2);
 
 /// A filled cluster whose changes are stored.
-async fn logged(sandbox: &Sandbox, size: usize, store: &BackupStore) -> Result<TestCluster> {
-    let policy = store.policy(&json!({"changeLog": {}}));
+async fn logged(
+    sandbox: &Sandbox,
+    size: usize,
+    store: &BackupStore,
+    max_loss: &str,
+) -> Result<TestCluster> {
+    let policy = store.policy(&json!({"changeLog": {"maxLoss": max_loss}}));
     let cluster = sandbox.cluster("kv", json!({"size": size, "backup": policy})).await?;
     cluster.ready(size).await?;
     fill(sandbox, &cluster).await?;
@@ -39,7 +44,7 @@ async fn two_seconds_are_missing_at_most_on_a_volume() -> Result<()> {
 
 /// A client writes until members and sidecar are killed, at a random moment between two pieces.
 async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let cluster = logged(sandbox, 3, store).await?;
+    let cluster = logged(sandbox, 3, store, "2s").await?;
     let mut writer = Writer::start(cluster.clone());
     writer.wait_for_puts(fastrand::u32(100..150), TIMEOUT).await?;
     let members = cluster.ready(3).await?.pods;
@@ -60,6 +65,24 @@ async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     Ok(())
 }
 
+/// With this pace the sidecar stores nothing by itself during the test.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn what_a_running_sidecar_has_received_is_stored_before_a_recovery() -> Result<()> {
+    Sandbox::run("log-flush", async |sandbox| {
+        let cluster = logged(sandbox, 1, &BackupStore::Volume, "5m").await?;
+        let writer = Writer::start(cluster.clone());
+        writer.wait_for_puts(50, TIMEOUT).await?;
+        let written = writer.stop().await?.acknowledged;
+        lose(sandbox, &cluster, &cluster.ready(1).await?.pods).await?;
+        recovered(sandbox, &cluster, 1).await?;
+        let found = read_back(&cluster).await?;
+        ensure!(found == written, "{found} of {written} writes are back");
+        Ok(())
+    })
+    .await
+}
+
 #[tokio::test]
 async fn the_revision_and_the_second_before_a_mistake_come_back() -> Result<()> {
     in_a_bucket("log-moment", mistake).await
@@ -73,7 +96,7 @@ async fn the_moment_before_a_mistake_comes_back_from_a_volume() -> Result<()> {
 
 /// A key is deleted by mistake while clients write. The restored members have volumes.
 async fn mistake(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let cluster = logged(sandbox, 1, store).await?;
+    let cluster = logged(sandbox, 1, store, "2s").await?;
     let writer = Writer::start(cluster.clone());
     writer.wait_for_puts(50, TIMEOUT).await?;
     let client = cluster.client().await?;

@@ -23,7 +23,7 @@ const AGE: Duration = Duration::from_secs(3);
 
 /// What `show --time` prints of one revision.
 #[derive(Deserialize)]
-struct Revision {
+struct ShownRevision {
     revision: i64,
     time: Timestamp,
     changes: Vec<Change>,
@@ -37,7 +37,7 @@ struct Change {
 
 #[derive(Deserialize)]
 struct Shown {
-    around: Vec<Revision>,
+    around: Vec<ShownRevision>,
 }
 
 /// `written` is the number of keys from an earlier writer. Returns that number afterwards.
@@ -71,7 +71,7 @@ async fn delete(demo: &DemoCluster<'_>) -> Result<(String, (Vec<KeyValue>, Times
     Ok((format!("{} keys below {PREFIX} are gone", keys.len()), (keys, noticed)))
 }
 
-async fn find(demo: &DemoCluster<'_>, noticed: Timestamp) -> Result<(String, Revision)> {
+async fn find(demo: &DemoCluster<'_>, noticed: Timestamp) -> Result<(String, ShownRevision)> {
     let (sidecar, time) = (format!("deploy/{CLUSTER}-backup-sidecar"), noticed.to_string());
     let show = ["etcd-backup-sidecar", "show", "--cluster", CLUSTER, "--time", &time];
     demo.say(&format!("$ kubectl exec {sidecar} -- {}", show.join(" ")));
@@ -86,7 +86,7 @@ async fn find(demo: &DemoCluster<'_>, noticed: Timestamp) -> Result<(String, Rev
     Ok((format!("revision {} deleted them, at {}", mistake.revision, mistake.time), mistake))
 }
 
-async fn restore(demo: &DemoCluster<'_>, mistake: &Revision) -> Result<String> {
+async fn restore(demo: &DemoCluster<'_>, mistake: &ShownRevision) -> Result<String> {
     let mut spec = demo.spec(1);
     let fields = spec.as_object_mut().context("a spec without fields")?;
     let time = Timestamp::from_second((mistake.time - SignedDuration::from_secs(1)).as_second())?;

@@ -122,7 +122,7 @@ fn client(timeouts: Timeouts) -> Result<ClientOptions> {
     let connect = Duration::from_secs(5).min(timeouts.call);
     let options = ClientOptions::new().with_connect_timeout(connect).with_timeout(timeouts.idle);
     // Only the CA bundle is used from the files of `~/.aws`, so errors in them are ignored.
-    let profile = Profile::read().unwrap_or_default();
+    let profile = Profile::read(true).unwrap_or_default();
     let Some(ca_bundle) = profile.ca_bundle()? else { return Ok(options) };
     let mut options = options.with_no_system_certificates(true);
     for one in ca_bundle.iter() {

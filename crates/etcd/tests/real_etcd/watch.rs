@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use etcd::{AuthState, Endpoint, Error, MAX_BEHIND, MemberClient, Revision, User, Watch, WatchEnd};
+use etcd::{AuthState, Error, MAX_BEHIND, MemberClient, Revision, User, Watch, WatchEnd};
 use etcd_client::{Client, DeleteOptions, PutOptions, Txn, TxnOp};
 use prost::Message;
 use testbed::{PATIENCE, cluster::Cluster, programs::Version, until};

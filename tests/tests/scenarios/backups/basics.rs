@@ -192,7 +192,7 @@ async fn a_suspended_schedule_takes_no_backup_and_a_kept_one_outlasts_retention(
         .await?;
         let files = BackupStore::Volume.archive(sandbox, &cluster).await?;
         let (_, start) = kept.split_once('-').context("no ID of a backup")?;
-        ensure!(files.iter().any(|it| it.contains(start) && it.ends_with(".gz")), "{files:?}");
+        ensure!(files.iter().any(|it| it.contains(start) && it.contains("data.db")), "{files:?}");
         writer.finish().await.map(drop)
     })
     .await
