@@ -12,6 +12,7 @@ use archive::{
     store::Store,
 };
 use etcd::{Error, MemberClient, WatchEnd};
+use jiff::Timestamp;
 use serde_json::Map;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -62,6 +63,9 @@ pub(super) struct Watcher {
     /// When the log last restarted because etcd was too fast.
     pub(super) overload: Option<Instant>,
 }
+
+/// Of the 32 bits in the name of a run. The others hold a thousand milliseconds.
+const RANDOM_BITS: u32 = 22;
 
 /// Why there is no watch now.
 #[derive(Debug, thiserror::Error)]
@@ -145,7 +149,7 @@ impl Watcher {
             if let Some((_, written)) = &mut self.end {
                 *written = Written { raft_index: written.raft_index, ..follower.written };
             }
-            let (why, is_silent) = match end {
+            let (why, is_unreachable) = match end {
                 None => return Err(Interruption::Full),
                 Some(End::Closed) => return Err(Interruption::Closed),
                 Some(End::Unreachable(error)) => (WatchEnd::Failed(error), true),
@@ -162,7 +166,7 @@ impl Watcher {
             }
             // As a rule nothing is acknowledged while no member answers. But the members may be others by now.
             let has_expired = matches!(why, WatchEnd::Failed(Error::AuthRequired(_)));
-            if !is_silent || has_expired || follower.answered.elapsed() > SILENCE {
+            if !is_unreachable || has_expired || follower.answered.elapsed() > SILENCE {
                 return Err(why.into());
             }
         }
@@ -193,7 +197,7 @@ impl Watcher {
         let earlier = self.end.as_ref().map(|(run, _)| *run);
         if let (None, Some(earlier)) = (self.run, earlier) {
             let from = Place::new(earlier, &written.end);
-            self.begin_run(new_run(), &written, Some(from)).await?;
+            self.begin_run(new_run(now()), &written, Some(from)).await?;
         }
         self.end = self.end.map(|(run, _)| (self.run.unwrap_or(run), written));
         Ok(follower)
@@ -210,7 +214,7 @@ impl Watcher {
             }
             self.overload = Some(Instant::now());
         }
-        let (run, present) = (new_run(), present(client).await?);
+        let (run, present) = (new_run(now()), present(client).await?);
         let at = Position::begin(run, present.revision);
         let written = begin_at(at, present.cluster, present.raft_index);
         let follower = Follower::begin(client.clone(), written).await?;
@@ -258,6 +262,20 @@ impl Watcher {
     }
 }
 
-fn new_run() -> RunId {
-    RunId::new(now(), fastrand::u32(..))
+/// The newest run is the last by its name, which has whole seconds. So the random digits begin with the millisecond.
+fn new_run(start: Timestamp) -> RunId {
+    let millisecond = start.subsec_millisecond().unsigned_abs();
+    RunId::new(start, millisecond << RANDOM_BITS | fastrand::u32(..1 << RANDOM_BITS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_of_one_second_are_listed_in_their_order() {
+        let at =
+            |millisecond: i64| new_run(Timestamp::from_millisecond(5000 + millisecond).unwrap());
+        assert!((0..=1000).map(at).is_sorted());
+    }
 }

@@ -223,7 +223,7 @@ fn message(current: &ClusterState, node: &str, sharing: &[u32]) -> Option<String
 
 #[cfg(test)]
 mod tests {
-    use planner::{Member, Members, Membership, Observed};
+    use planner::{Member, Members, Membership, Observed, Record};
     use serde_json::{Value, json};
 
     use super::*;
@@ -258,6 +258,7 @@ mod tests {
             learner_limit: 1,
             members: (0..3).map(member).collect(),
         };
+        let record = Record { cluster_id: Some(7), ..Record::default() };
         ClusterState {
             name: validate(&cluster).name,
             cluster: Arc::new(cluster),
@@ -266,7 +267,11 @@ mod tests {
             image_pulls: BTreeMap::new(),
             etcd: EtcdState::default(),
             copied: None,
-            observed: Observed { membership: Membership::Known(members), ..Observed::default() },
+            observed: Observed {
+                membership: Membership::Known(members),
+                record,
+                ..Observed::default()
+            },
             chosen: None,
             certificates: Arc::default(),
         }
