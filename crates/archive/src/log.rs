@@ -60,12 +60,14 @@ pub use list::{Listed, Run, list, now};
 pub use name::{PieceName, RunId, folder};
 pub use path::{Step, origin, path, tip};
 pub use piece::PieceReader;
+pub(crate) use piece::read_again;
 pub use places::{Conflict, conflict, place};
 pub use reader::{Opened, Reader};
 pub use retention::{
     Base, Expired, Hole, LONGEST, Reach, discontinued, expired, first, holes, needed, staying,
 };
 pub use run::{Place, RunInfo};
+pub(crate) use source::Threads;
 pub use users::UsersChanged;
 pub use writer::{Piece, Writer, compress};
 

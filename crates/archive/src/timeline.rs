@@ -23,6 +23,7 @@ use crate::{
 mod marks;
 mod moment;
 mod pieces;
+mod prefetch;
 mod read;
 mod rebuild;
 mod refusal;

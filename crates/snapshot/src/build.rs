@@ -51,7 +51,8 @@ pub struct Rebuilt {
 /// Writes the database as it was at the revision `target` into `file`, with its SHA-256 behind it, as `etcdutl snapshot
 /// restore` takes it. `file` is empty and open for reading, too; the caller syncs it.
 ///
-/// `log` reads the change log from its beginning each time it is called, which is twice. It begins at the latest with the
+/// `log` reads the change log from its beginning each time it is called, which is twice; the first pass reads to its end.
+/// It begins at the latest with the
 /// revision after the snapshot's. What snapshot and log have in common must be the same. Without a log, give [`no_log`]:
 /// then every revision from the snapshot's compaction to its end can be had.
 ///

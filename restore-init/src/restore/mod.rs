@@ -46,6 +46,7 @@ mod workspace;
 
 use std::time::Instant;
 
+use futures::future::OptionFuture;
 use tokio::task::spawn_blocking;
 
 pub(crate) use report::Outcome;
@@ -187,11 +188,17 @@ async fn snapshot(
     let manifest = &backup.manifest;
     workspace.check_space(manifest.raw.size)?;
     let work = async {
-        // First, since the sidecar merges pieces with others meanwhile.
         let is_other = backup.revision != manifest.revision;
-        let pieces = if is_other { Some(backup.pieces(&workspace.log()?).await?) } else { None };
-        let written = download::run(backup, &workspace.snapshot()).await;
-        let written = written.map_err(|problem| problem.while_reading(&manifest.id.to_string()))?;
+        let log = if is_other { Some(workspace.log()?) } else { None };
+        // Not after the snapshot, since the sidecar merges pieces with others meanwhile.
+        let pieces = async {
+            OptionFuture::from(log.as_ref().map(|log| backup.pieces(log))).await.transpose()
+        };
+        let written = async {
+            let written = download::run(backup, &workspace.snapshot()).await;
+            written.map_err(|problem| problem.while_reading(&manifest.id.to_string()))
+        };
+        let (pieces, written) = tokio::try_join!(Box::pin(pieces), Box::pin(written))?;
         fault::point("downloaded");
         let Some(pieces) = pieces else {
             return Ok(Ready { size: manifest.raw.size, unchecked: Some(written) });

@@ -7,7 +7,10 @@ use std::thread::available_parallelism;
 use bytes::Bytes;
 use tokio::sync::oneshot::{Receiver, error::TryRecvError};
 
-use super::{packer::failed, workers::Workers};
+use super::{
+    packer::{Levels, failed},
+    workers::Workers,
+};
 use crate::error::Result;
 
 /// The raw bytes of one member. Members are compressed independently of each other; with 1 MiB that costs less than one
@@ -38,11 +41,16 @@ impl Compressor {
     /// With at most this many concurrent blocks.
     pub fn new(parallel: usize) -> Self {
         Self {
-            workers: Workers::new(),
+            workers: Workers::new(Levels::default()),
             in_flight: VecDeque::new(),
             most: parallel.clamp(1, MAX_IN_FLIGHT),
             is_empty: true,
         }
+    }
+
+    /// For a few blocks, of which a sample with the slower level would be most of the work. One block at a time.
+    pub fn quick() -> Self {
+        Self { workers: Workers::new(Levels::quick()), ..Self::new(1) }
     }
 
     /// Takes the next raw bytes and gives the members that are ready. Each [`BLOCK`] becomes a member without being

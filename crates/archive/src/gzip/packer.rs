@@ -46,6 +46,13 @@ pub(super) struct Levels {
     is_quick_enough: AtomicBool,
 }
 
+impl Levels {
+    /// Begins with the faster level, as if a sample had chosen it.
+    pub(super) fn quick() -> Self {
+        Self { blocks: AtomicU64::new(1), is_quick_enough: AtomicBool::new(true) }
+    }
+}
+
 /// The compressors and the buffer of one thread.
 pub(super) struct Packer {
     levels: Arc<Levels>,

@@ -30,10 +30,10 @@ pub(super) struct Workers {
 
 impl Workers {
     /// Starts no threads yet.
-    pub(super) fn new() -> Self {
+    pub(super) fn new(levels: Levels) -> Self {
         let (jobs, waiting) = mpsc::channel();
         let waiting = Arc::new(Mutex::new(waiting));
-        Self { jobs, waiting, levels: Arc::default(), started: 0 }
+        Self { jobs, waiting, levels: Arc::new(levels), started: 0 }
     }
 
     /// Begins to compress a block. Starts another thread if there are fewer than `wanted`.
@@ -75,7 +75,7 @@ mod tests {
     #[tokio::test]
     async fn blocks_are_compressed_at_a_low_priority_and_nothing_else_is() {
         let before = getpriority_process(None).unwrap();
-        let mut workers = Workers::new();
+        let mut workers = Workers::new(Levels::default());
         workers.begin("plum".into(), 1).unwrap().await.unwrap().unwrap();
         let stats = fs::read_dir("/proc/self/task")
             .unwrap()

@@ -10,7 +10,7 @@ use super::{
     entry::Entry,
     error::{Error, Result},
     name::{PieceName, RunId},
-    source::Source,
+    source::{Source, Threads},
     wire::{self, Header, LONGEST_HEADER, Problem, Value},
 };
 use crate::digest::Digest;
@@ -32,8 +32,17 @@ pub struct PieceReader<R> {
 impl<R: Read> PieceReader<R> {
     /// Reads the head. Fails if it is not that of the named piece.
     pub fn open(run: RunId, name: PieceName, compressed: R) -> Result<Self> {
+        Self::open_on(Threads::One, run, name, compressed)
+    }
+
+    pub(super) fn open_on(
+        threads: Threads,
+        run: RunId,
+        name: PieceName,
+        compressed: R,
+    ) -> Result<Self> {
         let what = format!("{run}/{name}");
-        let mut source = Source::new(&what, compressed);
+        let mut source = Source::new(&what, compressed, threads);
         let head = match field(&mut source).map_err(|fault| fault.of(&what))? {
             (1, Some(head)) => Head::decode(head),
             _ => Err("it does not begin with its head"),
@@ -132,6 +141,27 @@ impl<R: Read> PieceReader<R> {
     fn damaged(&self, problem: &str) -> Error {
         damaged(&self.what, problem)
     }
+}
+
+/// The entries of a piece that a [`PieceReader`] has found sound. That takes half the time: only the CRC-32 of gzip is
+/// checked, which shows a change on the disk since then.
+pub(crate) fn read_again<R: Read>(
+    threads: Threads,
+    what: String,
+    compressed: R,
+) -> impl Iterator<Item = Result<Entry>> {
+    let mut source = Source::new(&what, compressed, threads).without_digest();
+    let mut next = move || {
+        while !source.peek(1)?.is_empty() {
+            if let (2, Some(entry)) = field(&mut source)?
+                && let Some(entry) = Entry::decode(entry)?
+            {
+                return Ok(Some(entry));
+            }
+        }
+        Ok(None)
+    };
+    std::iter::from_fn(move || next().map_err(|fault: Fault| fault.of(&what)).transpose())
 }
 
 fn damaged(piece: &str, problem: &str) -> Error {

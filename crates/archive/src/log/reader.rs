@@ -9,6 +9,7 @@ use super::{
     error::{Error, Result},
     name::{PieceName, RunId},
     piece::PieceReader,
+    source::Threads,
 };
 use crate::digest::Digest;
 
@@ -36,6 +37,7 @@ pub struct Reader<P, R> {
     until: u64,
     etcd_cluster: Option<u64>,
     is_over: bool,
+    threads: Threads,
 }
 
 impl<P, R> Reader<P, R>
@@ -47,7 +49,20 @@ where
     /// `chain` is that after the revision `after`, if it is known: the log must go on from it.
     pub fn new(pieces: P, after: u64, chain: Option<Digest>, until: u64) -> Self {
         let (piece, etcd_cluster) = (None, None);
-        Self { pieces, piece, revision: after, chain, until, etcd_cluster, is_over: false }
+        Self {
+            pieces,
+            piece,
+            revision: after,
+            chain,
+            until,
+            etcd_cluster,
+            is_over: false,
+            threads: Threads::One,
+        }
+    }
+
+    pub(crate) fn on(self, threads: Threads) -> Self {
+        Self { threads, ..self }
     }
 
     /// The last whole revision that was read, with its chain. `None` before the first piece, if no chain was given.
@@ -90,7 +105,7 @@ where
         if name.first > first {
             return Err(gap(name.first.saturating_sub(1)));
         }
-        let piece = PieceReader::open(run, name, bytes)?;
+        let piece = PieceReader::open_on(self.threads, run, name, bytes)?;
         self.etcd_cluster = Some(piece.etcd_cluster());
         self.piece = Some(piece);
         self.compare()

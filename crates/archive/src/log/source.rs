@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use crate::{
     digest::Digest,
     error::{Error, Result},
-    gzip::Decoder,
+    gzip::{Decoder, Unpacker},
 };
 
 /// The most raw bytes of a piece. This program writes 64 MiB, and a single revision may be larger.
@@ -20,19 +20,34 @@ const STEP: usize = 4 << 10;
 
 type Sink = Box<dyn FnMut(Bytes) -> Result<()> + Send>;
 
+/// Where a piece is decompressed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Threads {
+    /// On the calling thread.
+    One,
+    /// On blocking threads of tokio, for which the caller waits: it must not be an async task.
+    Several,
+}
+
+enum Gzip {
+    Decoder(Box<Decoder<Sink>>),
+    Unpacker(Box<Unpacker<Sink>>),
+}
+
 /// The raw bytes of a piece.
 pub(super) struct Source<R> {
     what: String,
     compressed: R,
     /// `None` at the end of the bytes.
-    decoder: Option<Decoder<Sink>>,
+    decoder: Option<Gzip>,
     decoded: Receiver<Bytes>,
     buffer: BytesMut,
-    taken: Sha256,
+    /// `None` if no digest is needed.
+    taken: Option<Sha256>,
 }
 
 impl<R: Read> Source<R> {
-    pub(super) fn new(what: &str, compressed: R) -> Self {
+    pub(super) fn new(what: &str, compressed: R, threads: Threads) -> Self {
         let (send, decoded) = channel();
         // It cannot fail: the receiver lives as long as the decoder.
         let sink: Sink = Box::new(move |bytes| {
@@ -41,11 +56,18 @@ impl<R: Read> Source<R> {
         Self {
             what: what.to_owned(),
             compressed,
-            decoder: Some(Decoder::new(what, LARGEST, sink)),
+            decoder: Some(match threads {
+                Threads::One => Gzip::Decoder(Box::new(Decoder::new(what, LARGEST, sink))),
+                Threads::Several => Gzip::Unpacker(Box::new(Unpacker::new(what, LARGEST, sink))),
+            }),
             decoded,
             buffer: BytesMut::new(),
-            taken: Sha256::new(),
+            taken: Some(Sha256::new()),
         }
+    }
+
+    pub(super) fn without_digest(self) -> Self {
+        Self { taken: None, ..self }
     }
 
     /// The next bytes, `wanted` or more; fewer only at the end.
@@ -68,9 +90,14 @@ impl<R: Read> Source<R> {
             what: format!("reading {}", self.what),
             detail: error.to_string(),
         })?;
-        match bytes.get(..length) {
-            Some(some @ [_, ..]) => decoder.push(some)?,
-            _ => self.decoder.take().map_or(Ok(()), Decoder::finish)?,
+        match (bytes.get(..length), decoder) {
+            (Some(some @ [_, ..]), Gzip::Decoder(decoder)) => decoder.push(some)?,
+            (Some(some @ [_, ..]), Gzip::Unpacker(unpacker)) => unpacker.push(some)?,
+            _ => match self.decoder.take() {
+                Some(Gzip::Decoder(decoder)) => decoder.finish()?,
+                Some(Gzip::Unpacker(unpacker)) => unpacker.finish()?,
+                None => {}
+            },
         }
         Ok(true)
     }
@@ -78,7 +105,9 @@ impl<R: Read> Source<R> {
     /// Takes bytes that were seen, and counts them in the digest.
     pub(super) fn take(&mut self, length: usize) -> Bytes {
         let bytes = self.buffer.split_to(length.min(self.buffer.len())).freeze();
-        self.taken.update(&bytes);
+        if let Some(taken) = &mut self.taken {
+            taken.update(&bytes);
+        }
         bytes
     }
 
@@ -98,7 +127,7 @@ impl<R: Read> Source<R> {
 
     /// The digest of all bytes that were taken.
     pub(super) fn digest(&self) -> Digest {
-        self.taken.clone().into()
+        self.taken.clone().unwrap_or_default().into()
     }
 }
 

@@ -101,9 +101,9 @@ impl Writer {
     }
 }
 
-/// Compresses a piece as backups are compressed, on threads of low priority.
+/// Compresses a piece on a thread of low priority.
 pub async fn compress(raw: Bytes) -> Result<Bytes> {
-    let mut compressor = Compressor::new(1);
+    let mut compressor = Compressor::quick();
     let mut members = compressor.push(raw).await?;
     members.append(&mut compressor.finish().await?);
     match <[Bytes; 1]>::try_from(members) {

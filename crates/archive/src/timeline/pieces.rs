@@ -2,18 +2,23 @@
 
 use std::cell::Cell;
 use std::fs::File;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use snapshot::build::{self, LogError};
 use tokio::io::AsyncWriteExt;
 
-use super::{Source, users::Noted};
+use super::{
+    Source,
+    prefetch::{Entries, prefetch},
+    users::Noted,
+};
 use crate::{
     download::persist,
     error::{Error, Result},
-    log::{self, Entry, Opened, Reader, Step},
+    log::{self, Entry, Opened, Reader, Step, Threads},
     manifest::EtcdId,
 };
 
@@ -73,16 +78,63 @@ impl Pieces {
 
     /// Everything in the pieces up to this revision, from the first change of the first one on: what the backup has, too, is
     /// compared. `users` gets what they say of etcd's users.
-    pub(super) fn entries(
-        &self,
-        until: u64,
-        users: &Rc<Cell<Noted>>,
-    ) -> impl Iterator<Item = Result<build::Entry, LogError>> + use<> {
-        let folder = self.folder.clone();
-        let opened = self.steps.clone().into_iter().map(move |step| open(&folder, &step));
-        let reader = Reader::new(opened, self.after(until), None, until);
-        let (of, users) = (self.etcd_cluster, users.clone());
-        Rows { reader, of, users, until, revision: 0, sub: 0 }.flatten()
+    pub(super) fn entries(&self, until: u64, users: Arc<Mutex<Noted>>) -> Entries {
+        let (pieces, mut rows) = (self.clone(), Rows::default());
+        prefetch(move |threads| {
+            let (after, Self { folder, steps, etcd_cluster }) = (pieces.after(until), pieces);
+            let opened = steps.into_iter().map(move |step| open(&folder, &step));
+            let mut reader = Reader::new(opened, after, None, until).on(threads);
+            let checked = std::iter::from_fn(move || {
+                let entry = reader.next()?.map_err(LogError::from);
+                let is_other = reader.etcd_cluster() != etcd_cluster.map(|id| id.0);
+                Some(match entry {
+                    Ok(_) if is_other => {
+                        Err("it is of another etcd cluster than the backup".into())
+                    }
+                    Ok(entry @ (Entry::Mark(_) | Entry::Auth(_))) => {
+                        users.lock().unwrap_or_else(PoisonError::into_inner).add(&entry, until);
+                        Ok(entry)
+                    }
+                    entry => entry,
+                })
+            });
+            checked.flat_map(move |entry| rows.of(entry))
+        })
+    }
+
+    /// The same changes, after [`Self::entries`] has read all of them without an error.
+    pub(super) fn entries_again(&self, until: u64) -> Entries {
+        let (Self { folder, steps, .. }, mut last) = (self.clone(), self.after(until));
+        // Pieces may overlap.
+        let wanted = steps.into_iter().map_while(move |step| {
+            let first = last.saturating_add(1);
+            last = last.max(step.piece.last);
+            (first <= until).then_some((step, first..=until))
+        });
+        let mut rows = Rows::default();
+        prefetch(move |threads| {
+            let all =
+                wanted.flat_map(move |(step, wanted)| read_again(&folder, &step, wanted, threads));
+            all.flat_map(move |entry| rows.of(entry.map_err(LogError::from)))
+        })
+    }
+}
+
+/// The entries of a piece, without changes of other revisions.
+fn read_again(
+    folder: &Path,
+    step: &Step,
+    wanted: RangeInclusive<u64>,
+    threads: Threads,
+) -> Box<dyn Iterator<Item = log::Result<Entry>>> {
+    match open(folder, step) {
+        Ok(Opened { run, name, bytes }) => {
+            let entries = log::read_again(threads, format!("{run}/{name}"), bytes);
+            Box::new(entries.filter(move |entry| {
+                !matches!(entry, Ok(Entry::Change(change)) if !wanted.contains(&change.revision))
+            }))
+        }
+        Err(error) => Box::new(std::iter::once(Err(error))),
     }
 }
 
@@ -113,60 +165,31 @@ async fn fetch(source: &dyn Source, step: &Step, path: &Path) -> Result<()> {
     file.flush().await.map_err(failed)
 }
 
-/// The rows of each entry, counted within their revision.
-struct Rows<P, R> {
-    reader: Reader<P, R>,
-    of: Option<EtcdId>,
-    users: Rc<Cell<Noted>>,
-    until: u64,
+/// Counts rows within their revision.
+#[derive(Default)]
+struct Rows {
     revision: u64,
     sub: u64,
 }
 
-type Entries = Vec<Result<build::Entry, LogError>>;
-
-impl<P, R> Iterator for Rows<P, R>
-where
-    P: Iterator<Item = log::Result<Opened<R>>>,
-    R: std::io::Read,
-{
-    type Item = Entries;
-
-    fn next(&mut self) -> Option<Entries> {
-        let entry = self.reader.next()?;
-        let is_other = self.reader.etcd_cluster() != self.of.map(|id| id.0);
-        Some(match entry {
-            Ok(_) if is_other => vec![Err("it is of another etcd cluster than the backup".into())],
-            Ok(Entry::Change(change)) => self.rows(change),
-            Ok(Entry::Lease(lease)) => {
-                vec![Ok(build::Entry::Lease { id: lease.id, ttl: lease.ttl })]
+impl Rows {
+    fn of(&mut self, entry: Result<Entry, LogError>) -> Vec<Result<build::Entry, LogError>> {
+        let change = match entry {
+            Ok(Entry::Change(change)) => change,
+            Ok(Entry::Lease(log::Lease { id, ttl })) => {
+                return vec![Ok(build::Entry::Lease { id, ttl })];
             }
-            Ok(other) => {
-                let mut users = self.users.get();
-                users.add(&other, self.until);
-                self.users.set(users);
-                Vec::new()
-            }
-            Err(error) => vec![Err(error.into())],
-        })
-    }
-}
-
-impl<P, R> Rows<P, R> {
-    fn rows(&mut self, change: log::Change) -> Entries {
+            Ok(Entry::Mark(_) | Entry::Auth(_)) => return Vec::new(),
+            Err(error) => return vec![Err(error)],
+        };
         if change.revision != self.revision {
             (self.revision, self.sub) = (change.revision, 0);
         }
         let row = |row: log::Row| {
-            let sub = self.sub;
+            let (revision, sub) = (self.revision, self.sub);
             self.sub += 1;
             let (deletes, value) = (row.deletes, row.value.to_vec());
-            Ok(build::Entry::Change(build::Change {
-                revision: change.revision,
-                sub,
-                deletes,
-                value,
-            }))
+            Ok(build::Entry::Change(build::Change { revision, sub, deletes, value }))
         };
         change.rows.into_iter().map(row).collect()
     }

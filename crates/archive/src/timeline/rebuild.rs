@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::fs::File;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use snapshot::{
     Database, ReadAt,
@@ -21,10 +21,20 @@ pub fn rebuild(
     options: Options,
     file: File,
 ) -> build::Result<(Rebuilt, Option<OtherUsers>)> {
-    let (database, users) = (Database::open(snapshot, size)?, Rc::new(Cell::new(Noted::default())));
-    let log = || pieces.entries(revision, &users);
+    let (database, users) =
+        (Database::open(snapshot, size)?, Arc::new(Mutex::new(Noted::default())));
+    // The first pass checks the pieces to their end.
+    let is_checked = Cell::new(false);
+    let log = || {
+        if is_checked.replace(true) {
+            pieces.entries_again(revision)
+        } else {
+            pieces.entries(revision, Arc::clone(&users))
+        }
+    };
     let rebuilt = build::rebuild(&database, log, revision, options, file)?;
     let enabled = rebuilt.checked.contents.auth_enabled;
-    let other_users = users.get().compare(Auth { revision: rebuilt.auth_revision, enabled });
+    let users = *users.lock().unwrap_or_else(PoisonError::into_inner);
+    let other_users = users.compare(Auth { revision: rebuilt.auth_revision, enabled });
     Ok((rebuilt, other_users))
 }
