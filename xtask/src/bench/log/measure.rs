@@ -24,9 +24,11 @@ const SLOW: u32 = 1000;
 const FAST: u32 = 5000;
 const UNLIMITED: u32 = u32::MAX;
 /// Puts with and without a log take turns, since the machine's speed varies.
-const TURNS: usize = 4;
+const TURNS: usize = 8;
 /// Puts of a turn. A log goes on without a backup after so few.
 const TURN: u32 = 4000;
+/// Puts before a turn that do not count: a sidecar that starts catches up and merges pieces.
+const WARM_UP: u32 = 2000;
 /// Puts while the store is away: twice what may wait in memory.
 const AWAY: u32 = 125_000;
 const LIMIT: Duration = Duration::from_mins(5);
@@ -79,7 +81,7 @@ pub(super) async fn run(
     progress.step("fill the database", half, Box::pin(bench.fill(options.megabytes))).await?;
     let (backup, first) = bench.first_backup().await?;
     let last = first + u64::from(options.revisions);
-    progress.step("put with and without a log", minute, bench.take_turns()).await?;
+    progress.step("put with and without a log", minute * 2, bench.take_turns()).await?;
     let mut follow = Follow::start(bench.sidecar("follow")).await?;
     progress.step("put during backups", half, Box::pin(bench.during_backups(&mut follow))).await?;
     let away = bench.with_faults(&mut follow, AWAY.min(options.revisions));
@@ -163,14 +165,19 @@ impl<'a> Bench<'a> {
         let (mut with, mut without, mut all_ages) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..TURNS {
             let mut follow = Follow::start(self.sidecar("follow")).await?;
-            let puts = self.load.run(SLOW, |count| count < TURN).await?;
+            let puts = self.turn().await?;
             all_ages.extend(ages(&mut follow, &puts).await?);
             with.extend(puts);
             follow.stop().await?;
-            without.extend(self.load.run(SLOW, |count| count < TURN).await?);
+            without.extend(self.turn().await?);
         }
         (self.measured.slow, self.measured.unlogged) = (logged(&with, all_ages), latency(&without));
         Ok(())
+    }
+
+    async fn turn(&mut self) -> Result<Vec<Put>> {
+        self.load.run(SLOW, |count| count < WARM_UP).await?;
+        self.load.run(SLOW, |count| count < TURN).await
     }
 
     async fn during_backups(&mut self, follow: &mut Follow) -> Result<()> {
@@ -192,13 +199,14 @@ impl<'a> Bench<'a> {
 
     /// Stops the sidecar, and then the store for `many` puts. Returns the last revision, when it is stored.
     async fn with_faults(&mut self, follow: &mut Follow, many: u32) -> Result<u64> {
+        run_command(&mut command("sync"), LIMIT).await?;
         follow.signal("STOP");
-        let puts = self.load.run(SLOW, |count| count < TURN).await?;
+        let puts = self.turn().await?;
         self.measured.stopped = latency(&puts);
         follow.signal("CONT");
         follow.stored(last(&puts)).await?;
         self.s3.signal("STOP");
-        self.measured.away = latency(&self.load.run(SLOW, |count| count < TURN).await?);
+        self.measured.away = latency(&self.turn().await?);
         let last = last(&self.load.run(FAST, |count| count < many).await?);
         self.s3.signal("CONT");
         follow.stored(last).await?;
