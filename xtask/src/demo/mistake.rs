@@ -18,8 +18,8 @@ use crate::cluster::{Address, Connect, Forward, Writer, is_cluster_ready, member
 /// The name of the new cluster.
 const COPY: &str = "before";
 const PREFIX: &str = "shop/";
-/// The keys exist for so long: more than the second that the new cluster goes back.
-const AGE: Duration = Duration::from_secs(3);
+/// The keys exist for so long: the new cluster goes back a second, to a whole second, and then to a mark.
+const AGE: Duration = Duration::from_secs(5);
 
 /// What `show --time` prints of one revision.
 #[derive(Deserialize)]
@@ -45,7 +45,7 @@ pub(super) async fn run(demo: &DemoCluster<'_>, report: &mut Report, written: u3
     let writer = Writer::start_at(demo.address(), written);
     let deleting = Box::pin(delete(demo));
     let (before, noticed) =
-        demo.setup.step_for(report, "delete a prefix by mistake", 4, deleting).await?;
+        demo.setup.step_for(report, "delete a prefix by mistake", 7, deleting).await?;
     let finding = Box::pin(find(demo, noticed));
     let mistake =
         demo.setup.step_for(report, "find the moment in the change log", 3, finding).await?;

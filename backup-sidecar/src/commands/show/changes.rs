@@ -56,11 +56,14 @@ pub(super) async fn show(
         !steps.is_empty(),
         "no change log has changes around {moment}; `diff` finds those that backups have"
     );
-    let mut all = BTreeMap::new();
+    let (mut all, mut marks) = (BTreeMap::new(), BTreeMap::new());
     for step in steps {
         let key = step.run.piece(&found.listed.archive, &step.piece)?;
         let bytes = opened.store.get(&key, Span::ALL).await?.bytes(LARGEST).await?;
-        all.append(&mut read(step, &bytes, &wanted)?);
+        all.append(&mut read(step, &bytes, &wanted, &mut marks)?);
+    }
+    for one in all.values_mut() {
+        one.time = marks.range(one.revision..).next().map_or(one.time, |(_, time)| *time);
     }
     let all: Vec<_> = all.into_values().collect();
     if args.store.json {
@@ -99,13 +102,15 @@ fn around(runs: &[Run], revision: u64, count: u64) -> (RangeInclusive<u64>, Vec<
     (after.saturating_add(1)..=until, path(after, until).unwrap_or_default())
 }
 
+/// Adds the first time of each marked revision to `marks`. The mark of the last changes is in the next piece.
 fn read(
     step: Step,
     bytes: &[u8],
     wanted: &RangeInclusive<u64>,
+    marks: &mut BTreeMap<u64, Timestamp>,
 ) -> anyhow::Result<BTreeMap<u64, Shown>> {
     let mut piece = PieceReader::open(step.run, step.piece, bytes)?;
-    let (mut found, mut marks) = (BTreeMap::<u64, Shown>::new(), BTreeMap::new());
+    let mut found = BTreeMap::<u64, Shown>::new();
     while let Some(entry) = piece.next()? {
         match entry {
             Entry::Change(change) if wanted.contains(&change.revision) => {
@@ -116,7 +121,7 @@ fn read(
         }
     }
     for one in found.values_mut() {
-        one.time = marks.range(one.revision..).next().map_or(step.piece.time, |(_, time)| *time);
+        one.time = step.piece.time;
     }
     Ok(found)
 }
