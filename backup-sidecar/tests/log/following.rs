@@ -17,7 +17,7 @@ testbed::on_each_version!(
     the_log_holds_etcd_s_own_rows,
     what_was_acknowledged_two_seconds_before_a_kill_is_in_the_log,
     a_new_process_goes_on_without_a_gap_and_without_a_backup,
-    after_a_restore_the_log_begins_anew,
+    after_a_restore_the_log_restarts,
 );
 
 /// Starts `follow`, and waits until something is in the log.
@@ -247,7 +247,7 @@ async fn a_prune_leaves_the_log_alone() {
 }
 
 /// The new cluster has the same URLs and token, so the same ID.
-async fn after_a_restore_the_log_begins_anew(version: Version) {
+async fn after_a_restore_the_log_restarts(version: Version) {
     let mut cluster = Cluster::start(version, 1).await;
     let archive = Archive::in_a_folder();
     let child = follow_with(&archive, &cluster, &["--uid", "u1"]).await;

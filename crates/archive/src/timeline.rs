@@ -242,12 +242,18 @@ impl<'a> History<'a> {
         Some(later.unwrap_or(followed))
     }
 
-    /// Whether a later backup was taken for users that were changed by this revision. The change may count from before the
-    /// chosen backup, since it is noticed late.
+    /// Whether users were changed between the chosen backup and the revision. Passwords count from the last time that
+    /// etcd was seen without them, which may be before that backup.
     fn has_other_users(&self, choice: &Choice<'_>) -> bool {
-        let later = self.snapshots.iter().filter(|one| one.id > choice.snapshot.id);
-        let mut changes = later.filter_map(|one| one.users_changed);
-        !choice.pieces.is_empty() && changes.any(|change| change.revision <= choice.revision)
+        let chosen = choice.snapshot;
+        let is_between = |later: &&Snapshot| {
+            let is_closed = later.auth_enabled && !chosen.auth_enabled;
+            let first = if is_closed { 0 } else { chosen.id.revision() };
+            let revisions = first..=choice.revision;
+            later.id > chosen.id
+                && later.users_changed.is_some_and(|it| revisions.contains(&it.revision))
+        };
+        !choice.pieces.is_empty() && self.snapshots.iter().any(is_between)
     }
 
     /// The last revision before this one that can be had.

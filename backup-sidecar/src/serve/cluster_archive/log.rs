@@ -64,7 +64,7 @@ impl ClusterArchive {
             start: one.id.start(),
             committed: one.committed,
             is_sound: !self.candidate(one).is_damaged,
-            auth_enabled: false,
+            auth_enabled: self.known_of(one).is_some_and(|known| known.backup.auth_enabled),
             is_read: one.is_read(now),
         };
         listed.iter().map(base).collect()

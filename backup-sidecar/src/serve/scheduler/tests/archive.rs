@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use ::archive::layout::ArchivePath;
+use ::archive::layout::{ArchivePath, BackupId};
 use ::archive::store::Store;
 
 use super::world::{Act, World, manifest, put};
@@ -16,6 +16,26 @@ async fn retention_follows_each_backup() {
     assert_eq!((world.attempts(), world.stored().await, world.status().backups), (5, 2, 2));
     let newest = world.status().recent_backup.unwrap();
     assert_eq!((newest.revision, newest.time_took_in_second), (104, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_a_change_log_retention_keeps_the_first_backup_with_passwords() {
+    let world = World::new();
+    let now = world.clock.now();
+    for revision in 1..=5_u8 {
+        let time = now - jiff::SignedDuration::from_mins((10 - revision).into());
+        let mut manifest = manifest(&world.archive, revision.into(), time, time);
+        manifest.auth_enabled = revision >= 3;
+        put(&*world.store, &world.archive, &manifest, "plums".into()).await;
+    }
+    let (store, path) = (world.store.clone(), world.archive.clone());
+    let archive = ClusterArchive::new(store, path, "memory://", world.clock.clone());
+    archive.list().await.unwrap();
+    let policy = ::archive::retention::Policy { keep_last: Some(1), ..Default::default() };
+    let pruned = archive.prune(&policy, Some(jiff::SignedDuration::from_hours(24)), now).await;
+    let mut deleted: Vec<_> = pruned.unwrap().deleted.iter().map(BackupId::revision).collect();
+    deleted.sort_unstable();
+    assert_eq!(deleted, [2, 4]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -46,7 +66,7 @@ async fn an_attempt_that_died_leaves_nothing_for_more_than_a_day() {
     let dead = world.clock.now() + jiff::SignedDuration::from_secs(ahead - 2 * 86_400);
     world.faults.is_old.store(true, std::sync::atomic::Ordering::SeqCst);
     world.jump.store(ahead, std::sync::atomic::Ordering::SeqCst);
-    let id = ::archive::layout::BackupId::new(7, dead);
+    let id = BackupId::new(7, dead);
     // Only the sidecar with the same cluster name cleans up the archive of an earlier cluster.
     let earlier = ArchivePath::new("shop", "kv", "earlier").unwrap();
     let keys = [world.archive.data(id).unwrap(), earlier.data(id).unwrap()];

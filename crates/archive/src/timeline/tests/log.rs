@@ -98,15 +98,18 @@ fn the_log_leads_on_from_the_backup_before() {
 fn after_a_change_of_the_users_the_next_backup_comes_first() {
     let mut timeline = timeline(vec![run(1, &[(390, 800, "10:40:00")])], None);
     for (changed, wanted, from) in
-        [(650, 649, 400), (650, 650, 700), (500, 550, 400), (399, 650, 700)]
+        [(650, 649, 400), (650, 650, 700), (500, 550, 400), (399, 650, 400)]
     {
         let order = UsersChanged { revision: changed }.order(at("10:29:00"));
         timeline.snapshots[0].users_changed = UsersChanged::of_order(&order);
         assert_eq!(found(&timeline, Moment::Revision(wanted)).unwrap().0, from, "{wanted}");
     }
-    timeline.snapshots[1].auth_enabled = true;
-    let (from, ..) = found(&timeline, Moment::Revision(650)).unwrap();
-    assert_eq!(from, 400, "the next backup is without passwords");
+    // Switched on just after the first backup, and switched off.
+    for (changed, [after, before], from) in [(399, [true, false], 700), (650, [false, true], 400)] {
+        timeline.snapshots[0].users_changed = Some(UsersChanged { revision: changed });
+        (timeline.snapshots[0].auth_enabled, timeline.snapshots[1].auth_enabled) = (after, before);
+        assert_eq!(found(&timeline, Moment::Revision(650)).unwrap().0, from, "{changed}");
+    }
 }
 
 /// A restore chooses a backup, and then asks that one alone for the time.
