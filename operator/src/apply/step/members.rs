@@ -1,6 +1,6 @@
 //! Steps on etcd's membership.
 //!
-//! Each call goes to the member that gave the linearizable list. A timeout is an error, and the next reconcile reads
+//! Calls go to the member that gave the linearizable list, or to the leader. A timeout is an error, and the next reconcile reads
 //! whether etcd has made the change.
 
 use etcd::{MemberClient, MemberId};
@@ -18,9 +18,11 @@ impl StepRunner<'_> {
         outcome(what, added, |error| matches!(error, etcd::Error::PeerUrlExists))
     }
 
+    /// At the leader: a follower of etcd 3.5.17 passes the call on without the user, and the leader refuses it.
     pub(crate) async fn promote(&self, id: u64) -> Result<StepOutcome, Error> {
         let what = "promoting a learner";
-        let promoted = self.reader(what)?.promote(MemberId(id)).await;
+        let member = self.leader().map_or_else(|| self.reader(what), Ok)?;
+        let promoted = member.promote(MemberId(id)).await;
         outcome(what, promoted, |error| matches!(error, etcd::Error::NotLearner))
     }
 
@@ -45,17 +47,16 @@ impl StepRunner<'_> {
     /// Only the leader hands over leadership.
     pub async fn move_leader(&self, to: u64) -> Result<StepOutcome, Error> {
         let what = "moving leadership";
-        let leads = |status: &etcd::MemberStatus| status.leader == Some(status.member_id);
-        let leader = self
-            .current
-            .etcd
-            .all_answers()
-            .filter(|answer| answer.status.as_ref().is_ok_and(leads))
-            .find_map(|answer| answer.client.as_ref());
-        let Some(leader) = leader else {
+        let Some(leader) = self.leader() else {
             return Ok(StepOutcome::NotYet("the leader does not answer".into()));
         };
         outcome(what, leader.move_leader(MemberId(to)).await, |_| false)
+    }
+
+    fn leader(&self) -> Option<&MemberClient> {
+        let leads = |status: &etcd::MemberStatus| status.leader == Some(status.member_id);
+        let answers = self.current.etcd.all_answers();
+        answers.filter(|it| it.status.as_ref().is_ok_and(leads)).find_map(|it| it.client.as_ref())
     }
 
     pub(crate) fn reader(&self, what: &'static str) -> Result<&MemberClient, Error> {
