@@ -34,7 +34,8 @@ pub(super) async fn start_api(
 ) -> Result<(), Error> {
     daemon(paths, ETCD, programs.etcd_tools.program("etcd"), etcd_args(paths))?;
     let program = programs.kubernetes.program(API_SERVER);
-    let api_server = daemon(paths, API_SERVER, program, api_server_args(paths))?;
+    let api_server =
+        daemon(paths, API_SERVER, program, api_server_args(paths, &programs.kubernetes.version))?;
     let late = Late {
         what: "the API server is not ready",
         limit: READY_LIMIT,
@@ -87,7 +88,7 @@ fn etcd_args(paths: &Paths) -> Vec<OsString> {
     args
 }
 
-fn api_server_args(paths: &Paths) -> Vec<OsString> {
+fn api_server_args(paths: &Paths, version: &str) -> Vec<OsString> {
     let mut args: Vec<OsString> = vec![
         "--etcd-servers=http://127.0.0.1:2379".into(),
         format!("--advertise-address={}", control_address()).into(),
@@ -105,6 +106,11 @@ fn api_server_args(paths: &Paths) -> Vec<OsString> {
         "--default-not-ready-toleration-seconds=10".into(),
         "--default-unreachable-toleration-seconds=10".into(),
     ];
+    if version.starts_with("v1.34.") {
+        // Tests assign users by such a policy, as OpenShift does. It is on from 1.36.
+        args.push("--feature-gates=MutatingAdmissionPolicy=true".into());
+        args.push("--runtime-config=admissionregistration.k8s.io/v1beta1=true".into());
+    }
     let files = [
         ("--client-ca-file", "ca.crt"),
         ("--tls-cert-file", "apiserver.crt"),

@@ -15,6 +15,13 @@ use tests::localkube::ProcessFault;
 use tests::localkube::node::QUIET;
 use tests::scenario::{Poll, Sandbox, TIMEOUT, holds_for, request, until};
 
+/// The kubectl of conda-forge does not start without it.
+const LOADER: &str = if cfg!(target_arch = "aarch64") {
+    "/lib/ld-linux-aarch64.so.1"
+} else {
+    "/lib64/ld-linux-x86-64.so.2"
+};
+
 /// The pods that are ready endpoints of a cluster's client service.
 pub(crate) async fn served_by(sandbox: &Sandbox, cluster: &str) -> Result<BTreeSet<String>> {
     let service = api::objects::client_service(cluster);
@@ -142,6 +149,7 @@ fn user_pod() -> Result<Value> {
         "initContainers": init, "containers": [delete],
         "volumes": [
             {"name": "kubectl", "hostPath": {"path": kubectl()?, "type": "File"}},
+            {"name": "loader", "hostPath": {"path": LOADER, "type": "File"}},
             {"name": "manifest", "configMap": {"name": "manifest"}},
         ],
     }}))
@@ -154,6 +162,7 @@ fn kubectl_in_pod(name: &str, args: &[&str]) -> Value {
         "command": ["/kubectl"], "args": args,
         "volumeMounts": [
             {"name": "kubectl", "mountPath": "/kubectl", "readOnly": true},
+            {"name": "loader", "mountPath": LOADER, "readOnly": true},
             {"name": "manifest", "mountPath": "/manifest", "readOnly": true},
         ],
     })

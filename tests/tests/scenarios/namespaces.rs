@@ -81,7 +81,6 @@ fn follows_the_rules(pod: &Pod) -> Result<()> {
 /// Requires a label and a user ID of every pod in the namespace, and assigns the user ID to pods without one,
 /// as OpenShift does. The policies are deleted with the namespace.
 async fn create_policies(sandbox: &Sandbox) -> Result<()> {
-    let group = "admissionregistration.k8s.io/v1";
     let namespace = sandbox.namespace();
     let metadata = json!({"name": namespace, "ownerReferences": [sandbox.owner().await?]});
     let pods = json!({
@@ -114,9 +113,16 @@ async fn create_policies(sandbox: &Sandbox) -> Result<()> {
         json!({"kind": "ValidatingAdmissionPolicyBinding",
                "spec": {"policyName": namespace, "validationActions": ["Deny"]}}),
     ];
+    let served =
+        sandbox.kubectl(&["api-resources", "--api-group=admissionregistration.k8s.io"], "").await?;
     for mut object in objects {
+        // The last columns are the version, whether it is namespaced, and the kind.
+        let kind = object.get("kind").and_then(Value::as_str).unwrap_or_default();
+        let row = served.lines().find(|row| row.ends_with(&format!(" {kind}")));
+        let version = row.and_then(|row| row.split_whitespace().nth_back(2));
+        let version = version.with_context(|| format!("{kind} is not served"))?;
         if let Some(fields) = object.as_object_mut() {
-            fields.insert("apiVersion".into(), json!(group));
+            fields.insert("apiVersion".into(), json!(version));
             fields.insert("metadata".into(), metadata.clone());
         }
         sandbox.kubectl(&["create", "-f", "-"], &object.to_string()).await?;
