@@ -51,11 +51,12 @@ impl WaitingPods {
     }
 }
 
-/// Whether the pod was deleted by the operator, or by force. Its etcd is not to wait.
+/// Whether the pod was deleted by the operator, or by force. Its etcd is not to wait. The API server stores 1
+/// for a shorter grace period that is over already (`BeforeDelete` in `k8s.io/apiserver`).
 pub fn is_let_go(pod: &Pod) -> bool {
     let grace = pod.metadata.deletion_grace_period_seconds;
     is_deleted(pod)
-        && grace.is_some_and(|grace| [0, OPERATOR_GRACE.into()].contains(&grace))
+        && grace.is_some_and(|grace| [0, 1, OPERATOR_GRACE.into()].contains(&grace))
         && has_hook(pod)
 }
 
@@ -101,6 +102,7 @@ mod tests {
             ("new", None, None),
             ("new", Some(30), Some(true)),
             ("stays", Some(29), Some(false)),
+            ("stays", Some(1), Some(false)),
             ("new", Some(0), Some(false)),
         ] {
             assert_eq!(waiting.stays(&pod(uid, grace), now), expected, "{uid} with {grace:?}");
