@@ -24,7 +24,7 @@ auth:
     # Recommended; it cannot be changed later. Clients find theirs in the Secret <cluster>-client-tls.
     secureTransport: false
   rbac:
-    # True: etcd asks for users. There is root, with the password below.
+    # True: etcd asks for users. There is root, with the password below, and <cluster>-client for applications.
     create: false
     # To change it later, change it in etcd first: etcdctl user passwd root.
     rootPassword: ""

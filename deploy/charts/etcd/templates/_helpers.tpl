@@ -35,7 +35,11 @@
 {{- with .Values.backup }}{{ $_ := set $spec "backup" . }}{{ end }}
 {{- if .Values.auth.client.secureTransport }}{{ $_ := set $spec "TLS" (dict "auto" dict) }}{{ end }}
 {{- if .Values.auth.rbac.create }}
-{{- $_ := set $spec "auth" (dict "enabled" true "rootSecret" (include "etcd.rootSecret" .)) }}
+{{- $_ := set $spec "auth" (dict "enabled" true) }}
+{{- /* With its own certificates the operator needs no login, and finds the chart's Secret by its name. */}}
+{{- if or .Values.auth.rbac.existingSecret (not .Values.auth.client.secureTransport) }}
+{{- $_ := set $spec.auth "rootSecret" (include "etcd.rootSecret" .) }}
+{{- end }}
 {{- end }}
 {{- with .Values.persistence }}
 {{- if .enabled }}
