@@ -3,7 +3,7 @@ use std::time::Duration;
 use ::archive::layout::{ArchivePath, BackupId};
 use ::archive::store::Store;
 
-use super::world::{Act, World, manifest, put};
+use super::world::{Act, GZIPPED, World, manifest, put};
 use crate::serve::cluster_archive::ClusterArchive;
 use crate::serve::scheduler::Refusal;
 
@@ -26,7 +26,7 @@ async fn with_a_change_log_retention_keeps_the_first_backup_with_passwords() {
         let time = now - jiff::SignedDuration::from_mins((10 - revision).into());
         let mut manifest = manifest(&world.archive, revision.into(), time, time);
         manifest.auth_enabled = revision >= 3;
-        put(&*world.store, &world.archive, &manifest, "plums".into()).await;
+        put(&*world.store, &world.archive, &manifest, GZIPPED.into()).await;
     }
     let (store, path) = (world.store.clone(), world.archive.clone());
     let archive = ClusterArchive::new(store, path, "memory://", world.clock.clone());
