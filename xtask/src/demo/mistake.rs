@@ -46,7 +46,7 @@ pub(super) async fn run(demo: &DemoCluster<'_>, report: &mut Report, written: u3
     let deleting = Box::pin(delete(demo));
     let (before, noticed) =
         demo.setup.step_for(report, "delete a prefix by mistake", 7, deleting).await?;
-    let finding = Box::pin(find(demo, noticed));
+    let finding = Box::pin(find(demo, &before, noticed));
     let mistake =
         demo.setup.step_for(report, "find the moment in the change log", 3, finding).await?;
     let restoring = Box::pin(restore(demo, &mistake));
@@ -71,15 +71,23 @@ async fn delete(demo: &DemoCluster<'_>) -> Result<(String, (Vec<KeyValue>, Times
     Ok((format!("{} keys below {PREFIX} are gone", keys.len()), (keys, noticed)))
 }
 
-async fn find(demo: &DemoCluster<'_>, noticed: Timestamp) -> Result<(String, ShownRevision)> {
+async fn find(
+    demo: &DemoCluster<'_>,
+    before: &[KeyValue],
+    noticed: Timestamp,
+) -> Result<(String, ShownRevision)> {
     let (sidecar, time) = (format!("deploy/{CLUSTER}-backup-sidecar"), noticed.to_string());
     let show = ["etcd-backup-sidecar", "show", "--cluster", CLUSTER, "--time", &time];
     demo.say(&format!("$ kubectl exec {sidecar} -- {}", show.join(" ")));
     let args = [&["exec", &sidecar, "--"], &show[..], &["--around=1000", "--json"]].concat();
-    let is_mistake = |it: &Change| it.change == "deleted" && it.key.starts_with(PREFIX);
+    // Keys of the prefix were also deleted while it was filled, but not this one after its last change.
+    let key = before.first().context("the prefix had no keys")?;
+    let deletes = |it: &Change| it.change == "deleted" && it.key.as_bytes() == key.key;
+    let is_mistake =
+        |it: &ShownRevision| it.revision > key.mod_revision && it.changes.iter().any(deletes);
     let mistake = until("the deletion is in the change log", LIMIT, async || {
         let shown: Shown = serde_json::from_str(&demo.kubectl(&args).await?)?;
-        let found = shown.around.into_iter().find(|it| it.changes.iter().any(is_mistake));
+        let found = shown.around.into_iter().find(is_mistake);
         Ok(found.map_or_else(|| Poll::Pending("not yet".into()), Poll::Ready))
     })
     .await?;
