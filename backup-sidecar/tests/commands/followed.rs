@@ -44,8 +44,12 @@ impl Followed {
     /// Begins a log, and waits for its backup.
     pub async fn begin(&self) -> Child {
         let count = async || self.archive.ids().await.len();
-        let (before, child) = (count().await, self.command().spawn().unwrap());
-        until("the log has its backup", async || (count().await > before).then_some(())).await;
+        let (before, mut child) = (count().await, self.command().spawn().unwrap());
+        let has_backup = until("the log has its backup", async || {
+            let has_ended = child.try_wait().unwrap().is_some();
+            (has_ended || count().await > before).then_some(!has_ended)
+        });
+        assert!(has_backup.await, "{:?}", child.wait_with_output().await);
         child
     }
 
@@ -74,14 +78,20 @@ impl Followed {
         run.fails(1).to_owned()
     }
 
-    /// Replaces etcd by an empty one with the same cluster ID.
+    /// Replaces etcd by an empty one with the same cluster ID and no lower raft index, for which a backup is refused.
     pub async fn wipe(&mut self) {
+        let index = async |client: &MemberClient| client.status().await.unwrap().raft_applied_index;
+        let before = index(&self.client).await;
         let member = &mut self.cluster.members[0];
         member.kill();
         std::fs::remove_dir_all(member.data_dir()).unwrap();
         member.restart();
         self.client = self.cluster.client(0).await;
         until("the new etcd serves", async || self.client.get(b"/fig").await.ok()).await;
+        while index(&self.client).await < before {
+            // Deleting a missing key makes a raft entry and no revision.
+            self.client.delete(b"/missing").await.unwrap();
+        }
     }
 
     /// The files of the pieces that have this revision.
