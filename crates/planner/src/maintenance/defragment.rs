@@ -1,8 +1,7 @@
 //! Which member is defragmented next.
 //!
 //! Some versions lose data when a member receives a snapshot while it is defragmented
-//! ([`Version::defragmentation_fix`]). They are not defragmented for free space alone. They are when a database is
-//! full: it takes no writes otherwise, and a member that has caught up receives log entries and no snapshot.
+//! ([`Version::defragmentation_fix`]). They are never defragmented.
 //!
 //! [`Version::defragmentation_fix`]: crate::version::Version::defragmentation_fix
 

@@ -43,13 +43,15 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
             when_freed(view.desired.auto_compaction)
         ));
     }
-    let why = |number, database: &Database| {
-        let free = free(database);
-        let why = format!("it is full, and at least {free} % of its database is free");
-        match flaw(view, number) {
-            Some((_, fix)) => format!("{why}; go to etcd {fix} or later (spec.version)"),
-            None => why,
-        }
+    let mut gaining = view.observed.space.databases.iter().filter(|(_, it)| may_gain(view, it));
+    if let Some((version, fix)) = gaining.find_map(|(&number, _)| flaw(view, number)) {
+        return Err(format!(
+            "the database is full and stays so: etcd {version} can lose data when it is defragmented; raise \
+             spec.etcd.quotaBackendBytes, then go to {fix} or later (spec.version)"
+        ));
+    }
+    let why = |_, database: &Database| {
+        format!("it is full, and at least {} % of its database is free", free(database))
     };
     Ok(defragment(view, |_, database| may_gain(view, database), why).or_else(|| clear(view)))
 }

@@ -127,17 +127,16 @@ fn versions_that_can_lose_data_are_not_defragmented_and_the_message_names_a_fixe
     assert!(!message.contains("spec.version"), "there is nothing to gain: {message}");
 }
 
-/// A full database takes no writes otherwise. No member receives a snapshot meanwhile, since all have caught up and
-/// none joins.
 #[test]
-fn a_full_database_is_defragmented_in_any_version_while_no_member_can_need_a_snapshot() {
-    let full = running(full(40), "3.6.4");
-    let plan = full.plan();
-    assert_eq!(plan.step, Some(Step::Defragment { number: SECOND }));
-    assert!(plan.message.contains("3.6.5 or later"), "{}", plan.message);
-    let mut behind = full;
-    behind.observed.revisions.get_mut(&SECOND).unwrap().lag = Some(501);
-    assert_eq!(behind.step(), None);
+fn a_full_database_of_such_a_version_is_not_defragmented_either() {
+    let message = running(full(40), "3.6.4").waits();
+    for words in ["3.6.4", "spec.etcd.quotaBackendBytes", "3.6.5 or later"] {
+        assert!(message.contains(words), "{words}: {message}");
+    }
+    let mut fixed = running(full(40), "3.6.5");
+    assert_eq!(fixed.step(), Some(Step::Defragment { number: SECOND }));
+    fixed.observed.revisions.get_mut(&SECOND).unwrap().lag = Some(501);
+    assert_eq!(fixed.step(), None);
 }
 
 #[test]
