@@ -41,7 +41,7 @@ impl World {
     pub(crate) fn check_first_member(&mut self, role: &PodRole) {
         let PodRole::Restored(id) = role else {
             let is_seed = *role == PodRole::Seed;
-            let has_source = self.spec.source.is_some() || self.spec.adopts;
+            let has_source = self.spec.source.is_some() || self.spec.adopts();
             if is_seed && (self.status.served.is_some() || has_source) {
                 self.history.breach(Breach::SeededAgain);
             }

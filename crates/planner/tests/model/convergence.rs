@@ -164,7 +164,7 @@ fn is_as_wanted(world: &World) -> bool {
     let all_run = etcd.members.iter().all(|m| m.started && !m.learner && alive(m.number));
     let staying = world.pods.iter().filter(|(_, pod)| !pod.terminating);
     // The process of an old member may run on after it was removed.
-    let staying = staying.filter(|(number, _)| !world.spec.adopts || !is_unmanaged(**number));
+    let staying = staying.filter(|(number, _)| !world.spec.adopts() || !is_unmanaged(**number));
     let numbers = staying.clone().map(|(&number, _)| number).collect();
     etcd.members.len() == world.spec.size
         && all_run

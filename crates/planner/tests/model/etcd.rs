@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use planner::quorum;
 
-use crate::world::{Node, Pod, Stage, UNMANAGED};
+use crate::world::{Node, Pod, Stage};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Etcd {
@@ -65,15 +65,9 @@ impl Etcd {
     }
 
     /// A person adds a member by hand. It has all data.
-    pub(crate) fn add_unmanaged(&mut self) {
+    pub(crate) fn add_unmanaged(&mut self, number: u32) {
         let (id, revision) = (self.next_id, self.committed);
-        self.members.push(Member {
-            id,
-            number: UNMANAGED,
-            started: true,
-            learner: false,
-            revision,
-        });
+        self.members.push(Member { id, number, started: true, learner: false, revision });
         self.next_id += 1;
     }
 

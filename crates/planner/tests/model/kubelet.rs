@@ -75,7 +75,9 @@ impl World {
     fn restored(&self, id: &str) -> Option<u8> {
         match self.archive.backup(id) {
             Some(backup) => (!backup.is_damaged).then(|| self.raised(backup.revision)),
-            None => (id == Source::ID && self.spec.source == Some(Source::Sound)).then_some(1),
+            None => (id == Source::ID
+                && matches!(self.spec.source, Some(Source::Sound | Source::Copy)))
+            .then_some(1),
         }
     }
 

@@ -131,7 +131,7 @@ impl World {
 
     fn can_answer(&self, etcd: &Etcd, view: &View) -> bool {
         let is_known =
-            |number| view.pods.contains_key(&number) || view.spec.adopts && is_unmanaged(number);
+            |number| view.pods.contains_key(&number) || view.spec.adopts() && is_unmanaged(number);
         let reads = |number| is_known(number) && is_alive(&self.pods, number);
         etcd.has_quorum(&self.pods) && etcd.voters().any(|voter| reads(voter.number))
     }
@@ -231,7 +231,9 @@ fn members(observed: &Observed) -> Option<[BTreeMap<u32, bool>; 2]> {
     let all = &observed.trusted_membership().ok()?.members;
     let managed = all.iter().filter_map(|member| Some((member.number?, !member.learner)));
     let unmanaged = all.iter().filter(|member| member.number.is_none());
-    // The model has at most one.
-    let unmanaged = unmanaged.map(|member| (UNMANAGED, !member.learner));
+    // Old members have the first IDs. Of other unmanaged members the model has at most one.
+    let is_old = |id| observed.record.old_members.contains_key(&id);
+    let index = |id| if is_old(id) { u32::try_from(id).expect("a small ID") } else { 0 };
+    let unmanaged = unmanaged.map(|member| (UNMANAGED + index(member.id), !member.learner));
     Some([managed.collect(), unmanaged.collect()])
 }

@@ -45,6 +45,7 @@ fn usual() -> Vec<Scenario> {
         restored(Source::Sound, Budget { wipes: 1, losses: 1, crashes: 1, ..none() }),
         restored(Source::Sound, Budget { losses: 1, second_reads: 1, ..none() }),
         restored(Source::Sound, Budget { backups: 1, ..lost(2) }),
+        restored(Source::Copy, Budget { losses: 1, crashes: 1, ..none() }),
         restored(Source::Damaged, Budget { losses: 1, crashes: 1, ..none() }),
     ]
 }
@@ -77,7 +78,7 @@ pub(crate) fn of(members: usize, wanted: usize, stored: &[(u8, bool)], budget: B
         source: None,
         template: 0,
         hibernated: false,
-        adopts: false,
+        old_members: 0,
     };
     let rules = Rules { learner_limit: 1, strict: true };
     Scenario { members, spec, stored: stored.to_vec(), has_unmanaged: false, rules, budget }

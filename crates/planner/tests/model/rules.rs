@@ -5,7 +5,7 @@ use stateright::Property;
 
 use crate::Clusters;
 use crate::history::{Breach, Event};
-use crate::world::{Stage, World};
+use crate::world::{Source, Stage, World};
 
 /// What must hold in every state.
 pub(crate) fn safety() -> Vec<Property<Clusters>> {
@@ -48,6 +48,10 @@ pub(crate) fn safety() -> Vec<Property<Clusters>> {
             "nothing is restored that holds less than what is stored",
             |_, world: &World| !world.history.has(Breach::OlderRestored),
         ),
+        Property::always("a copy is made only of an etcd that is frozen", |_, world: &World| {
+            let is_copy = world.spec.source == Some(Source::Copy);
+            !is_copy || world.status.is_source_frozen || world.pods.is_empty()
+        }),
         Property::always("no recovery begins without a required approval", |_, world: &World| {
             !world.history.has(Breach::Unapproved)
         }),

@@ -67,9 +67,11 @@ fn usual() -> Vec<Scenario> {
         of(3, 3, 1, Budget { evictions: 1, losses: 1, ..none() }),
         of(3, 1, 1, Budget { evictions: 1, ..none() }),
         // A running etcd cluster is taken over.
-        adopting(1, Budget { losses: 1, crashes: 1, ..none() }),
-        adopting(1, Budget { second_reads: 1, ..none() }),
-        adopting(2, Budget { evictions: 1, ..none() }),
+        adopting(1, 1, Budget { losses: 1, crashes: 1, ..none() }),
+        adopting(1, 1, Budget { second_reads: 1, ..none() }),
+        adopting(1, 2, Budget { evictions: 1, ..none() }),
+        adopting(3, 1, Budget { node_failures: 1, ..none() }),
+        adopting(2, 1, Budget { second_reads: 1, ..none() }),
         // A new pod template.
         of(1, 1, 1, Budget { template_changes: 2, ..none() }),
         of(1, 1, 1, Budget { template_changes: 1, crashes: 1, ..none() }),
@@ -97,8 +99,9 @@ fn thorough() -> Vec<Scenario> {
         of(3, 5, 2, Budget { losses: 1, wipes: 1, ..none() }),
         of(5, 3, 1, Budget { losses: 2, ..none() }),
         of(4, 4, 1, Budget { losses: 1, node_failures: 1, ..none() }),
-        adopting(3, Budget { losses: 1, node_failures: 1, ..none() }),
-        adopting(2, Budget { second_reads: 1, losses: 1, ..none() }),
+        adopting(1, 3, Budget { losses: 1, node_failures: 1, ..none() }),
+        adopting(3, 3, Budget { node_failures: 1, crashes: 1, ..none() }),
+        adopting(1, 2, Budget { second_reads: 1, losses: 1, ..none() }),
         of(3, 3, 1, Budget { template_changes: 1, losses: 1, ..none() }),
         of(3, 3, 1, Budget { evictions: 2, second_reads: 1, ..none() }),
         of(3, 3, 1, Budget { evictions: 3, expiries: 1, ..none() }),
@@ -123,10 +126,10 @@ fn of(members: usize, wanted: usize, learner_limit: usize, budget: Budget) -> Sc
     }
 }
 
-/// The cluster takes over an etcd with one member.
-fn adopting(wanted: usize, budget: Budget) -> Scenario {
+/// The cluster takes over an etcd with this many members.
+fn adopting(old_members: u32, wanted: usize, budget: Budget) -> Scenario {
     let scenario = of(0, wanted, 1, budget);
-    Scenario { spec: Spec { adopts: true, ..scenario.spec }, ..scenario }
+    Scenario { spec: Spec { old_members, ..scenario.spec }, ..scenario }
 }
 
 /// etcd runs without `--strict-reconfig-check`.
@@ -148,7 +151,7 @@ fn spec(size: usize) -> Spec {
         has_backups: false,
         is_manual: false,
         source: None,
-        adopts: false,
+        old_members: 0,
         template: 0,
         hibernated: false,
     }
@@ -156,7 +159,7 @@ fn spec(size: usize) -> Spec {
 
 /// The unmanaged member runs where the operator cannot see it, and the status lists it.
 fn add_unmanaged(world: &mut World) {
-    world.etcd.values_mut().for_each(Etcd::add_unmanaged);
+    world.etcd.values_mut().for_each(|etcd| etcd.add_unmanaged(UNMANAGED));
     world.pods.insert(UNMANAGED, process());
     world.status.unmanaged = [(UNMANAGED, true)].into();
 }
@@ -199,9 +202,11 @@ impl Scenario {
             world.history.use_number(*number);
         }
         self.back_up(&mut world);
-        if self.spec.adopts {
-            world.etcd.insert(UNMANAGED, Etcd::seeded(UNMANAGED, 1));
-            world.pods.insert(UNMANAGED, process());
+        if self.spec.adopts() {
+            let mut etcd = Etcd::seeded(UNMANAGED, 1);
+            (1..self.spec.old_members).for_each(|index| etcd.add_unmanaged(UNMANAGED + index));
+            world.pods.extend(etcd.numbers().into_iter().map(|number| (number, process())));
+            world.etcd.insert(UNMANAGED, etcd);
         }
         if self.has_unmanaged {
             add_unmanaged(&mut world);

@@ -75,10 +75,13 @@ impl World {
                     None => self.history.note(Event::Refused),
                 }
             }
-            // In this model all members run one version, without volumes, databases stay small, and a new cluster copies no
-            // running etcd.
-            Step::SetSourceFrozen(_)
-            | Step::RecreatePod { .. }
+            Step::SetSourceFrozen(is_frozen) if self.status == report.seen => {
+                self.status.is_source_frozen = is_frozen;
+                return Operator::Idle;
+            }
+            Step::SetSourceFrozen(_) => self.history.note(Event::Conflict),
+            // In this model all members run one version, without volumes, and databases stay small.
+            Step::RecreatePod { .. }
             | Step::DeleteVolume { .. }
             | Step::SetImage { .. }
             | Step::ConfirmImage { .. }

@@ -58,7 +58,7 @@ impl View {
             hibernated: self.spec.hibernated,
             replace_after: REPLACE_AFTER,
             from_backup: self.spec.source.is_some(),
-            adopts: self.spec.adopts.then_some(OldMembers::Leave),
+            adopts: self.spec.adopts().then_some(OldMembers::Leave),
             quorum_loss: if is_manual {
                 QuorumLossPolicy::Manual
             } else {
@@ -190,9 +190,18 @@ impl View {
         if self.spec.source.is_none() || is_recorded || !world.archive.backups.is_empty() {
             return RestoreSource::None;
         }
+        let is_copy = self.spec.source == Some(crate::world::Source::Copy);
+        if is_copy && !world.status.is_source_frozen {
+            return RestoreSource::ToFreeze(true);
+        }
         let other = Backup { number: 0, cluster: 99, revision: 1, is_damaged: false };
         let id = crate::world::Source::ID.to_owned();
         RestoreSource::Found { backup: BackupRef { id, ..other.reference() } }
+    }
+
+    /// The members of an adopted etcd, by their IDs.
+    fn old_members(&self) -> BTreeMap<u64, String> {
+        (0..self.spec.old_members).map(|index| (index.into(), format!("old-{index}"))).collect()
     }
 
     /// The etcd that is to be taken over.
@@ -201,9 +210,9 @@ impl View {
         let running = RunningCluster {
             cluster_id: UNMANAGED.into(),
             version: image().version,
-            members: old_members(),
+            members: self.old_members(),
         };
-        self.spec.adopts.then(|| etcd.map(|_| running).ok_or_else(|| "it does not answer".into()))
+        self.spec.adopts().then(|| etcd.map(|_| running).ok_or_else(|| "it does not answer".into()))
     }
 
     /// The revisions of the members that answer and see no leader.
@@ -274,7 +283,7 @@ impl View {
             reached_size: self.status.reached_size,
             members: members.into_iter().map(seen).collect(),
             unmanaged: self.status.unmanaged.iter().map(|(&n, &votes)| (n.into(), votes)).collect(),
-            old_members: if self.status.has_old { old_members() } else { BTreeMap::new() },
+            old_members: if self.status.has_old { self.old_members() } else { BTreeMap::new() },
             recoveries: self.status.recoveries,
             restore: self.status.restore.clone(),
             hibernation: self.status.hibernation.clone(),
@@ -298,7 +307,7 @@ impl View {
             started: member.started,
             learner: member.learner,
             healthy: if is_unmanaged(member.number) {
-                self.spec.adopts && is_alive(&world.pods, member.number)
+                self.spec.adopts() && is_alive(&world.pods, member.number)
             } else {
                 self.answers(world, member.number, unanswered)
             },
@@ -311,11 +320,6 @@ impl View {
             members: etcd.members.iter().map(read).collect(),
         }
     }
-}
-
-/// The only member of an adopted etcd.
-fn old_members() -> BTreeMap<u64, String> {
-    BTreeMap::from([(0, "old".to_owned())])
 }
 
 fn image() -> Image {

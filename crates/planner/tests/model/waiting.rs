@@ -22,7 +22,7 @@ pub(crate) fn is_right(world: &World, plan: &Plan) -> bool {
         }
         Phase::Unrecoverable => nothing_is_left(world),
         // There is nothing to take over any more.
-        Phase::Failed if world.spec.adopts => world.etcd.is_empty(),
+        Phase::Failed if world.spec.adopts() => world.etcd.is_empty(),
         Phase::Failed => world.spec.source == Some(Source::Damaged),
         _ => false,
     }
@@ -30,7 +30,7 @@ pub(crate) fn is_right(world: &World, plan: &Plan) -> bool {
 
 /// Whether a person added a member by hand.
 pub(crate) fn has_unmanaged(world: &World) -> bool {
-    !world.spec.adopts && world.home().is_some_and(|home| home.member(UNMANAGED).is_some())
+    !world.spec.adopts() && world.home().is_some_and(|home| home.member(UNMANAGED).is_some())
 }
 
 /// Whether the status has other voters than etcd. It may count a removed voter, or miss a new one, if the operator was

@@ -34,7 +34,7 @@ pub(crate) struct World {
     pub(crate) history: History,
 }
 
-/// The number of the unmanaged member in the model. The operator knows only its member ID.
+/// The number of the first unmanaged member in the model. The operator knows only its member ID.
 pub(crate) const UNMANAGED: u32 = 60;
 
 pub(crate) fn is_unmanaged(number: u32) -> bool {
@@ -43,7 +43,6 @@ pub(crate) fn is_unmanaged(number: u32) -> bool {
 
 /// The spec of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a setting of its own")]
 pub(crate) struct Spec {
     pub(crate) size: usize,
     /// There is a backup policy.
@@ -52,12 +51,18 @@ pub(crate) struct Spec {
     pub(crate) is_manual: bool,
     /// The data of a new cluster comes from another one's backup.
     pub(crate) source: Option<Source>,
-    /// The cluster takes over the etcd of the unmanaged member.
-    pub(crate) adopts: bool,
+    /// How many members the etcd has that the cluster takes over; 0 without one.
+    pub(crate) old_members: u32,
     /// The pod template, as the number of its changes.
     pub(crate) template: u8,
     /// No member is to run.
     pub(crate) hibernated: bool,
+}
+
+impl Spec {
+    pub(crate) fn adopts(self) -> bool {
+        self.old_members > 0
+    }
 }
 
 /// Another cluster's backup.
@@ -65,6 +70,8 @@ pub(crate) struct Spec {
 pub(crate) enum Source {
     Sound,
     Damaged,
+    /// The copy of a running etcd, which is frozen first.
+    Copy,
 }
 
 impl Source {
@@ -82,8 +89,10 @@ pub(crate) struct Status {
     pub(crate) members: BTreeMap<u32, bool>,
     /// The recorded unmanaged members, and whether each votes.
     pub(crate) unmanaged: BTreeMap<u32, bool>,
-    /// The unmanaged member is an old one of an adopted etcd.
+    /// The unmanaged members are the old ones of an adopted etcd.
     pub(crate) has_old: bool,
+    /// The etcd that is copied refuses writes.
+    pub(crate) is_source_frozen: bool,
     pub(crate) recoveries: u32,
     pub(crate) restore: Option<Restore>,
     pub(crate) rollout: Option<Rollout>,
