@@ -83,6 +83,7 @@ pub(super) async fn write_rows(
         let log = StoredLog { store: opened.store.clone(), archive: listed.archive.clone() };
         let pieces =
             Pieces::download(&log, found.pieces.clone(), folder.path(), etcd_cluster).await?;
+        let pieces = pieces.through(found.joint);
         fetch(download, path, is_quiet).await?;
         let (from, to) = (path.to_owned(), folder.path().join("database"));
         let (new, revisions) = (to.clone(), [manifest.revision, found.revision]);

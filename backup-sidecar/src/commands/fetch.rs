@@ -57,7 +57,7 @@ async fn find(opened: &OpenStore, args: &FetchArgs) -> anyhow::Result<Found> {
     }
     let listed = opened.find(args.id.as_deref().unwrap_or(LATEST), &args.scope).await?;
     let revision = listed.id.revision();
-    Ok(Found { listed, pieces: Vec::new(), revision })
+    Ok(Found { listed, pieces: Vec::new(), joint: None, revision })
 }
 
 /// The hash that `etcdutl snapshot status` prints. Fails if the file is no database.

@@ -3,8 +3,8 @@
 use anyhow::Context;
 use archive::{
     catalogue::{self, Listed},
-    log::Step,
-    timeline::{self, Moment},
+    log::{Position, Step},
+    timeline::{self, Choice, Moment},
 };
 
 use super::{OpenStore, refuse_several_clusters};
@@ -16,6 +16,8 @@ pub(super) struct Found {
     pub listed: Listed,
     /// What follows on it in the change log.
     pub pieces: Vec<Step>,
+    /// What these pieces must pass through.
+    pub joint: Option<Position>,
     /// The last revision that is wanted.
     pub revision: u64,
 }
@@ -40,7 +42,8 @@ pub(super) async fn find(
         .choose(moment)
         .with_context(|| format!("looked in {}; see what `list` shows", opened.store.name()))?;
     let found = catalogue::by_id(&backups, choice.snapshot.id, Some(&choice.snapshot.uid))?;
-    Ok(Found { listed: found.clone(), pieces: choice.pieces, revision: choice.revision })
+    let Choice { pieces, joint, revision, .. } = choice;
+    Ok(Found { listed: found.clone(), pieces, joint, revision })
 }
 
 /// What differs from the backup.

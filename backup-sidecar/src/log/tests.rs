@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use archive::{
     layout::ArchivePath,
-    log::{Change, FORMAT, Mark, Position, Row, RunId, RunInfo, list, path},
-    manifest::{Cluster, EtcdId},
+    log::{Change, Mark, Position, Row, RunId, RunInfo, list, path},
+    manifest::EtcdId,
     store::{Store, Timeouts, files::Files, objects::Objects},
 };
 use jiff::{SignedDuration, Timestamp};
-use serde_json::Map;
 use testbed::{cluster, programs::Version, until};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -95,24 +94,7 @@ impl Stages {
 
 fn begin() -> Event {
     let id = RunId::new("2026-11-22T16:49:06Z".parse().unwrap(), 7);
-    let cluster = Cluster {
-        namespace: "shop".into(),
-        name: "kv".into(),
-        uid: "u1".into(),
-        etcd_cluster_id: EtcdId(7),
-        unknown: Map::new(),
-    };
-    let (writer, unknown) = (String::new(), Map::new());
-    let info = RunInfo {
-        format: FORMAT,
-        run: id,
-        cluster,
-        raft_index: 0,
-        writer,
-        after: None,
-        continues: None,
-        unknown,
-    };
+    let info = RunInfo::new(id, &archive(), EtcdId(7));
     let run = Arc::new(Run { info, is_stored: AtomicBool::new(false) });
     Event::Begin { run, at: Position::begin(id, 0) }
 }

@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use archive::{
     layout::ArchivePath,
-    log::{FORMAT, Place, Position, RunId, RunInfo},
-    manifest::{Cluster, EtcdId},
+    log::{Place, Position, RunId, RunInfo},
+    manifest::EtcdId,
     store::Store,
 };
 use etcd::{Error, MemberClient, WatchEnd};
 use jiff::Timestamp;
-use serde_json::Map;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -235,24 +234,12 @@ impl Watcher {
         written: &Written,
         continues: Option<Place>,
     ) -> Result<(), Interruption> {
-        let cluster = Cluster {
-            namespace: self.archive.namespace().to_owned(),
-            name: self.archive.cluster().to_owned(),
-            uid: self.archive.uid().to_owned(),
-            etcd_cluster_id: EtcdId(written.cluster),
-            unknown: Map::new(),
-        };
-        let writer = std::env::var("HOSTNAME").unwrap_or_default();
-        let (raft_index, unknown) = (written.raft_index, Map::new());
         let info = RunInfo {
-            format: FORMAT,
-            run: id,
-            cluster,
-            raft_index,
-            writer,
+            raft_index: written.raft_index,
+            writer: std::env::var("HOSTNAME").unwrap_or_default(),
             after: Some(written.end.revision),
             continues,
-            unknown,
+            ..RunInfo::new(id, &self.archive, EtcdId(written.cluster))
         };
         let run = Arc::new(Run { info, is_stored: AtomicBool::new(false) });
         let begin = Event::Begin { run, at: written.end };

@@ -49,6 +49,9 @@ pub struct RestoreReport {
     /// Remarks for users, for instance that an alarm was cleared. The message contains them, too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
+    /// Why the restored data ends before the change log does. The remarks contain it, too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_refused: Option<String>,
     /// How long it took.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seconds: Option<f64>,

@@ -16,7 +16,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     layout::BackupId,
-    log::{self, Mark, Run, RunId, Step, UsersChanged},
+    log::{self, Mark, Position, Run, RunId, Step, UsersChanged},
     manifest::EtcdId,
 };
 
@@ -63,6 +63,8 @@ pub struct Snapshot {
     pub compact_revision: u64,
     /// The run of the change log that its manifest names.
     pub run: Option<RunId>,
+    /// The position in that run that its manifest names.
+    pub position: Option<Position>,
     /// The change for which it was taken.
     pub users_changed: Option<UsersChanged>,
     /// Whether etcd's authentication is on in it.
@@ -89,6 +91,8 @@ pub struct Choice<'a> {
     pub snapshot: &'a Snapshot,
     /// The pieces of the change log that follow on it.
     pub pieces: Vec<Step>,
+    /// The position that the pieces must pass through to be of the backup's history, where that is known.
+    pub joint: Option<Position>,
     /// The last revision of the restored data. What the backup has after it is left out.
     pub revision: u64,
 }
@@ -197,7 +201,7 @@ impl Snapshot {
     }
 
     fn alone(&self) -> Choice<'_> {
-        Choice { snapshot: self, pieces: Vec::new(), revision: self.id.revision() }
+        Choice { snapshot: self, pieces: Vec::new(), joint: None, revision: self.id.revision() }
     }
 
     fn oldest(&self) -> u64 {
@@ -223,16 +227,19 @@ impl<'a> History<'a> {
             let of_backup = snapshot.run.map(origin);
             let own = self.runs.iter().filter(|run| Some(origin(run.id)) == of_backup);
             let path = |runs: &[Run]| log::path(runs, snapshot.id.revision(), revision).ok();
-            let pieces = path(&own.cloned().collect::<Vec<_>>())
-                .or_else(|| path(&snapshot.going_on(&self.runs)))?;
-            Some(Choice { snapshot, pieces, revision })
+            // Each origin has a chain of its own.
+            let (pieces, joint) = match path(&own.cloned().collect::<Vec<_>>()) {
+                Some(pieces) => (pieces, snapshot.position),
+                None => (path(&snapshot.going_on(&self.runs))?, None),
+            };
+            Some(Choice { snapshot, pieces, joint, revision })
         });
         let later = || {
             // The fewest leases have ended before the next backup.
             let after = self.snapshots.iter().copied();
             let after = after.filter(|one| (one.oldest()..one.id.revision()).contains(&revision));
             let snapshot = after.min_by_key(|one| one.id)?;
-            Some(Choice { snapshot, pieces: Vec::new(), revision })
+            Some(Choice { snapshot, pieces: Vec::new(), joint: None, revision })
         };
         let Some(followed) = followed else { return later() };
         // Data that was behind passwords rather comes back with older users than without any.

@@ -12,7 +12,7 @@ use crate::status::backups::with_backups;
 use crate::status::outcome::StepOutcome;
 use crate::status::pod_readiness::until_pods_are_ready;
 use crate::status::ready::with_ready;
-use crate::status::{backups, events};
+use crate::status::{backups, events, recovery};
 use planner::{Plan, Step};
 use std::sync::Arc;
 
@@ -47,6 +47,10 @@ pub async fn report(
     new_events
         .extend(attempt.as_ref().err().and_then(|e| events::name_clash_event(&before, &after, e)));
     new_events.extend(backups::event(&before, &after));
+    if let (Some(Step::FinishRestore { number, .. }), Some(StepOutcome::Done)) = (&plan.step, done)
+    {
+        new_events.extend(current.pods.get(number).and_then(|pod| recovery::log_refused(pod)));
+    }
     let cluster = if after == before {
         Arc::clone(&current.cluster)
     } else {

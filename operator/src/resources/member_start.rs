@@ -39,4 +39,6 @@ pub struct RestoreOrigin {
     pub raised_by: Option<i64>,
     /// The last revision that is restored. `None`: as far as the backup and the change log after it reach.
     pub up_to: Option<i64>,
+    /// Whether the data is restored also if it had passwords and the backup has none.
+    pub without_passwords: bool,
 }

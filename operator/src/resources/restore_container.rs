@@ -63,6 +63,7 @@ fn args(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin) -> Vec<
         format!("--restore-id={}/{member}/{}", cluster.uid, restored_from(origin)),
     ];
     args.extend(origin.uid.iter().map(|uid| format!("--uid={uid}")));
+    args.extend(origin.without_passwords.then(|| "--without-passwords".to_owned()));
     args.push(match origin.raised_by {
         Some(number) => format!("--bump-revision={number}"),
         None => "--keep-revisions".to_owned(),

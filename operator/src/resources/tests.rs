@@ -88,6 +88,19 @@ fn origin() -> RestoreOrigin {
         tls_secret: "orders-backup-client-tls".into(),
         raised_by: Some(1_000_000_058),
         up_to: None,
+        without_passwords: false,
+    }
+}
+
+#[test]
+fn data_is_restored_without_its_passwords_only_on_request() {
+    for without_passwords in [false, true] {
+        let origin = RestoreOrigin { without_passwords, ..origin() };
+        let restore = super::restore_container::container(&cluster(), 4, &origin);
+        assert_eq!(
+            restore.args.unwrap().contains(&"--without-passwords".into()),
+            without_passwords
+        );
     }
 }
 

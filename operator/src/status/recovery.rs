@@ -3,11 +3,13 @@
 
 use api::condition::{self, reason, status};
 use api::v1beta1::{ClusterStatus, RestoreCause};
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use planner::{Phase, Plan, Record, RecordChange, Restore, Step};
 
 use crate::k8s::events::ClusterEvent;
+use crate::observe::pods::restore::report_of;
 use crate::observe::state::{ClusterState, without_service_labels};
 use crate::status::condition::ConditionValue;
 
@@ -78,6 +80,12 @@ pub fn event(step: &Step, plan: &Plan, before: &Record) -> Option<ClusterEvent> 
         }
         _ => None,
     }
+}
+
+/// The warning that the restore in this member's pod has left out a part of the change log.
+pub fn log_refused(pod: &Pod) -> Option<ClusterEvent> {
+    let note = report_of(pod).log_refused?;
+    Some(ClusterEvent { warning: true, reason: "BackupRefused", note, pod: Some(pod.name_any()) })
 }
 
 fn reason_of(record: &Restore, before: &Record) -> (bool, &'static str) {

@@ -91,6 +91,11 @@ pub(crate) struct RunArgs {
     #[arg(long, conflicts_with = "bump_revision")]
     pub keep_revisions: bool,
 
+    /// Restore also if the change log shows that etcd asked for passwords and the backup has none. Anybody can read the
+    /// restored data then
+    #[arg(long)]
+    pub without_passwords: bool,
+
     /// The restored etcd's flag of the same name: the size at which it refuses writes. If the data is smaller,
     /// a NOSPACE alarm in the backup is removed
     #[arg(

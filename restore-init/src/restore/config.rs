@@ -26,6 +26,7 @@ pub(crate) struct Config {
     pub member: MemberFlags,
     /// The number that is added to the last revision. `None`: the revisions stay the same.
     pub bump: Option<u64>,
+    pub without_passwords: bool,
     pub quota: Quota,
     /// `None`: searched on `PATH`.
     pub etcdutl: Option<PathBuf>,
@@ -68,6 +69,7 @@ impl TryFrom<RunArgs> for Config {
             member: MemberFlags::try_from(&args)?,
             quota: Quota::of(args.quota_backend_bytes),
             bump: (!args.keep_revisions && args.bump_revision > 0).then_some(args.bump_revision),
+            without_passwords: args.without_passwords,
             etcdutl: args.etcdutl,
             restore_id: args.restore_id.unwrap_or_else(|| match to {
                 None => format!("{} of {}", args.backup, args.from),

@@ -40,6 +40,11 @@ pub(crate) enum Problem {
         /// The last revision before damage in the log, or that of the backup.
         nearest: u64,
     },
+    #[error(
+        "etcd began to ask for passwords after backup {0}, so anybody could read the restored data. To restore it all the \
+         same, give --without-passwords; for a Cluster, set spec.auth.enabled to true or false and delete this pod"
+    )]
+    WithoutPasswords(String),
     /// An earlier run has found it damaged, see [`super::refused`].
     #[error("{said} (this was found at {last}; the backup is read again after {again})")]
     Known { said: String, last: jiff::Timestamp, again: jiff::Timestamp },
@@ -96,6 +101,7 @@ impl Problem {
             Self::OtherManifest { .. } => "OtherManifest",
             Self::Snapshot { .. } | Self::Contradiction { .. } | Self::Known { .. } => "Damaged",
             Self::NoWay { .. } => "LogDamaged",
+            Self::WithoutPasswords(_) => "WithoutPasswords",
             Self::Incompatible(_) => "IncompatibleVersion",
             Self::NoEtcdutl(_) => "NoEtcdutl",
             Self::Foreign(_) => "DataDirNotEmpty",
@@ -130,7 +136,7 @@ impl Problem {
             }
             Self::Etcdutl { .. } if self.reason() == "NoSpace" => Fault::Disk,
             Self::Incompatible(_) | Self::NoEtcdutl(_) | Self::Etcdutl { .. } => Fault::Target,
-            Self::Signal(_) | Self::Other(_) => Fault::Other,
+            Self::WithoutPasswords(_) | Self::Signal(_) | Self::Other(_) => Fault::Other,
         }
     }
 
@@ -146,6 +152,7 @@ impl Problem {
         match self {
             Self::Archive(error) => fault_of(error) == Fault::Store,
             Self::Busy(_) | Self::Etcdutl { .. } => true,
+            Self::WithoutPasswords(_) => false,
             _ => matches!(self.fault(), Fault::Disk | Fault::Other),
         }
     }

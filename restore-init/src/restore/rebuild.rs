@@ -46,9 +46,9 @@ pub(crate) async fn run(
     check::run_with(making, &backup.manifest, snapshot.clone(), written).await?;
     let made = made.ok_or_else(|| Problem::Other(anyhow::anyhow!("nothing was made of {id}")))?;
     let (database, other_users) = match made {
-        // The backup alone would be as open, with less data.
-        Ok((_, Some(opened @ OtherUsers::Opened))) if backup.is_exact => {
-            return Err(backup.leads_nowhere(build::Error::Log(opened.into()), 0));
+        // Less of the log is no way out: the backup alone would be as open.
+        Ok((_, Some(OtherUsers::Opened))) if !backup.may_be_open => {
+            return Err(Problem::WithoutPasswords(id.to_string()));
         }
         Ok(made) => made,
         Err(build::Error::Snapshot(source)) => {

@@ -59,6 +59,7 @@ impl Report {
         let last = backup.revision;
         let remark = format!("changes after revision {last} are missing: {problem}");
         eprintln!("{remark}");
+        self.known.log_refused = Some(remark.clone());
         self.remarks.push(remark);
         let bump = Bump { by: self.bump, remark: None };
         self.backup_selected(backup, bump)

@@ -213,6 +213,7 @@ fn snapshot(backup: &StoredBackup) -> Option<Snapshot> {
         compact_revision: u64::try_from(backup.compact_revision).ok()?,
         // The pieces are chosen later, by the manifest.
         run: None,
+        position: None,
         users_changed: backup.request.as_deref().and_then(UsersChanged::of_order),
         auth_enabled: backup.auth_enabled,
         is_sound: backup.damaged.is_none(),

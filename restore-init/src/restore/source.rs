@@ -7,7 +7,7 @@ use archive::{
     digest::Digest,
     download::{self, Download, Origin},
     layout::{ArchivePath, BackupId},
-    log::Step,
+    log::{Position, Step},
     manifest::Manifest,
     store::{Store, Timeouts},
     timeline::{self, Log, Moment, Pieces, StoredLog, Timeline},
@@ -32,6 +32,10 @@ pub(crate) struct SelectedBackup {
     pub revision: u64,
     /// What follows on the backup in the change log.
     pieces: Vec<Step>,
+    /// What these pieces must pass through.
+    joint: Option<Position>,
+    /// Whether the data may come back without the passwords that it had.
+    pub may_be_open: bool,
     /// Whether no other revision will do.
     pub is_exact: bool,
     /// Whether the history that leads to the revision is restored, too.
@@ -74,7 +78,8 @@ impl SelectedBackup {
     pub(crate) async fn pieces(&self, folder: &Path) -> Result<Pieces, Problem> {
         let (steps, etcd) = (self.pieces.clone(), self.manifest.cluster.etcd_cluster_id);
         let log = self.source.log();
-        Pieces::download(&*log, steps, folder, etcd).await.map_err(|error| match error {
+        let pieces = Pieces::download(&*log, steps, folder, etcd).await;
+        pieces.map(|pieces| pieces.through(self.joint)).map_err(|error| match error {
             error if error.is_retryable() => error.into(),
             archive::Error::NotFound(piece) => Problem::Other(anyhow::anyhow!(
                 "{piece} of the change log was merged with others meanwhile; they are looked for again"
@@ -152,7 +157,7 @@ pub(crate) async fn select(config: &Config) -> Result<SelectedBackup, Problem> {
         let [backup, found] = [manifest.id.to_string(), digest.to_string()];
         return Err(Problem::OtherManifest { backup, found });
     }
-    let (pieces, revision) = follow(config, &source, &manifest).await?;
+    let (pieces, joint, revision) = follow(config, &source, &manifest).await?;
     let how = match (config.backup, config.to) {
         (Some(_), _) => "as requested",
         (None, Some(_)) => "which leads to what was asked for",
@@ -163,6 +168,8 @@ pub(crate) async fn select(config: &Config) -> Result<SelectedBackup, Problem> {
         digest,
         revision,
         pieces,
+        joint,
+        may_be_open: config.without_passwords,
         is_exact: config.is_exact(),
         keep_revisions: config.bump.is_none(),
         source,
@@ -170,13 +177,13 @@ pub(crate) async fn select(config: &Config) -> Result<SelectedBackup, Problem> {
     })
 }
 
-/// The pieces of the change log that follow on the backup, and the last revision that is restored.
+/// The pieces of the change log that follow on the backup, what they must pass through, and the last revision that is restored.
 async fn follow(
     config: &Config,
     source: &Source,
     manifest: &Manifest,
-) -> Result<(Vec<Step>, u64), Problem> {
-    let end = (Vec::new(), manifest.revision);
+) -> Result<(Vec<Step>, Option<Position>, u64), Problem> {
+    let end = (Vec::new(), None, manifest.revision);
     let to = match (config.backup, config.to) {
         (_, Some(to)) => to,
         (Some(_), None) => return Ok(end),
@@ -191,7 +198,7 @@ async fn follow(
         log => vec![log?],
     };
     let timeline = Timeline { snapshots: vec![manifest.into()], logs };
-    let choice = timeline.choose(to).map(|choice| (choice.pieces, choice.revision));
+    let choice = timeline.choose(to).map(|choice| (choice.pieces, choice.joint, choice.revision));
     choice.map_err(|refusal| Problem::NoBackup(format!("backup {}: {refusal}", manifest.id)))
 }
 

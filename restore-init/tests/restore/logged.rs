@@ -4,8 +4,7 @@ use std::{os::unix::process::ExitStatusExt, path::PathBuf};
 
 use api::restore::Fault;
 use archive::{
-    log::{Change, Entry, FORMAT, Mark, Position, Row, RunId, RunInfo, Writer, compress},
-    manifest::Cluster,
+    log::{Auth, Change, Entry, Mark, Position, Row, RunId, RunInfo, Writer, compress},
     store::{Store, Timeouts, files::Files},
 };
 use jiff::Timestamp;
@@ -36,6 +35,11 @@ struct Logged {
 
 impl Logged {
     async fn start(version: Version) -> Self {
+        Self::with(version, &[]).await
+    }
+
+    /// The last piece ends with these entries.
+    async fn with(version: Version, more: &[Entry]) -> Self {
         let original = Original::start(version).await;
         let backup = Stored::of(&original).await;
         for number in 0..12 {
@@ -50,7 +54,7 @@ impl Logged {
         let after = backup.manifest.revision - 3;
         records.retain(|record| record.mod_revision > after);
         let last = records.last().unwrap().mod_revision;
-        let (piece, first_half) = store(&backup, after, &records).await;
+        let (piece, first_half) = store(&backup, after, &records, more).await;
         Self { original, backup, last, piece, first_half }
     }
 
@@ -60,22 +64,10 @@ impl Logged {
 }
 
 /// Writes the rows into two pieces. Returns the file of the second one, and the last revision of the first one.
-async fn store(backup: &Stored, after: u64, records: &[Record]) -> (PathBuf, u64) {
+async fn store(backup: &Stored, after: u64, records: &[Record], more: &[Entry]) -> (PathBuf, u64) {
     let start: Timestamp = "2026-11-22T16:49:00Z".parse().unwrap();
     let run = RunId::new(start, 7);
-    let cluster = Cluster { ..backup.manifest.cluster.clone() };
-    let unknown = serde_json::Map::new();
-    let (raft_index, writer, continues) = (1, String::new(), None);
-    let info = RunInfo {
-        format: FORMAT,
-        run,
-        cluster,
-        raft_index,
-        writer,
-        after: None,
-        continues,
-        unknown,
-    };
+    let info = RunInfo::new(run, &archive(), backup.manifest.cluster.etcd_cluster_id);
     let store = Files::open(backup.folder.path(), Timeouts::default()).await.unwrap();
     info.write(&store, &archive()).await.unwrap();
     let etcd = backup.manifest.cluster.etcd_cluster_id.0;
@@ -93,6 +85,9 @@ async fn store(backup: &Stored, after: u64, records: &[Record]) -> (PathBuf, u64
         }
         let mark = Mark { asked: start, answered: start, revision: number };
         writer.add(&Entry::Mark(mark)).unwrap();
+    }
+    for entry in more {
+        writer.add(entry).unwrap();
     }
     (backup.folder.path().join(put(&store, run, writer).await), half)
 }
@@ -175,8 +170,26 @@ async fn a_damaged_log_is_refused_by_who_asks_for_it_and_else_ends_before_the_da
     assert!(revision > backup.manifest.revision);
     assert_eq!(report.revision, Some(revision));
     assert!(report.message.contains("are missing"), "{}", report.message);
+    assert!(report.message.contains(&report.log_refused.unwrap()));
     let _restored = target.start(V, &[]).await;
     assert_eq!(keys(V, &target.place, &[]), logged.then(V, revision));
+}
+
+#[tokio::test]
+async fn data_that_had_passwords_comes_back_without_them_only_on_request() {
+    let logged = Logged::with(V, &[Entry::Auth(Auth { revision: 9, enabled: true })]).await;
+    let target = Target::new();
+    let program = || Program::new(&logged.backup, &target, V);
+    for to in ["latest".to_owned(), logged.last.to_string()] {
+        let refused = program().args(["--to", &to]).run().await.failed(3, "WithoutPasswords");
+        assert_ne!(refused.fault, Some(Fault::Backup), "an older backup would be as open");
+        assert_eq!(target.files(), Vec::<PathBuf>::new());
+    }
+
+    let report = program().args(["--without-passwords"]).run().await.restored();
+
+    assert_eq!(report.revision, Some(logged.last));
+    assert!(report.message.contains("ask for passwords"), "{}", report.message);
 }
 
 #[tokio::test]

@@ -110,6 +110,12 @@ impl BackupStore {
         Ok(())
     }
 
+    /// Flips a bit in the middle of a file that [`BackupStore::archive`] lists.
+    pub async fn damage(&self, sandbox: &Sandbox, cluster: &TestCluster, file: &str) -> Result<()> {
+        let path = format!("{}/{file}", folder(sandbox, cluster));
+        self.rewrite_file(sandbox, cluster, &path, &mut flip_middle_bit).await
+    }
+
     async fn rewrite_file(
         &self,
         sandbox: &Sandbox,

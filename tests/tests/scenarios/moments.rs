@@ -5,10 +5,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use tests::keys::{same, until_revision};
-use tests::scenario::{BackupStore, SIDECARS, Sandbox, TIMEOUT, TestCluster};
+use tests::scenario::{BackupStore, Poll, SIDECARS, Sandbox, TIMEOUT, TestCluster, until};
 use tests::writer::{Writer, read_back};
 
 use crate::data::{all_keys, backup_now, fill, in_a_bucket, is_logged, lose, on_a_volume};
+use crate::name_clash::wait_for_event;
 use crate::recovery::recovered;
 use crate::restore::now;
 use crate::volumes::storage;
@@ -79,6 +80,35 @@ async fn what_a_running_sidecar_has_received_is_stored_before_a_recovery() -> Re
         let found = read_back(&cluster).await?;
         ensure!(found == written, "{found} of {written} writes are back");
         Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_recovery_ends_before_a_damaged_piece_and_warns() -> Result<()> {
+    on_a_volume("log-damaged", async |sandbox, store| {
+        let cluster = logged(sandbox, 1, store, "2s").await?;
+        backup_now(sandbox, "before").await?;
+        let stored = async |key: &[u8]| {
+            let revision = cluster.client().await?.put(key, b"ripe").await?;
+            let range = format!("/{revision:016x}-{revision:016x}-");
+            until("the piece", TIMEOUT, async || {
+                let files = store.archive(sandbox, &cluster).await?.into_iter();
+                let piece = files.filter(|file| file.contains(&range)).max();
+                Ok(piece.map_or_else(|| Poll::Pending(range.clone()), Poll::Ready))
+            })
+            .await
+        };
+        Box::pin(stored(b"shop/fig")).await?;
+        let before = all_keys(&cluster).await?;
+        store.damage(sandbox, &cluster, &Box::pin(stored(b"shop/plum")).await?).await?;
+        lose(sandbox, &cluster, &cluster.ready(1).await?.pods).await?;
+
+        recovered(sandbox, &cluster, 1).await?;
+
+        same(&before, &all_keys(&cluster).await?)?;
+        wait_for_event(sandbox, "BackupRefused", "are missing").await
     })
     .await
 }

@@ -38,15 +38,18 @@ pub(super) async fn compare(
     };
     timeline.snapshots.retain(|snapshot| snapshot.id == before.id);
     let Ok(choice) = timeline.choose(moment) else { return Ok(None) };
-    let open = async |listed: &Listed, pieces| {
+    let open = async |listed: &Listed, pieces, joint| {
         let folder = database::temporary_folder()?;
-        let (found, path) =
-            (Found { listed: listed.clone(), pieces, revision }, folder.path().join("kv.db"));
+        let (found, path) = (
+            Found { listed: listed.clone(), pieces, joint, revision },
+            folder.path().join("kv.db"),
+        );
         let options = Options { keep_revisions: true };
         let written = database::write_rows(opened, &found, &path, options, is_quiet).await?;
         anyhow::Ok(Database::open(File::open(path)?, written.size)?)
     };
-    let (rebuilt, taken) = (open(before, choice.pieces).await?, open(listed, Vec::new()).await?);
+    let (rebuilt, taken) =
+        (open(before, choice.pieces, choice.joint).await?, open(listed, Vec::new(), None).await?);
     if let Some(differs) = spawn_blocking(move || taken.difference(&rebuilt, compacted)).await?? {
         let id = before.id;
         bail!(database::BadLog(format!(

@@ -4,13 +4,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use archive::{
     log::{
-        Change, Entry, FORMAT, Mark, Opened, Place, Position, Reader, Row, RunId, RunInfo, Writer,
+        Change, Entry, Mark, Opened, Place, Position, Reader, Row, RunId, RunInfo, Writer,
         compress, path,
     },
-    manifest::{Cluster, EtcdId},
+    manifest::EtcdId,
     store::{Span, objects::Objects},
 };
-use serde_json::Map;
 
 use super::*;
 use crate::{log::merge::tests::Mortal, metrics::LogMetrics, serve::world};
@@ -28,24 +27,7 @@ async fn write(store: &dyn Store, revisions: i64) -> RunId {
 async fn write_from(store: &dyn Store, continues: Option<Place>, revisions: i64) -> Place {
     let time = |revision| now() - SignedDuration::from_secs(revisions - revision);
     let run = RunId::new(time(0), fastrand::u32(..));
-    let cluster = Cluster {
-        namespace: "shop".into(),
-        name: "kv".into(),
-        uid: "u1".into(),
-        etcd_cluster_id: EtcdId(7),
-        unknown: Map::new(),
-    };
-    let (writer, unknown) = (String::new(), Map::new());
-    let info = RunInfo {
-        format: FORMAT,
-        run,
-        cluster,
-        raft_index: 0,
-        writer,
-        after: None,
-        continues,
-        unknown,
-    };
+    let info = RunInfo { continues, ..RunInfo::new(run, &archive(), EtcdId(7)) };
     info.write(store, &archive()).await.unwrap();
     let from =
         info.continues.map(|place| Position { revision: place.revision, chain: place.chain });

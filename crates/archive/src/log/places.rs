@@ -24,7 +24,7 @@ pub async fn place(
     let newest = known.rfind(|(_, info)| info.cluster.etcd_cluster_id == cluster);
     let Some((run, info)) = newest else { return Ok(None) };
     let beginning = match &info.continues {
-        Some(place) => Some(Position { revision: place.revision, chain: place.chain }),
+        Some(place) => Some(place.position()),
         None => info.after.map(|after| Position::begin(run.id, after)),
     };
     let stored = position(store, archive, run, revision.min(end(run))).await?;

@@ -35,6 +35,8 @@ pub struct Reader<P, R> {
     /// Unknown until the first piece says it.
     chain: Option<Digest>,
     until: u64,
+    /// What the chain must be, if the pieces have that revision.
+    joint: Option<Position>,
     etcd_cluster: Option<u64>,
     is_over: bool,
     threads: Threads,
@@ -55,6 +57,7 @@ where
             revision: after,
             chain,
             until,
+            joint: None,
             etcd_cluster,
             is_over: false,
             threads: Threads::One,
@@ -63,6 +66,10 @@ where
 
     pub(crate) fn on(self, threads: Threads) -> Self {
         Self { threads, ..self }
+    }
+
+    pub(crate) fn through(self, joint: Option<Position>) -> Self {
+        Self { joint, ..self }
     }
 
     /// The last whole revision that was read, with its chain. `None` before the first piece, if no chain was given.
@@ -115,6 +122,9 @@ where
     fn compare(&mut self) -> Result<()> {
         let Some(piece) = &self.piece else { return Ok(()) };
         let at = piece.position();
+        if self.joint.is_some_and(|joint| joint.revision == at.revision && joint != at) {
+            return Err(Error::OtherHistory { piece: piece.what.clone(), revision: at.revision });
+        }
         let is_new = at.revision > self.revision && at.revision <= self.until;
         if is_new && self.chain.is_some() {
             (self.revision, self.chain) = (at.revision, Some(at.chain));

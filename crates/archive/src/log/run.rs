@@ -9,7 +9,7 @@ use crate::{
     digest::Digest,
     error::{Error, Result},
     layout::ArchivePath,
-    manifest::Cluster,
+    manifest::{Cluster, EtcdId},
     store::{Put, Span, Store},
 };
 
@@ -35,6 +35,11 @@ impl Place {
     /// This position of a run.
     pub fn new(run: RunId, at: &Position) -> Self {
         Self { run, revision: at.revision, chain: at.chain, unknown: Map::new() }
+    }
+
+    /// The position without the run.
+    pub fn position(&self) -> Position {
+        Position { revision: self.revision, chain: self.chain }
     }
 }
 
@@ -65,6 +70,28 @@ pub struct RunInfo {
 }
 
 impl RunInfo {
+    /// A run of this etcd cluster in this archive, of which nothing else is known.
+    pub fn new(run: RunId, archive: &ArchivePath, etcd_cluster_id: EtcdId) -> Self {
+        let cluster = Cluster {
+            namespace: archive.namespace().to_owned(),
+            name: archive.cluster().to_owned(),
+            uid: archive.uid().to_owned(),
+            etcd_cluster_id,
+            unknown: Map::new(),
+        };
+        let (writer, unknown) = (String::new(), Map::new());
+        Self {
+            format: FORMAT,
+            run,
+            cluster,
+            raft_index: 0,
+            writer,
+            after: None,
+            continues: None,
+            unknown,
+        }
+    }
+
     /// Writes it; fails if another writer has this run.
     pub async fn write(&self, store: &dyn Store, archive: &ArchivePath) -> Result<()> {
         let key = self.run.info(archive)?;

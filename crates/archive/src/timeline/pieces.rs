@@ -18,7 +18,7 @@ use super::{
 use crate::{
     download::persist,
     error::{Error, Result},
-    log::{self, Entry, Opened, Reader, Step, Threads},
+    log::{self, Entry, Opened, Position, Reader, Step, Threads},
     manifest::EtcdId,
 };
 
@@ -31,6 +31,7 @@ pub struct Pieces {
     folder: PathBuf,
     steps: Vec<Step>,
     etcd_cluster: Option<EtcdId>,
+    joint: Option<Position>,
 }
 
 impl Pieces {
@@ -47,7 +48,13 @@ impl Pieces {
         };
         let all: Vec<_> = steps.iter().copied().map(one).collect();
         stream::iter(all).buffer_unordered(CONCURRENT_READS).try_collect::<()>().await?;
-        Ok(Self { folder: folder.to_owned(), steps, etcd_cluster: Some(etcd_cluster) })
+        Ok(Self { folder: folder.to_owned(), steps, etcd_cluster: Some(etcd_cluster), joint: None })
+    }
+
+    /// The same pieces, which lead nowhere unless they pass through [`Choice::joint`](super::Choice::joint).
+    #[must_use]
+    pub fn through(self, joint: Option<Position>) -> Self {
+        Self { joint, ..self }
     }
 
     /// The last revision before damage in the pieces. Without any it is the last one up to `until`. Nothing of a damaged piece
@@ -81,9 +88,10 @@ impl Pieces {
     pub(super) fn entries(&self, until: u64, users: Arc<Mutex<Noted>>) -> Entries {
         let (pieces, mut rows) = (self.clone(), Rows::default());
         prefetch(move |threads| {
-            let (after, Self { folder, steps, etcd_cluster }) = (pieces.after(until), pieces);
+            let (after, Self { folder, steps, etcd_cluster, joint }) =
+                (pieces.after(until), pieces);
             let opened = steps.into_iter().map(move |step| open(&folder, &step));
-            let mut reader = Reader::new(opened, after, None, until).on(threads);
+            let mut reader = Reader::new(opened, after, None, until).through(joint).on(threads);
             let checked = std::iter::from_fn(move || {
                 let entry = reader.next()?.map_err(LogError::from);
                 let is_other = reader.etcd_cluster() != etcd_cluster.map(|id| id.0);

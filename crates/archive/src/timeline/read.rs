@@ -11,7 +11,7 @@ use crate::{
     download::persist,
     error::{Error, Result},
     layout::ArchivePath,
-    log::UsersChanged,
+    log::{Place, UsersChanged},
     manifest::Manifest,
     store::Store,
 };
@@ -77,6 +77,7 @@ impl From<&Manifest> for Snapshot {
             etcd_cluster: Some(manifest.cluster.etcd_cluster_id),
             compact_revision: manifest.compact_revision,
             run: manifest.log.as_ref().map(|place| place.run),
+            position: manifest.log.as_ref().map(Place::position),
             users_changed: manifest.request.as_deref().and_then(UsersChanged::of_order),
             auth_enabled: manifest.auth_enabled,
             is_sound: true,

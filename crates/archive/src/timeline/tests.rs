@@ -13,6 +13,7 @@ fn snapshot(cluster: u64, minute: i64, compacted: u64, revision: u64) -> Snapsho
         etcd_cluster: Some(EtcdId(cluster)),
         compact_revision: compacted,
         run: None,
+        position: None,
         users_changed: None,
         auth_enabled: false,
         is_sound: true,

@@ -108,6 +108,7 @@ impl StepRunner<'_> {
     fn by_sidecar(&self, backup: &BackupRef, raised_by: Option<i64>) -> RestoreOrigin {
         let (name, namespace) = (&self.cluster.name.name, &self.cluster.name.namespace);
         let host = objects::backup_sidecar_host(name, namespace);
+        let auth = self.current.cluster.spec.auth.as_ref();
         RestoreOrigin {
             backup: backup.id.clone(),
             manifest_digest: backup.manifest_digest.clone(),
@@ -116,6 +117,8 @@ impl StepRunner<'_> {
             tls_secret: objects::backup_client_tls(name),
             raised_by,
             up_to: None,
+            // Then the spec decides about passwords, whatever the backup has.
+            without_passwords: auth.is_some_and(|auth| auth.enabled.is_some()),
         }
     }
 

@@ -5,9 +5,10 @@ use serde_json::Map;
 
 use super::*;
 use crate::{
+    catalogue::fixture,
     digest::Digest,
     log::{Listed, Place, RunInfo, path},
-    manifest::{Cluster, EtcdId},
+    manifest::EtcdId,
 };
 
 fn at(minute: u64) -> Timestamp {
@@ -22,30 +23,13 @@ fn run(number: u32, minutes: std::ops::Range<u64>, continues: Option<(RunId, u64
             PieceName { first: minute * 10 + 1, last: minute * 10 + 10, time: at(minute + 1) };
         Listed { name, size: 1, modified: at(minute + 1) }
     });
-    let cluster = Cluster {
-        namespace: "prod".into(),
-        name: "orders".into(),
-        uid: "u1".into(),
-        etcd_cluster_id: EtcdId(7),
-        unknown: Map::new(),
-    };
     let continues = continues.map(|(run, revision)| Place {
         run,
         revision,
         chain: Digest::of(b""),
         unknown: Map::new(),
     });
-    let (writer, unknown) = (String::new(), Map::new());
-    let info = RunInfo {
-        format: 1,
-        run: id,
-        cluster,
-        raft_index: 0,
-        writer,
-        after: None,
-        continues,
-        unknown,
-    };
+    let info = RunInfo { continues, ..RunInfo::new(id, &fixture::archive(), EtcdId(7)) };
     Run { id, info: Some(info), pieces: pieces.collect() }
 }
 

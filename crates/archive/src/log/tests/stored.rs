@@ -8,7 +8,7 @@ use super::*;
 use crate::{
     catalogue::{self, fixture},
     layout::ArchivePath,
-    manifest::{Cluster, EtcdId},
+    manifest::EtcdId,
     store::{Store, objects::Objects},
 };
 
@@ -17,24 +17,8 @@ fn archive() -> ArchivePath {
 }
 
 fn info(run: RunId, continues: Option<Place>) -> RunInfo {
-    let cluster = Cluster {
-        namespace: "prod".into(),
-        name: "orders".into(),
-        uid: "u1".into(),
-        etcd_cluster_id: EtcdId(CLUSTER),
-        unknown: Map::new(),
-    };
-    let writer = "quince-0".to_owned();
-    RunInfo {
-        format: FORMAT,
-        run,
-        cluster,
-        raft_index: 9,
-        writer,
-        after: None,
-        continues,
-        unknown: Map::new(),
-    }
+    let new = RunInfo::new(run, &archive(), EtcdId(CLUSTER));
+    RunInfo { raft_index: 9, writer: "quince-0".into(), continues, ..new }
 }
 
 async fn put(store: &dyn Store, pieces: &[Stored]) {

@@ -4,7 +4,6 @@ use std::fs::File;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use serde_json::Map;
 use snapshot::{
     Database,
     build::{Builder, Options},
@@ -14,10 +13,9 @@ use super::*;
 use crate::{
     catalogue::{self, fixture},
     log::{
-        Auth, Change, Entry, FORMAT, Lease, Listed, PieceName, Position, Row, RunId, RunInfo,
-        Writer, compress,
+        Auth, Change, Entry, Lease, Listed, PieceName, Position, Row, RunId, RunInfo, Writer,
+        compress,
     },
-    manifest::Cluster,
     store::{Store, objects::Objects},
 };
 
@@ -37,25 +35,7 @@ fn run(number: u32, pieces: &[(u64, u64, &str)]) -> Run {
 }
 
 fn info(run: RunId) -> RunInfo {
-    let cluster = Cluster {
-        namespace: "prod".into(),
-        name: "orders".into(),
-        uid: "0e1f-77".into(),
-        etcd_cluster_id: EtcdId(0xcdf81),
-        unknown: Map::new(),
-    };
-    let writer = "quince-0".to_owned();
-    let (raft_index, continues) = (9, None);
-    RunInfo {
-        format: FORMAT,
-        run,
-        cluster,
-        raft_index,
-        writer,
-        after: None,
-        continues,
-        unknown: Map::new(),
-    }
+    RunInfo::new(run, &fixture::archive(), EtcdId(0xcdf81))
 }
 
 fn backup(time: &str, compact_revision: u64, revision: u64) -> Snapshot {
@@ -224,6 +204,43 @@ async fn backup_and_log_make_the_database_of_any_revision() {
             (Vec::new(), Database::open(&new, rebuilt.checked.size).unwrap());
         database.live(|record| keys.push((record.key[0], record.version))).unwrap();
         assert_eq!(keys, expected, "{text}");
+    }
+}
+
+/// The piece begins right after the backup, so no row shows whether it belongs to it.
+#[tokio::test]
+async fn a_log_with_another_chain_than_the_manifest_names_leads_nowhere() {
+    let store: Arc<dyn Store> = Arc::new(Objects::memory());
+    let (archive, run) = (fixture::archive(), RunId::new(at("10:00:00"), 7));
+    fixture::store(&*store, 3, "10:00:00").await;
+    info(run).write(&*store, &archive).await.unwrap();
+    let own = Position::begin(run, 3);
+    let mut writer = Writer::new(run, 0xcdf81, own, at("10:00:00"));
+    let rows = vec![Row { deletes: false, value: value(b'd', 4, 4, 1, 0).into() }];
+    writer.add(&Entry::Change(Change { revision: 4, rows, more: false })).unwrap();
+    let piece = writer.finish().unwrap();
+    let key = run.piece(&archive, &piece.name).unwrap();
+    store.put_if_absent(&key, compress(piece.raw).await.unwrap(), None).await.unwrap();
+    let backups = catalogue::list(&*store, &archive).await.unwrap();
+    let mut timeline = read(&store, backups, Moment::Latest).await.unwrap();
+    let log = StoredLog { store, archive };
+    let other = RunId::new(at("09:00:00"), 1);
+    let elsewhere = Position::begin(other, 3);
+    // A run of another origin has a chain of its own.
+    for (named, position, fits) in
+        [(run, own, true), (run, elsewhere, false), (other, elsewhere, true)]
+    {
+        (timeline.snapshots[0].run, timeline.snapshots[0].position) = (Some(named), Some(position));
+        let Choice { pieces, joint, .. } = timeline.choose(Moment::Latest).unwrap();
+        let (folder, file) = (tempfile::tempdir().unwrap(), tempfile::tempfile().unwrap());
+        let pieces = Pieces::download(&log, pieces, folder.path(), EtcdId(0xcdf81)).await.unwrap();
+        let (size, new) = (database(file.try_clone().unwrap()), tempfile::tempfile().unwrap());
+        match rebuild(file, size, &pieces.through(joint), 4, Options::default(), new) {
+            Ok(_) => assert!(fits),
+            Err(error) => {
+                assert!(!fits && error.to_string().contains("another history"), "{error}");
+            }
+        }
     }
 }
 
