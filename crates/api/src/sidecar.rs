@@ -62,7 +62,7 @@ pub struct SidecarStatus {
     /// The size of these backups in MB (10⁶ bytes).
     pub backup_size: f64,
 
-    /// Grows with every change of this status; `?after=N&wait=30s` waits until it is above `N`.
+    /// Grows with every change of this status; `?after=N&wait=30s` waits until it is not `N`.
     pub sequence: u64,
     /// The reason of the running backup.
     #[serde(skip_serializing_if = "Option::is_none")]

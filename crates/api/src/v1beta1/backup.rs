@@ -102,8 +102,8 @@ pub struct BackupPolicy {
     )]
     pub service_account_name: Option<String>,
 
-    /// CPU and memory of the same pods. Absent: requests of 10m CPU and 64Mi memory, limits of 1 CPU and 256Mi; what
-    /// the namespace's LimitRange says where that refuses these. {}: none asked for either.
+    /// CPU and memory of the same pods. Absent: requests of 10m CPU (100m with a change log) and 64Mi memory, limits of 1
+    /// CPU and 256Mi; what the namespace's LimitRange says where that refuses these. {}: none asked for either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
 }

@@ -39,7 +39,7 @@ pub struct RestorePolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<RestoreLocation>,
 
-    /// Which of the backups. Absent: the newest.
+    /// Which revision or time. Absent: the newest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<RestoreTarget>,
 
@@ -102,7 +102,7 @@ pub struct ClaimSource {
     pub claim_name: String,
 }
 
-/// Which backup: the last one at or before this.
+/// The moment to go back to. If it cannot be had, the last one before it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -112,7 +112,7 @@ pub struct RestoreTarget {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
 
-    /// A time, such as 2026-11-24T03:00:00Z: the backup was complete by then.
+    /// A time, such as 2026-11-24T03:00:00Z. Without a change log it means the last backup that was complete by then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
 }

@@ -341,7 +341,7 @@ spec:
                     - volumeSizeInMB
                     type: object
                   resources:
-                    description: "CPU and memory of the same pods. Absent: requests of 10m CPU and 64Mi memory, limits of 1 CPU and 256Mi; what the namespace's LimitRange says where that refuses these. {}: none asked for either."
+                    description: "CPU and memory of the same pods. Absent: requests of 10m CPU (100m with a change log) and 64Mi memory, limits of 1 CPU and 256Mi; what the namespace's LimitRange says where that refuses these. {}: none asked for either."
                     properties:
                       claims:
                         description: |-
@@ -2360,14 +2360,16 @@ spec:
                         PersistentVolume
                       rule: self in ['', 'PersistentVolume', 'S3', 'GCS', 'Azure']
                   target:
-                    description: "Which of the backups. Absent: the newest."
+                    description: "Which revision or time. Absent: the newest."
                     properties:
                       revision:
                         description: A revision of the cluster that was backed up.
                         format: int64
                         type: integer
                       time:
-                        description: "A time, such as 2026-11-24T03:00:00Z: the backup was complete by then."
+                        description: >-
+                          A time, such as 2026-11-24T03:00:00Z. Without a change log it means the last
+                          backup that was complete by then.
                         format: date-time
                         type: string
                     type: object
