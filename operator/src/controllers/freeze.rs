@@ -5,7 +5,7 @@
 use api::condition::{DEGRADED, reason};
 use api::finalizers::ADOPTION;
 use api::v1beta1::{Cluster, FrozenSource};
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
 use crate::clock;
@@ -19,27 +19,37 @@ use crate::spec::SpecProblem;
 /// The default of `freezeTimeout`: enough for the largest database that etcd recommends, 8 GB, at 20 MB a second.
 const TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 
-/// After `freezeTimeout`, first records that the copy has failed, so that it never serves. The next call ends the
-/// freeze. Returns whether the Cluster was changed.
+/// What an overdue freeze needs. The failure is recorded first, so that the copy never serves after the freeze.
+#[derive(Debug, PartialEq, Eq)]
+enum FreezeStep<'a> {
+    RecordTimeout,
+    End(&'a FrozenSource),
+}
+
+/// None until `freezeTimeout` has passed.
+fn next_step(cluster: &Cluster, now: Timestamp) -> Option<FreezeStep<'_>> {
+    let frozen = copy_source::frozen(cluster).filter(|_| !cluster.spec.paused)?;
+    if cluster.status.as_ref()?.adoption.as_ref()?.timed_out {
+        return Some(FreezeStep::End(frozen));
+    }
+    let limit = cluster.spec.copied().and_then(|policy| policy.freeze_timeout);
+    let limit = limit.map_or(TIMEOUT, api::duration::Duration::get);
+    (now.duration_since(frozen.since.0) >= limit).then_some(FreezeStep::RecordTimeout)
+}
+
+/// Takes the next step for an overdue freeze. Returns whether the Cluster was changed.
 pub async fn end_if_overdue(
     cluster: &Cluster,
     ctx: &Context,
     history: &History,
 ) -> Result<bool, Error> {
-    let Some(frozen) = copy_source::frozen(cluster).filter(|_| !cluster.spec.paused) else {
-        return Ok(false);
-    };
+    let Some(step) = next_step(cluster, clock::now()) else { return Ok(false) };
     let mut status = cluster.status.clone().unwrap_or_default();
     let adoption = status.adoption.get_or_insert_default();
-    if !adoption.timed_out {
-        let limit = cluster.spec.copied().and_then(|policy| policy.freeze_timeout);
-        let limit = limit.map_or(TIMEOUT, api::duration::Duration::get);
-        if clock::now().duration_since(frozen.since.0) < limit {
-            return Ok(false);
-        }
+    let FreezeStep::End(frozen) = step else {
         adoption.timed_out = true;
         return cluster_status::write(&ctx.client, cluster, status).await.map(|_| true);
-    }
+    };
     let namespace = cluster.namespace().unwrap_or_default();
     if let Err(why) = Box::pin(end(frozen, &namespace, ctx, history)).await {
         // The status goes on saying that the running etcd refuses writes.
@@ -82,4 +92,29 @@ pub fn problem(cluster: &Cluster) -> Option<SpecProblem> {
         message,
         blocks: true,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_overdue_freeze_is_recorded_as_failed_before_it_ends() {
+        let step = |paused: bool, timed_out: bool, time: &str| {
+            let policy = json!({"endpoints": ["http://old:2379"], "mode": "Copy", "freeze": true});
+            let frozen = json!({"since": "2026-11-24T10:00:00Z", "policy": policy});
+            let cluster = serde_json::from_value(json!({
+                "metadata": {}, "spec": {"size": 1, "paused": paused, "adopt": policy},
+                "status": {"adoption": {"oldMembers": [], "frozen": frozen, "timedOut": timed_out}},
+            }));
+            let now = format!("2026-11-24T{time}Z").parse().unwrap();
+            next_step(&cluster.unwrap(), now).map(|step| step == FreezeStep::RecordTimeout)
+        };
+        assert_eq!(step(false, false, "10:14:59"), None);
+        assert_eq!(step(false, false, "10:15:00"), Some(true));
+        assert_eq!(step(false, true, "10:00:00"), Some(false));
+        assert_eq!(step(true, true, "11:00:00"), None);
+    }
 }

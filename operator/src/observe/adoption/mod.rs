@@ -1,0 +1,113 @@
+//! Whether a running etcd cluster can be taken over. The check comes before the first change of it.
+//!
+//! Each sentence says what to do. The check is repeated until nothing is wrong.
+
+mod health;
+mod owners;
+mod peers;
+
+use api::objects;
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::Service;
+use kube::Client;
+use planner::RunningCluster;
+use planner::names::ClusterName;
+
+use self::health::found;
+use self::owners::{exists, has_no_other_operator, is_first, is_free, is_unseen, owned, owner};
+use self::peers::{fits, has_room, is_reached, peer_certificate};
+use crate::k8s::objects::Objects;
+use crate::k8s::owner::{is_orphan, is_owned};
+use crate::k8s::watches::Caches;
+use crate::observe::copy_source::{CopySource, frozen};
+use crate::observe::state::ClusterState;
+use crate::spec::ValidatedCluster;
+
+/// The running etcd cluster, or why it cannot be taken over. None if the spec names none, or the Cluster has served.
+pub async fn find(
+    client: &Client,
+    current: &ClusterState,
+    cluster: &ValidatedCluster,
+    caches: &Caches,
+) -> Option<Result<RunningCluster, String>> {
+    if current.observed.has_served() {
+        return None;
+    }
+    Some(match &current.copied {
+        Some(Ok(source)) => Box::pin(to_copy(source, client, current, cluster, caches)).await,
+        Some(Err(why)) => Err(why.clone()),
+        None => {
+            cluster.desired.adopts?;
+            Box::pin(to_join(client, current, cluster, caches)).await
+        }
+    })
+}
+
+async fn to_copy(
+    source: &CopySource,
+    client: &Client,
+    current: &ClusterState,
+    cluster: &ValidatedCluster,
+    caches: &Caches,
+) -> Result<RunningCluster, String> {
+    // By its ID, since a Cluster in another Kubernetes may have the name of one in this.
+    let owner = owner(&source.list, cluster, caches);
+    source
+        .list
+        .members
+        .iter()
+        .try_for_each(|it| owned(it, &|name| owner.as_ref() == Some(name)))?;
+    source.fits(&current.cluster, cluster)?;
+    has_room(source.size, cluster)?;
+    // These checks make calls, and a failed one must not hold up a copy that has begun.
+    if frozen(&current.cluster).is_none() && current.observed.record.restore.is_none() {
+        has_client_service(client, cluster).await?;
+        source.admits(&current.certificates).await?;
+        if current.cluster.spec.copied().is_some_and(|policy| policy.freeze) {
+            has_no_other_operator(&source.list, caches).await?;
+        }
+    }
+    Ok(source.running())
+}
+
+/// Checks that the name of the Service for clients is free. That Service is created only after the first change.
+async fn has_client_service(client: &Client, cluster: &ValidatedCluster) -> Result<(), String> {
+    let name = objects::client_service(&cluster.name.name);
+    let services = Objects::<Service>::new(client, &cluster.name.namespace);
+    let found = services.get(&name, "reading the Service for clients").await;
+    let Some(Service { metadata, .. }) = found.map_err(|error| error.sentence())? else {
+        return Ok(());
+    };
+    if is_owned(&metadata, &cluster.uid) || is_orphan(&metadata, &cluster.name.name) {
+        return Ok(());
+    }
+    Err(format!(
+        "clients would reach this Cluster by Service {name}, and another one has that name: create the Cluster under \
+         another name"
+    ))
+}
+
+async fn to_join(
+    client: &Client,
+    current: &ClusterState,
+    cluster: &ValidatedCluster,
+    caches: &Caches,
+) -> Result<RunningCluster, String> {
+    let found = found(&current.etcd.old, current.etcd.list.as_ref().map(|(list, _)| list))?;
+    is_free(&found, &cluster.name, |name| is_unseen(name, caches) || exists(name, caches))?;
+    if let Some(ClusterName { name, namespace }) = owner(found.list, cluster, caches) {
+        return Err(format!("Cluster {name} in namespace {namespace} has taken it over already"));
+    }
+    is_first(&found, &current.cluster, &caches.clusters.state())?;
+    fits(&found, cluster, current.cluster.spec.tls.as_ref())?;
+    has_client_service(client, cluster).await?;
+    let peers = peer_certificate(client, current, cluster).await?;
+    let members = found.members.iter().map(|(member, _)| *member);
+    let urls = members.flat_map(|member| member.peer_urls.iter().map(move |url| (member, url)));
+    let reached = urls.map(async |(member, url)| is_reached(member, url, peers.as_ref()).await);
+    join_all(reached).await.into_iter().collect::<Result<(), String>>()?;
+    Ok(found.running())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,122 @@
+//! Whether new members can talk to the old ones, and have room for their data.
+
+use std::time::Duration;
+
+use api::v1beta1::TlsPolicy;
+use etcd::{Endpoint, Member, Tls};
+use kube::Client;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::health::Found;
+use crate::certificates::check::readable;
+use crate::certificates::secrets::{SecretContent, read as read_secret};
+use crate::observe::state::ClusterState;
+use crate::spec::ValidatedCluster;
+use crate::spec::tls::CertificateRole;
+
+/// Time for a connection to the peer port of a member.
+const CONNECT: Duration = Duration::from_secs(2);
+
+/// Checks that new members can talk to these, and have room for their data.
+pub(super) fn fits(
+    found: &Found<'_>,
+    cluster: &ValidatedCluster,
+    tls: Option<&TlsPolicy>,
+) -> Result<(), String> {
+    for (member, _) in &found.members {
+        for url in &member.peer_urls {
+            let (is_encrypted, name) = (url.starts_with("https:"), &member.name);
+            let by_hand =
+                "write TLS.static with certificates of the authority that its members trust";
+            if is_encrypted && tls.is_none_or(|tls| tls.static_tls.is_none()) {
+                return Err(format!("its member {name} talks to others by https: {by_hand}"));
+            }
+            if !is_encrypted && cluster.tls.peers.encrypted {
+                return Err(format!(
+                    "its member {name} talks to others without TLS, and all members of one etcd do the same: leave \
+                     spec.TLS out"
+                ));
+            }
+            if is_loopback(url) {
+                return Err(format!(
+                    "its member {name} tells others to reach it at {url}, which leads nowhere from another machine: \
+                     `etcdctl member update {} --peer-urls=` with its address first",
+                    member.id
+                ));
+            }
+        }
+    }
+    has_room(found.size, cluster)
+}
+
+pub(super) fn has_room(size: u64, cluster: &ValidatedCluster) -> Result<(), String> {
+    let quota = cluster.etcd.settings().quota_backend_bytes;
+    if size >= quota {
+        return Err(format!(
+            "its database has {} MiB, and spec.etcd.quotaBackendBytes allows {}: raise that, since new members would \
+             refuse writes for all",
+            size >> 20,
+            quota >> 20
+        ));
+    }
+    Ok(())
+}
+
+fn is_loopback(url: &str) -> bool {
+    let host = url.split_once("://").and_then(|(_, rest)| rest.rsplit_once(':')).map(|it| it.0);
+    host.is_some_and(|host| {
+        matches!(host, "localhost" | "0.0.0.0" | "[::]" | "[::1]") || host.starts_with("127.")
+    })
+}
+
+/// The certificate with which new members call the old ones.
+pub(super) async fn peer_certificate(
+    client: &Client,
+    current: &ClusterState,
+    cluster: &ValidatedCluster,
+) -> Result<Option<Tls>, String> {
+    let of_user = current.cluster.spec.tls.as_ref().and_then(|tls| tls.static_tls.as_ref());
+    let Some(name) = of_user.and_then(|it| it.member.as_ref()?.peer_secret.as_ref()) else {
+        return Ok(None);
+    };
+    let secret = read_secret(client, &cluster.name.namespace, name).await;
+    let secret = secret.map_err(|error| error.sentence())?;
+    let secret = secret
+        .ok_or_else(|| format!("Secret {name}, which spec.TLS names, is missing: create it"))?;
+    let content = SecretContent::find(name, &secret, CertificateRole::Peer)?;
+    readable(&content).map(Some).map_err(|refused| refused.sentence)
+}
+
+/// Checks that a new member could call this old one.
+pub(super) async fn is_reached(
+    member: &Member,
+    url: &str,
+    tls: Option<&Tls>,
+) -> Result<(), String> {
+    let Member { name, id, .. } = member;
+    connect(url).await.map_err(|why| {
+        format!(
+            "new members must reach {name} at {url}, which does not work from here ({why}): correct its peer URL with \
+             `etcdctl member update {id} --peer-urls=`, or open the way"
+        )
+    })?;
+    let Some(tls) = tls else { return Ok(()) };
+    let endpoint = Endpoint { url: url.to_owned(), server_name: None };
+    match etcd::refusal(&endpoint, Some(tls), CONNECT).await {
+        Some(etcd::Error::Tls { detail, .. }) => Err(format!(
+            "its member {name} and the certificate of TLS.static.member.peerSecret do not trust each other ({detail}): \
+             sign that with the authority of --peer-trusted-ca-file"
+        )),
+        _ => Ok(()),
+    }
+}
+
+pub(super) async fn connect(url: &str) -> Result<(), String> {
+    let address = url.split_once("://").map_or(url, |(_, rest)| rest).trim_end_matches('/');
+    match timeout(CONNECT, TcpStream::connect(address)).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_) => Err(format!("no connection within {CONNECT:?}")),
+    }
+}
