@@ -37,7 +37,6 @@ use std::time::Duration;
 use ::api::{ports, sidecar::SidecarConfig};
 use anyhow::{Context, bail};
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -85,7 +84,7 @@ pub async fn run(
 ) -> Result<(), ServeError> {
     // First of all: the kernel drops signals for which process 1 of a container has no handler, and the pod would
     // stay until its grace period is over.
-    let stop = stop_on_signal()?;
+    let stop = telemetry::stop_on_signal().context("SIGTERM and SIGINT cannot be handled")?;
     let settings = Settings::load(&args.config, args.read_only).map_err(ServeError::Usage)?;
     let runner = if args.read_only { None } else { Some(runner(&settings.config)?) };
     let mut registry = telemetry::Metrics::new(metrics::PREFIX, env!("CARGO_PKG_VERSION"));
@@ -197,22 +196,4 @@ fn listen(flag: &str, chosen: Option<SocketAddr>, port: u16) -> anyhow::Result<T
         let address = chosen.map_or_else(|| format!("port {port}"), |address| address.to_string());
         format!("{address} cannot be listened on; choose another {flag}")
     })
-}
-
-/// Gives a token that SIGTERM and SIGINT cancel.
-fn stop_on_signal() -> anyhow::Result<CancellationToken> {
-    let mut terminate = signal(SignalKind::terminate()).context("SIGTERM cannot be handled")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("SIGINT cannot be handled")?;
-    let stop = CancellationToken::new();
-    let guard = stop.clone().drop_guard();
-    // The task lives as long as the process; if it panics, the guard cancels the token.
-    drop(tokio::spawn(async move {
-        let _guard = guard;
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-        tracing::info!("stopping");
-    }));
-    Ok(stop)
 }

@@ -18,4 +18,4 @@ pub use logging::{LogFormat, LoggingError, init_logging};
 pub use metrics::{CONTENT_TYPE, EncodeError, Metrics};
 pub use provider::{ProviderError, install_crypto_provider};
 pub use secret::Secret;
-pub use stop_signals::StopSignals;
+pub use stop_signals::{StopSignals, stop_on_signal};

@@ -29,7 +29,6 @@ use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::{Controller, controller};
 use kube::{Api, Client, Resource, ResourceExt};
 use planner::NodeState;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tower::util::MapResponseLayer;
@@ -65,29 +64,11 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     let metrics = Metrics::register(registry.registry());
     let ready = Readiness::default();
     let server = crate::process::http::serve(config.listen, ready.clone(), Arc::new(registry));
-    let stop = stop_on_signal()?;
+    let stop = telemetry::stop_on_signal().context("SIGTERM and SIGINT cannot be handled")?;
     tokio::select! {
         ended = server => ended,
         worked = Box::pin(work(&config, metrics, &ready, &stop)) => worked,
     }
-}
-
-/// A token that SIGTERM and SIGINT cancel.
-fn stop_on_signal() -> anyhow::Result<CancellationToken> {
-    let mut terminate = signal(SignalKind::terminate()).context("SIGTERM cannot be handled")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("SIGINT cannot be handled")?;
-    let stop = CancellationToken::new();
-    let guard = stop.clone().drop_guard();
-    // This task ends with the process. If it panics, the guard cancels the token and everything stops.
-    drop(tokio::spawn(async move {
-        let _guard = guard;
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-        tracing::info!("stopping");
-    }));
-    Ok(stop)
 }
 
 /// Waits for the Lease and runs the controllers while this replica holds it.
