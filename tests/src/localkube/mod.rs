@@ -10,6 +10,7 @@ mod cgroup;
 mod conda;
 mod control_plane;
 mod error;
+pub mod etcd_alerts;
 pub mod faults;
 mod files;
 pub mod images;

@@ -17,21 +17,9 @@ use crate::backups::backups;
 
 const DASHBOARD: &str = include_str!("../../../deploy/monitoring/dashboard.json");
 
-/// Labels that differ between members, as etcd's alerts are published and as common charts change them.
-const OF_A_MEMBER: [&str; 2] = ["instance", "instance, pod"];
-
-/// The series that etcd's alerts take for members.
-const MEMBERS: &str = r#"up{job=~".*etcd.*"}"#;
-
-/// The expression of etcd's alert for a cluster without quorum.
-fn without_quorum(labels: &str) -> String {
-    format!("sum without ({labels}) ({MEMBERS}) <= count without ({labels}) ({MEMBERS}) / 2")
-}
-
-/// The expression of etcd's alert for members that are down.
-fn down(labels: &str) -> String {
-    format!("count without ({labels}) ({MEMBERS} == 0)")
-}
+/// etcd's own alerts that say more than that a member is down. A pending alert is a series, too.
+const WITHOUT_QUORUM: &str =
+    r#"ALERTS{alertname=~"etcdInsufficientMembers|etcdNoLeader",job=~".*/kv"}"#;
 
 #[tokio::test]
 #[ignore = "runs with --all"]
@@ -62,14 +50,11 @@ async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_d
         sandbox.say("one member is down, and no alert says more");
         cluster.kill(follower).await?;
         cluster.ready(3).await?;
-        for labels in OF_A_MEMBER {
-            prometheus.gives_nothing(&down(labels)).await?;
-            prometheus.gives_nothing(&without_quorum(labels)).await?;
-        }
+        prometheus.gives_nothing(r#"up{job=~".*/kv"} == 0"#).await?;
+        prometheus.gives_nothing(WITHOUT_QUORUM).await?;
         let namespace = sandbox.namespace();
-        prometheus
-            .gives_nothing(&format!(r#"ALERTS{{severity="critical",namespace="{namespace}"}}"#))
-            .await?;
+        let ours = format!(r#"alertname=~"Etcd.*",severity="critical",namespace="{namespace}""#);
+        prometheus.gives_nothing(&format!("ALERTS{{{ours}}}")).await?;
         writer.finish().await.map(drop)
     })
     .await
@@ -112,17 +97,17 @@ async fn each_cluster_is_a_job(prometheus: &Prometheus, namespace: &str) -> Resu
     Ok(())
 }
 
-/// Waits until Prometheus reports one member down, and checks that it reports no lost quorum for a while.
+/// Waits until etcd's own alerts report a member down, and checks that they report no lost quorum for a while.
 async fn one_is_down(prometheus: &Prometheus) -> Result<()> {
-    for labels in OF_A_MEMBER {
-        let down = prometheus.gives(&down(labels)).await?;
-        ensure!(down.len() == 1 && down.iter().all(|one| one.value < 1.5), "{down:?}");
+    prometheus.gives(r#"up{job=~".*/kv"} == 0"#).await?;
+    for labels in ["instance", "instance, pod"] {
+        let down = format!(r#"ALERTS{{alertname="etcdMembersDown",per="{labels}",job=~".*/kv"}}"#);
+        let down = prometheus.gives(&down).await?;
+        ensure!(down.len() == 1, "not one alert for the cluster: {down:?}");
     }
     holds_for("a quorum", Duration::from_secs(10), async || {
-        for labels in OF_A_MEMBER {
-            let lost = prometheus.query(&without_quorum(labels)).await?;
-            ensure!(lost.is_empty(), "{lost:?}");
-        }
+        let lost = prometheus.query(WITHOUT_QUORUM).await?;
+        ensure!(lost.is_empty(), "{lost:?}");
         Ok(())
     })
     .await

@@ -200,6 +200,7 @@ async fn scenarios(tools: &Tools, filter: &str, all: bool, progress: &Progress) 
     let mut scenarios = nextest(tools, "scenarios", filter);
     if all {
         programs::helm(progress).await?;
+        localkube::etcd_alerts::file(progress).await?;
         scenarios.args(["--run-ignored", "all"]);
     }
     set_etcd_folders(&mut scenarios, progress).await?;

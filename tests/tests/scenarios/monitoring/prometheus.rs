@@ -11,7 +11,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 use tests::command::command;
-use tests::localkube::packages;
+use tests::localkube::{etcd_alerts, packages};
 use tests::progress::Progress;
 use tests::scenario::{Poll, Sandbox, TIMEOUT, get, request, until};
 use tokio::process::Child;
@@ -43,13 +43,18 @@ pub(super) struct Series {
 }
 
 impl Prometheus {
-    /// Starts a Prometheus that scrapes the operator and the clusters of this sandbox every second.
+    /// Starts a Prometheus that scrapes the operator and the clusters of this sandbox every second, with etcd's own
+    /// alerts and ours.
     pub(super) async fn start(sandbox: &Sandbox) -> Result<Self> {
         let program = packages::unpacked("prometheus", &Progress::Silent).await?;
         let folder = TempDir::new()?;
         let rules = serde_saphyr::from_str::<Value>(ALERTS)?;
         let rules = json!({"groups": at(&rules, "/spec/groups")});
         std::fs::write(folder.path().join("rules.json"), rules.to_string())?;
+        std::fs::copy(
+            etcd_alerts::file(&Progress::Silent).await?,
+            folder.path().join("etcd.json"),
+        )?;
         let config = folder.path().join("prometheus.json");
         std::fs::write(&config, configuration(sandbox.namespace())?.to_string())?;
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
@@ -187,7 +192,7 @@ fn configuration(namespace: &str) -> Result<Value> {
     }
     let pace =
         json!({"scrape_interval": "1s", "scrape_timeout": "1s", "evaluation_interval": "1s"});
-    Ok(json!({"global": pace, "rule_files": ["rules.json"], "scrape_configs": jobs}))
+    Ok(json!({"global": pace, "rule_files": ["rules.json", "etcd.json"], "scrape_configs": jobs}))
 }
 
 /// The relabelings that the Prometheus Operator makes from a `PodMonitor`: first those that select pods, then
