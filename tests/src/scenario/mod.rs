@@ -15,6 +15,7 @@
 
 mod backup_store;
 pub mod bucket;
+pub mod certificates;
 pub mod cluster;
 pub mod data;
 mod dump;

@@ -9,6 +9,7 @@ use kube::api::{ListParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
+use super::certificates::{Authority, OPERATOR, put};
 use super::cluster::away_from;
 use super::{Poll, Sandbox, TIMEOUT, ip_of, is_ready, request, until};
 use crate::keys;
@@ -62,6 +63,28 @@ impl OldEtcd {
         Ok(old)
     }
 
+    /// Starts and fills an etcd with TLS and authentication. The Secret `etcd-root` has root's password; `members`,
+    /// `operators` and `roots` have certificates, which also fit a cluster `kv`.
+    pub async fn with_tls_and_root(sandbox: &Sandbox) -> Result<Self> {
+        let (namespace, authority) = (sandbox.namespace(), Authority::new()?);
+        let hosts =
+            ["etcd", "kv"].map(|service| format!("*.{service}.{namespace}.svc.cluster.local"));
+        let hosts = [&hosts[..], &["localhost".to_owned()]].concat();
+        for (secret, owner) in
+            [("members", "members"), ("operators", "operator"), ("roots", "root")]
+        {
+            let pem = authority.sign(&authority.pem, owner, &hosts, false)?;
+            put(sandbox, secret, OPERATOR, pem).await?;
+        }
+        let old = Self::start(sandbox, "3.5.35", Some("members")).await?;
+        old.fill(sandbox).await?;
+        for words in ["user add root:plum", "user grant-role root root", "auth enable"] {
+            old.etcdctl(sandbox, words).await?;
+        }
+        sandbox.put_user("etcd-root", "root", "plum").await?;
+        Ok(old)
+    }
+
     /// A policy that names this many of the members.
     pub fn endpoints(&self, count: usize) -> Value {
         json!({"endpoints": self.urls(count)})
@@ -78,7 +101,14 @@ impl OldEtcd {
 
     /// A policy that copies it and freezes it before.
     pub fn copy(&self) -> Value {
-        json!({"endpoints": self.urls(1), "mode": "Copy", "freeze": true})
+        let endpoints = self.urls(1);
+        if self.tls.is_none() {
+            return json!({"endpoints": endpoints, "mode": "Copy", "freeze": true});
+        }
+        json!({
+            "endpoints": endpoints, "mode": "Copy", "freeze": true,
+            "tls": {"operatorSecret": "operators"}, "auth": {"rootSecret": "etcd-root"},
+        })
     }
 
     /// Connects to a voter that knows a leader, old or new.

@@ -142,6 +142,15 @@ impl Sandbox {
         Ok(None)
     }
 
+    /// Writes a Secret with a user of etcd.
+    pub async fn put_user(&self, secret: &str, user: &str, password: &str) -> Result<()> {
+        let secret = serde_json::json!({
+            "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/basic-auth",
+            "metadata": {"name": secret}, "stringData": {"username": user, "password": password},
+        });
+        self.kubectl(&["apply", "-f", "-"], &secret.to_string()).await.map(drop)
+    }
+
     /// kubectl in this namespace, with `input` on its stdin.
     pub async fn kubectl(&self, args: &[&str], input: &str) -> Result<String> {
         let args = [&["--namespace", &self.namespace], args].concat();

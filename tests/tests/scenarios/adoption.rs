@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use api::v1beta1::{ClusterStatus, Phase};
 use kube::ResourceExt;
 use serde_json::{Value, json};
+use tests::scenario::certificates::{Authority, OPERATOR, put};
 use tests::scenario::data::etcdctl;
 use tests::scenario::namespaced_operator::{self, Images};
 use tests::scenario::{OldEtcd, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, until};
@@ -15,7 +16,6 @@ use tests::watcher::Watcher;
 use tests::{keys, writer};
 
 use crate::data::{all_keys, delete_and_wait};
-use crate::tls::user_certificates::{Authority, OPERATOR, put};
 
 const PREFIX: &str = "fill/";
 
@@ -56,7 +56,7 @@ async fn a_running_etcd_becomes_a_cluster_while_clients_write() -> Result<()> {
 #[ignore = "runs with --all"]
 async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Result<()> {
     Sandbox::run("adopt-tls", async |sandbox| {
-        let old = with_tls_and_root(sandbox).await?;
+        let old = OldEtcd::with_tls_and_root(sandbox).await?;
         let before = old.client().await?.get_prefix(PREFIX.as_bytes()).await?;
         let watcher = Watcher::start(old.clone()).await?;
         let writer = writer::Writer::start(old.clone());
@@ -96,7 +96,7 @@ async fn an_etcd_with_a_password_alone_is_copied_and_joined_only_with_that_of_ro
             old.etcdctl(sandbox, words).await?;
         }
         for (secret, user, password) in [("typo", "root", "plun"), ("app", "app", "pear"), ("root", "root", "plum")] {
-            put_user(sandbox, secret, user, password).await?;
+            sandbox.put_user(secret, user, password).await?;
         }
         let copy = |secret: &str, freeze: bool| {
             let adopt = json!({"endpoints": old.urls(1), "mode": "Copy", "freeze": freeze, "auth": {"rootSecret": secret}});
@@ -168,10 +168,10 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
 #[ignore = "runs with --all"]
 async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
     Sandbox::run("adopt-copy-tls", async |sandbox| {
-        let old = with_tls_and_root(sandbox).await?;
+        let old = OldEtcd::with_tls_and_root(sandbox).await?;
         let source = old.old_client().await?;
         let copied = async |name: &str, size: usize, freeze: bool| {
-            let (mut adopt, auth) = (copy_with_tls(&old), json!({"rootSecret": "etcd-root"}));
+            let (mut adopt, auth) = (old.copy(), json!({"rootSecret": "etcd-root"}));
             adopt["freeze"] = json!(freeze);
             let spec = json!({"size": size, "adopt": adopt, "auth": auth, "TLS": {"auto": {}}});
             let cluster = sandbox.cluster(name, spec).await?.as_root();
@@ -180,9 +180,9 @@ async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
             keys::same(&before, &copy.get_prefix(b"").await?)?;
             keys::have_leases(&copy, &before).await
         };
-        let locked_out = json!({"size": 1, "adopt": copy_with_tls(&old)});
+        let locked_out = json!({"size": 1, "adopt": old.copy()});
         refused(sandbox, "locked", locked_out, "would lock the operator out").await?;
-        let made = json!({"size": 1, "adopt": copy_with_tls(&old), "auth": {"enabled": true}});
+        let made = json!({"size": 1, "adopt": old.copy(), "auth": {"enabled": true}});
         refused(sandbox, "other-password", made, "would lock the operator out").await?;
         Box::pin(copied("trial", 1, false)).await?;
 
@@ -237,8 +237,8 @@ async fn a_freeze_ends_with_its_cluster_although_the_secrets_went_first() -> Res
     Sandbox::run_without_operator("adopt-thaw", async |sandbox| {
         // Other scenarios restart the shared operator.
         namespaced_operator::deploy(sandbox, &Images::tagged("dev"), &[]).await?;
-        let old = with_tls_and_root(sandbox).await?;
-        let stuck = frozen_for_nothing(sandbox, &old, &copy_with_tls(&old)).await?;
+        let old = OldEtcd::with_tls_and_root(sandbox).await?;
+        let stuck = frozen_for_nothing(sandbox, &old, &old.copy()).await?;
         sandbox.kubectl(&["delete", "secret", "operators", "etcd-root"], "").await?;
         delete_and_wait(sandbox, &stuck).await?;
         old.old_client().await?.put(b"late", b"write").await?;
@@ -387,40 +387,4 @@ async fn frozen_for_nothing(
     })
     .await?;
     Ok(stuck)
-}
-
-/// A policy that freezes and copies the etcd of [`with_tls_and_root`].
-fn copy_with_tls(old: &OldEtcd) -> Value {
-    json!({
-        "endpoints": old.urls(1), "mode": "Copy", "freeze": true,
-        "tls": {"operatorSecret": "operators"}, "auth": {"rootSecret": "etcd-root"},
-    })
-}
-
-/// An etcd with TLS whose user root has the password in the Secret `etcd-root`. The operator's certificate is in
-/// `operators`.
-async fn with_tls_and_root(sandbox: &Sandbox) -> Result<OldEtcd> {
-    let namespace = sandbox.namespace();
-    let authority = Authority::new()?;
-    let hosts = ["etcd", "kv"].map(|service| format!("*.{service}.{namespace}.svc.cluster.local"));
-    let hosts = [&hosts[..], &["localhost".to_owned()]].concat();
-    for (secret, owner) in [("members", "members"), ("operators", "operator"), ("roots", "root")] {
-        let pem = authority.sign(&authority.pem, owner, &hosts, false)?;
-        put(sandbox, secret, OPERATOR, pem).await?;
-    }
-    let old = OldEtcd::start(sandbox, "3.5.35", Some("members")).await?;
-    old.fill(sandbox).await?;
-    for words in ["user add root:plum", "user grant-role root root", "auth enable"] {
-        old.etcdctl(sandbox, words).await?;
-    }
-    put_user(sandbox, "etcd-root", "root", "plum").await?;
-    Ok(old)
-}
-
-async fn put_user(sandbox: &Sandbox, secret: &str, user: &str, password: &str) -> Result<()> {
-    let secret = json!({
-        "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/basic-auth",
-        "metadata": {"name": secret}, "stringData": {"username": user, "password": password},
-    });
-    sandbox.kubectl(&["apply", "-f", "-"], &secret.to_string()).await.map(drop)
 }

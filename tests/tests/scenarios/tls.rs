@@ -3,7 +3,7 @@
 mod rotation;
 mod self_signed;
 mod upgrade;
-pub(crate) mod user_certificates;
+mod user_certificates;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

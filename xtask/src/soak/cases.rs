@@ -31,7 +31,7 @@ pub(super) struct Case {
     pub(super) run: for<'a> fn(&'a Environment<'a>) -> LocalBoxFuture<'a, Result<Outcome>>,
 }
 
-pub(super) const CASES: [Case; 17] = [
+pub(super) const CASES: [Case; 19] = [
     Case {
         name: "all-lost",
         what: "three members and all their data are gone: the newest backup is restored",
@@ -149,18 +149,31 @@ pub(super) const CASES: [Case; 17] = [
             let last = before_and_after(&["finish-adoption"]).collect();
             [operator_kills(&ADOPT), with_a_member(&ADOPT), last].concat()
         },
-        run: |env| Box::pin(moving::adopted(env, |old| old.endpoints(1))),
+        run: |env| Box::pin(moving::plain(env, |old| old.endpoints(1))),
+    },
+    Case {
+        name: "adopted-with-tls",
+        what: "the same with TLS and authentication",
+        expected: Duration::from_secs(90),
+        kills: || with_a_member(&ADOPT),
+        run: |env| Box::pin(moving::secured(env, |old| old.endpoints(1))),
     },
     Case {
         name: "copied",
         what: "a running etcd is frozen and copied while a client writes",
         expected: Duration::from_mins(1),
         kills: || {
-            let steps = ["freeze-source", "record-restoring", "finish-restore"];
             let reader = of(Program::Operator, &["before-reader", "after-reader", "reader-gone"]);
-            [operator_kills(&steps), with_a_member(&steps), reader].concat()
+            [operator_kills(&COPY), with_a_member(&COPY), reader].concat()
         },
-        run: |env| Box::pin(moving::adopted(env, OldEtcd::copy)),
+        run: |env| Box::pin(moving::plain(env, OldEtcd::copy)),
+    },
+    Case {
+        name: "copied-with-tls",
+        what: "the same with TLS and authentication",
+        expected: Duration::from_mins(1),
+        kills: || with_a_member(&COPY),
+        run: |env| Box::pin(moving::secured(env, OldEtcd::copy)),
     },
     Case {
         name: "hibernated",
@@ -215,6 +228,8 @@ const ADOPT: [&str; 6] = [
     "move-leader",
     "remove-old-member",
 ];
+/// The operator's steps of a copy.
+const COPY: [&str; 3] = ["freeze-source", "record-restoring", "finish-restore"];
 /// The operator's fault points between its steps, which every case passes.
 const ALWAYS: [&str; 5] =
     ["reserved", "before-admit", "after-admit", "before-report", "after-report"];

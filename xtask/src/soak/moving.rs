@@ -12,24 +12,44 @@ use serde_json::{Value, json};
 use super::cases::Outcome;
 use super::environment::{Environment, TIMEOUT};
 
-/// A writer and a watcher go on at whichever member serves, old or new.
-pub(super) async fn adopted(
+/// The old etcd has neither TLS nor passwords.
+pub(super) async fn plain(env: &Environment<'_>, policy: fn(&OldEtcd) -> Value) -> Result<Outcome> {
+    let old = OldEtcd::start(env.sandbox, "3.5.35", None).await?;
+    old.fill(env.sandbox).await?;
+    Box::pin(adopted(env, &old, json!({"size": 3, "adopt": policy(&old)}))).await
+}
+
+/// The old etcd has both, and the cluster gets certificates of the same authority.
+pub(super) async fn secured(
     env: &Environment<'_>,
     policy: fn(&OldEtcd) -> Value,
 ) -> Result<Outcome> {
-    let old = OldEtcd::start(env.sandbox, "3.5.35", None).await?;
-    let before = old.fill(env.sandbox).await?;
+    let old = OldEtcd::with_tls_and_root(env.sandbox).await?;
+    let member = json!({"peerSecret": "members", "serverSecret": "members"});
+    let tls = json!({"static": {"member": member, "operatorSecret": "roots"}});
+    let auth = json!({"rootSecret": "etcd-root"});
+    Box::pin(adopted(
+        env,
+        &old,
+        json!({"size": 3, "adopt": policy(&old), "TLS": tls, "auth": auth}),
+    ))
+    .await
+}
+
+/// A writer and a watcher go on at whichever member serves, old or new.
+async fn adopted(env: &Environment<'_>, old: &OldEtcd, spec: Value) -> Result<Outcome> {
+    let before = old.client().await?.get_prefix(b"").await?;
     let (watcher, writer) = (Watcher::start(old.clone()).await?, Writer::start(old.clone()));
     writer.wait_for_puts(20, TIMEOUT).await?;
     env.arm_kill();
-    let cluster = env.cluster("kv", json!({"size": 3, "adopt": policy(&old)})).await?;
+    let cluster = env.cluster("kv", spec).await?;
     cluster.ready_within(3, TIMEOUT).await?;
     writer.wait_for_puts(20, TIMEOUT).await?;
     let written = writer.stop().await?;
     env.sandbox.say(&format!("{written:?}"));
     cluster.ready_within(3, TIMEOUT).await?;
     let after = all_keys(&cluster).await?;
-    check(&old, written.acknowledged).await?;
+    check(old, written.acknowledged).await?;
     // The member that the writer reaches must be one of the Cluster.
     same(&old.client().await?.get_prefix(b"").await?, &after)?;
     unchanged(&before, &after)?;

@@ -6,8 +6,7 @@ use rcgen::{
 };
 use serde_json::json;
 use tests::scenario::Sandbox;
-
-use super::user_certificates::{OPERATOR, PEER, SERVER, put};
+use tests::scenario::certificates::{OPERATOR, PEER, SERVER, put};
 
 /// A self-signed certificate and its key, for these hosts.
 pub fn self_signed(name: &str, hosts: Vec<String>) -> Result<[String; 2]> {

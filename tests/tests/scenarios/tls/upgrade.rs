@@ -3,10 +3,10 @@
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use tests::scenario::certificates::{PEER, put};
 use tests::scenario::{Sandbox, StrictWriter, TIMEOUT, TestCluster};
 
 use super::self_signed::self_signed;
-use super::user_certificates::{PEER, put};
 use crate::volumes::storage;
 
 #[tokio::test]

@@ -5,64 +5,15 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 use api::condition::{self, reason};
-use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use kube::api::{Patch, PatchParams};
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-};
-use serde_json::{Value, json};
+use serde_json::json;
 use tests::keys;
-use tests::scenario::{MANAGER, Sandbox, StrictWriter, TIMEOUT, TestCluster, request, restarts};
+use tests::scenario::certificates::{Authority, OPERATOR, PEER, SERVER, put};
+use tests::scenario::{Sandbox, StrictWriter, TIMEOUT, TestCluster, restarts};
 
 use super::{COPY, all_present_new_certificates, heals_and_recovers, presented_certificates};
 use crate::data::on_a_volume;
-
-/// The keys of a Secret in the first releases of the 2017 operator.
-pub const PEER: [&str; 3] = ["peer-ca-crt.pem", "peer-crt.pem", "peer-key.pem"];
-/// The keys in its last releases.
-pub const SERVER: [&str; 3] = ["server-ca.crt", "server.crt", "server.key"];
-/// The keys of a Kubernetes TLS Secret.
-pub const OPERATOR: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
-
-/// A certificate authority.
-pub(crate) struct Authority {
-    pub(crate) pem: String,
-    issuer: Issuer<'static, KeyPair>,
-}
-
-impl Authority {
-    pub(crate) fn new() -> Result<Self> {
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, "a user's authority");
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate()?;
-        let pem = params.self_signed(&key)?.pem();
-        Ok(Self { issuer: Issuer::from_ca_cert_pem(&pem, key)?, pem })
-    }
-
-    /// A certificate and key for these hosts, valid until 2040 or expired, with the authorities that its owner
-    /// trusts.
-    pub(crate) fn sign(
-        &self,
-        trusted: &str,
-        name: &str,
-        hosts: &[String],
-        has_ended: bool,
-    ) -> Result<[String; 3]> {
-        let mut params = CertificateParams::new(hosts.to_vec())?;
-        params.distinguished_name.push(DnType::CommonName, name);
-        let (server, client) =
-            (ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth);
-        params.extended_key_usages = vec![server, client];
-        params.not_before = rcgen::date_time_ymd(2020, 1, 1);
-        params.not_after = rcgen::date_time_ymd(if has_ended { 2021 } else { 2040 }, 1, 1);
-        let key = KeyPair::generate()?;
-        let certificate = params.signed_by(&key, &self.issuer)?.pem();
-        Ok([trusted.to_owned(), certificate, key.serialize_pem()])
-    }
-}
 
 /// The user's certificates for the clusters `kv` and its copy. Members trust both authorities from the start,
 /// as etcd needs it; the operator at first trusts only the first.
@@ -166,18 +117,4 @@ async fn nothing_starts(cluster: &TestCluster, reason: &str, words: &str) -> Res
     ensure!(message.contains(words), "the message does not say so: {message}");
     ensure!(cluster.pods().await?.is_empty(), "a member was created");
     Ok(())
-}
-
-/// Writes a Secret with the trusted authorities, a certificate and its key.
-pub async fn put(sandbox: &Sandbox, name: &str, keys: [&str; 3], pem: [String; 3]) -> Result<()> {
-    let data = keys.into_iter().zip(pem).map(|(key, pem)| {
-        (key.to_owned(), serde_json::to_value(ByteString(pem.into_bytes())).unwrap_or(Value::Null))
-    });
-    let object = json!({
-        "apiVersion": "v1", "kind": "Secret", "type": "Opaque",
-        "metadata": {"name": name}, "data": data.collect::<BTreeMap<_, _>>(),
-    });
-    let api: kube::Api<Secret> = sandbox.api();
-    let params = PatchParams::apply(MANAGER).force();
-    request(api.patch(name, &params, &Patch::Apply(object))).await.map(drop)
 }
