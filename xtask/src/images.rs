@@ -83,14 +83,25 @@ pub(crate) fn programs_folder(profile: Profile) -> Result<PathBuf> {
     }))
 }
 
-/// How long it takes on two cores to compile the programs: seconds if they were compiled before.
+/// How long it takes on two cores to compile the programs: seconds if no source has changed since.
 pub(crate) fn expected(profile: Profile) -> Result<Duration> {
     let folder = programs_folder(profile)?;
+    let all = |holds: fn(&Path) -> bool| PROGRAMS.iter().all(|name| holds(&folder.join(name)));
     Ok(match profile {
-        _ if PROGRAMS.iter().all(|name| folder.join(name).is_file()) => Duration::from_secs(10),
+        _ if all(|program| is_fresh(program) == Some(true)) => Duration::from_secs(10),
         Profile::Dev => Duration::from_secs(100),
+        Profile::Release if all(Path::is_file) => Duration::from_mins(4),
         Profile::Release => Duration::from_mins(10),
     })
+}
+
+/// Whether the program is newer than its sources, which cargo lists beside it as a rule of make.
+fn is_fresh(program: &Path) -> Option<bool> {
+    let modified = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
+    let (built, rule) =
+        (modified(program)?, std::fs::read_to_string(program.with_extension("d")).ok()?);
+    let mut sources = rule.split_whitespace().skip(1);
+    Some(sources.all(|source| modified(Path::new(source)).is_none_or(|changed| changed <= built)))
 }
 
 async fn build(profile: Profile, progress: &Progress) -> Result<()> {

@@ -65,7 +65,9 @@ fn figures(all: &[Measured], revisions: f64) -> Vec<Figure> {
         age("the same during a backup", &|it| it.fast_backup.age),
         reached(&|it| it.fast_backup.rate),
         puts("1,000 puts/s: put, p99 (goal 1.1 ×)", &|it| it.slow.latency),
+        puts("the same with a slow store", &|it| it.slow_store),
         puts("the same with the store away", &|it| it.away),
+        puts("the same when the store is back", &|it| it.back),
         puts("the same with the sidecar stopped", &|it| it.stopped),
         figure("peak memory of the sidecar, store away", "MiB", Some(64.0), &|it| it.mib),
         figure("restore of backup and log (goal 0.2 ×)", "s", None, &|it| it.restore)

@@ -39,9 +39,12 @@ pub(super) struct Measured {
     pub(super) slow_backup: Logged,
     pub(super) fast: Logged,
     pub(super) fast_backup: Logged,
-    /// The 99th percentile of puts in milliseconds: without a log, with the store away, with the sidecar stopped.
+    /// The 99th percentile of puts in milliseconds: without a log; with the store slow, away and just back; with the
+    /// sidecar stopped.
     pub(super) unlogged: f64,
+    pub(super) slow_store: f64,
     pub(super) away: f64,
+    pub(super) back: f64,
     pub(super) stopped: f64,
     pub(super) mib: f64,
     /// Seconds: the restore with the log, that of the backup alone, and as many puts as the log has.
@@ -205,13 +208,27 @@ impl<'a> Bench<'a> {
         self.measured.stopped = latency(&puts);
         follow.signal("CONT");
         follow.stored(last(&puts)).await?;
+        self.measured.slow_store = latency(&self.with_a_slow_store().await?);
         self.s3.signal("STOP");
         self.measured.away = latency(&self.turn().await?);
-        let last = last(&self.load.run(FAST, |count| count < many).await?);
+        self.load.run(FAST, |count| count < many).await?;
         self.s3.signal("CONT");
+        let puts = self.load.run(SLOW, |count| count < TURN).await?;
+        self.measured.back = latency(&puts);
+        let last = last(&puts);
         follow.stored(last).await?;
         self.measured.mib = follow.peak_mib()?;
         Ok(last)
+    }
+
+    /// The store works for a tenth of the time.
+    async fn with_a_slow_store(&mut self) -> Result<Vec<Put>> {
+        let mut puts = Vec::new();
+        for (signal, many) in [("STOP", TURN * 9 / 20), ("CONT", TURN / 20)].repeat(4) {
+            self.s3.signal(signal);
+            puts.extend(self.load.run(SLOW, |count| count < many).await?);
+        }
+        Ok(puts)
     }
 
     /// Returns the seconds from the bucket to a data directory.
