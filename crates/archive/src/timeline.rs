@@ -124,6 +124,15 @@ impl Timeline {
         history.lead(end).ok_or(Refusal::Nothing)
     }
 
+    /// The last revision that the log has behind a hole at the end of this choice. `None` if the choice has all.
+    pub fn behind_hole(&self, choice: &Choice<'_>) -> Option<u64> {
+        let Choice { snapshot, revision, .. } = choice;
+        let runs = snapshot.going_on(&self.runs(snapshot));
+        let names = runs.iter().flat_map(|run| &run.pieces).map(|piece| piece.name);
+        let later = names.filter(|name| name.time >= snapshot.id.start() && name.last > *revision);
+        later.map(|name| name.last).max()
+    }
+
     fn sound(&self) -> impl Iterator<Item = &Snapshot> {
         self.snapshots.iter().filter(|one| one.is_sound)
     }

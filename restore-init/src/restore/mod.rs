@@ -132,8 +132,8 @@ async fn make_or_less(
         if backup.is_exact {
             return (made, backup);
         }
-        backup = backup.up_to(*nearest);
-        let prepared = report.with_less(&backup, problem).and_then(|()| workspace.empty());
+        backup = backup.up_to(*nearest, problem);
+        let prepared = report.with_less(&backup).and_then(|()| workspace.empty());
         if let Err(problem) = prepared {
             return (Err(problem), backup);
         }

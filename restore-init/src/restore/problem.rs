@@ -42,7 +42,7 @@ pub(crate) enum Problem {
     },
     #[error(
         "etcd began to ask for passwords after backup {0}, so anybody could read the restored data. To restore it all the \
-         same, give --without-passwords; for a Cluster, set spec.auth.enabled to true or false and delete this pod"
+         same, give --without-passwords; for a Cluster, set spec.auth.enabled to false and delete this pod"
     )]
     WithoutPasswords(String),
     /// An earlier run has found it damaged, see [`super::refused`].

@@ -46,7 +46,7 @@ pub(crate) async fn run(
     check::run_with(making, &backup.manifest, snapshot.clone(), written).await?;
     let made = made.ok_or_else(|| Problem::Other(anyhow::anyhow!("nothing was made of {id}")))?;
     let (database, other_users) = match made {
-        // Less of the log is no way out: the backup alone would be as open.
+        // Not `NoWay`, after which less of the log is tried: that would be as open, with less data.
         Ok((_, Some(OtherUsers::Opened))) if !backup.may_be_open => {
             return Err(Problem::WithoutPasswords(id.to_string()));
         }

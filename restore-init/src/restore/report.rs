@@ -45,22 +45,20 @@ impl Report {
         self.bump = bump.by;
         self.remarks.extend(bump.remark.map(str::to_owned));
         self.known.bumped_revision = bump.by.map(|by| bumped(backup.revision, by)).transpose()?;
+        if let Some(problem) = &backup.log.problem {
+            let remark =
+                format!("changes after revision {} are missing: {problem}", backup.revision);
+            eprintln!("{remark}");
+            self.known.log_refused = Some(remark.clone());
+            self.remarks.push(remark);
+        }
         print(backup.description());
         print(self.revisions(manifest.compact_revision));
         Ok(())
     }
 
-    /// Takes the same backup with less of the change log, which has this problem.
-    pub(crate) fn with_less(
-        &mut self,
-        backup: &SelectedBackup,
-        problem: &Problem,
-    ) -> Result<(), Problem> {
-        let last = backup.revision;
-        let remark = format!("changes after revision {last} are missing: {problem}");
-        eprintln!("{remark}");
-        self.known.log_refused = Some(remark.clone());
-        self.remarks.push(remark);
+    /// Takes the same backup with less of the change log.
+    pub(crate) fn with_less(&mut self, backup: &SelectedBackup) -> Result<(), Problem> {
         let bump = Bump { by: self.bump, remark: None };
         self.backup_selected(backup, bump)
     }

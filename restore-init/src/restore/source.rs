@@ -30,10 +30,7 @@ pub(crate) struct SelectedBackup {
     pub digest: Digest,
     /// The last revision that is restored. What the backup has after it is left out.
     pub revision: u64,
-    /// What follows on the backup in the change log.
-    pieces: Vec<Step>,
-    /// What these pieces must pass through.
-    joint: Option<Position>,
+    pub log: SelectedLog,
     /// Whether the data may come back without the passwords that it had.
     pub may_be_open: bool,
     /// Whether no other revision will do.
@@ -42,6 +39,16 @@ pub(crate) struct SelectedBackup {
     pub keep_revisions: bool,
     source: Source,
     how: &'static str,
+}
+
+/// What follows on the backup in the change log.
+#[derive(Debug, Default)]
+pub(crate) struct SelectedLog {
+    pieces: Vec<Step>,
+    /// What the pieces must pass through.
+    joint: Option<Position>,
+    /// Why the rest of the log cannot be restored.
+    pub problem: Option<String>,
 }
 
 #[derive(Debug)]
@@ -76,10 +83,10 @@ impl SelectedBackup {
 
     /// Downloads what follows on the backup into a folder.
     pub(crate) async fn pieces(&self, folder: &Path) -> Result<Pieces, Problem> {
-        let (steps, etcd) = (self.pieces.clone(), self.manifest.cluster.etcd_cluster_id);
+        let (steps, etcd) = (self.log.pieces.clone(), self.manifest.cluster.etcd_cluster_id);
         let log = self.source.log();
         let pieces = Pieces::download(&*log, steps, folder, etcd).await;
-        pieces.map(|pieces| pieces.through(self.joint)).map_err(|error| match error {
+        pieces.map(|pieces| pieces.through(self.log.joint)).map_err(|error| match error {
             error if error.is_retryable() => error.into(),
             archive::Error::NotFound(piece) => Problem::Other(anyhow::anyhow!(
                 "{piece} of the change log was merged with others meanwhile; they are looked for again"
@@ -95,13 +102,11 @@ impl SelectedBackup {
     }
 
     /// The same backup with what follows on it up to this revision, or without the change log if that ends before.
-    pub(crate) fn up_to(self, revision: u64) -> Self {
-        if revision <= self.manifest.revision {
-            return Self { revision: self.manifest.revision, pieces: Vec::new(), ..self };
-        }
-        let mut pieces = self.pieces;
-        pieces.retain(|step| step.piece.first <= revision);
-        Self { revision, pieces, ..self }
+    pub(crate) fn up_to(mut self, revision: u64, problem: &Problem) -> Self {
+        let last = self.manifest.revision;
+        self.log.pieces.retain(|step| revision > last && step.piece.first <= revision);
+        self.log.problem = Some(problem.to_string());
+        Self { revision: revision.max(last), ..self }
     }
 
     /// A sentence for the log.
@@ -157,7 +162,7 @@ pub(crate) async fn select(config: &Config) -> Result<SelectedBackup, Problem> {
         let [backup, found] = [manifest.id.to_string(), digest.to_string()];
         return Err(Problem::OtherManifest { backup, found });
     }
-    let (pieces, joint, revision) = follow(config, &source, &manifest).await?;
+    let (log, revision) = follow(config, &source, &manifest).await?;
     let how = match (config.backup, config.to) {
         (Some(_), _) => "as requested",
         (None, Some(_)) => "which leads to what was asked for",
@@ -167,8 +172,7 @@ pub(crate) async fn select(config: &Config) -> Result<SelectedBackup, Problem> {
         manifest,
         digest,
         revision,
-        pieces,
-        joint,
+        log,
         may_be_open: config.without_passwords,
         is_exact: config.is_exact(),
         keep_revisions: config.bump.is_none(),
@@ -177,29 +181,33 @@ pub(crate) async fn select(config: &Config) -> Result<SelectedBackup, Problem> {
     })
 }
 
-/// The pieces of the change log that follow on the backup, what they must pass through, and the last revision that is restored.
+/// What follows on the backup, and the last revision that is restored.
 async fn follow(
     config: &Config,
     source: &Source,
     manifest: &Manifest,
-) -> Result<(Vec<Step>, Option<Position>, u64), Problem> {
-    let end = (Vec::new(), None, manifest.revision);
+) -> Result<(SelectedLog, u64), Problem> {
+    let alone =
+        |problem| Ok((SelectedLog { problem, ..SelectedLog::default() }, manifest.revision));
     let to = match (config.backup, config.to) {
         (_, Some(to)) => to,
-        (Some(_), None) => return Ok(end),
+        (Some(_), None) => return alone(None),
         (None, None) => Moment::Latest,
     };
     let log = Log::read(&*source.log(), manifest.cluster.uid.clone(), to).await;
     let logs = match log {
         Err(error) if !config.is_exact() && !error.is_retryable() => {
-            eprintln!("the change log cannot be read, and the backup alone is restored: {error}");
-            return Ok(end);
+            return alone(Some(format!("the change log cannot be read: {error}")));
         }
         log => vec![log?],
     };
     let timeline = Timeline { snapshots: vec![manifest.into()], logs };
-    let choice = timeline.choose(to).map(|choice| (choice.pieces, choice.joint, choice.revision));
-    choice.map_err(|refusal| Problem::NoBackup(format!("backup {}: {refusal}", manifest.id)))
+    let refused = |refusal| Problem::NoBackup(format!("backup {}: {refusal}", manifest.id));
+    let choice = timeline.choose(to).map_err(refused)?;
+    let last = timeline.behind_hole(&choice).filter(|_| to == Moment::Latest);
+    let problem =
+        last.map(|last| format!("the change log has a hole there, and goes on to {last}"));
+    Ok((SelectedLog { pieces: choice.pieces, joint: choice.joint, problem }, choice.revision))
 }
 
 async fn in_store(

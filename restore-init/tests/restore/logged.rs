@@ -65,7 +65,7 @@ impl Logged {
 
 /// Writes the rows into two pieces. Returns the file of the second one, and the last revision of the first one.
 async fn store(backup: &Stored, after: u64, records: &[Record], more: &[Entry]) -> (PathBuf, u64) {
-    let start: Timestamp = "2026-11-22T16:49:00Z".parse().unwrap();
+    let start: Timestamp = backup.manifest.started;
     let run = RunId::new(start, 7);
     let info = RunInfo::new(run, &archive(), backup.manifest.cluster.etcd_cluster_id);
     let store = Files::open(backup.folder.path(), Timeouts::default()).await.unwrap();
@@ -143,6 +143,7 @@ async fn what_was_written_after_the_backup_comes_back_too(version: Version) {
         };
         let program = program.args(to.map(|to| format!("--to={to}")));
         let report = program.run().await.restored();
+        assert_eq!(report.log_refused, None);
         assert_eq!((report.revision, report.backup), (Some(expected), Some(backup.id())));
         let _restored = target.start(version, &[]).await;
         assert_eq!(keys(version, &target.place, &[]), logged.then(version, expected));
@@ -173,6 +174,23 @@ async fn a_damaged_log_is_refused_by_who_asks_for_it_and_else_ends_before_the_da
     assert!(report.message.contains(&report.log_refused.unwrap()));
     let _restored = target.start(V, &[]).await;
     assert_eq!(keys(V, &target.place, &[]), logged.then(V, revision));
+}
+
+#[tokio::test]
+async fn a_restore_that_ends_at_a_hole_says_how_far_the_log_goes_on() {
+    let (logged, target) = (Logged::start(V).await, Target::new());
+    for file in std::fs::read_dir(logged.piece.parent().unwrap()).unwrap() {
+        let file = file.unwrap().path();
+        if file != logged.piece && file.extension().unwrap() == "gz" {
+            std::fs::remove_file(file).unwrap();
+        }
+    }
+
+    let report = Program::new(&logged.backup, &target, V).run().await.restored();
+
+    assert_eq!(report.revision, Some(logged.backup.manifest.revision));
+    let remark = report.log_refused.unwrap();
+    assert!(remark.ends_with(&format!("goes on to {}", logged.last)), "{remark}");
 }
 
 #[tokio::test]
