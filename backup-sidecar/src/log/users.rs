@@ -20,7 +20,7 @@ use crate::backup::now;
 
 /// How often the member is asked.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// At most one backup in this time.
+/// At most one backup in this time, unless authentication is switched on: until that backup a restore has no passwords.
 const BACKUP_INTERVAL: Duration = Duration::from_mins(5);
 
 /// Asks for the users for as long as the log is written.
@@ -56,6 +56,9 @@ impl Users {
                         None if observed.auth.enabled => self.order_at_start().await,
                         None => None,
                     };
+                    if last.as_ref().is_some_and(|last| observed.is_closed_since(last)) {
+                        ordered = None;
+                    }
                     last = Some(observed);
                 }
                 Err(error) => tracing::debug!("the state of etcd's users cannot be read: {error}"),
@@ -93,12 +96,16 @@ async fn observe(client: &MemberClient, last: Option<&Observed>) -> Result<Obser
 }
 
 impl Observed {
+    fn is_closed_since(&self, before: &Self) -> bool {
+        self.auth.enabled && !before.auth.enabled
+    }
+
     /// The ID of an order for a backup, if something differs that only a backup holds.
     fn order(&self, before: &Self) -> Option<String> {
         if self.auth != before.auth {
             // A revision in between is rather restored with passwords too early than without them.
-            let is_closed = self.auth.enabled && !before.auth.enabled;
-            let revision = if is_closed { before.revision } else { self.revision };
+            let revision =
+                if self.is_closed_since(before) { before.revision } else { self.revision };
             return Some(UsersChanged { revision }.order(now()));
         }
         // etcd raises the version after an upgrade of the last member.

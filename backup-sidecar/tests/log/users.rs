@@ -72,13 +72,16 @@ async fn data_that_was_behind_passwords_comes_back_behind_them(version: Version)
     let (cluster, archive) = (with_root(version).await, Archive::in_a_folder());
     let child = follow_with(&archive, &cluster, &["--user", "root:secret"]).await;
     until_noted(&archive, &cluster.client(0).await, 1).await;
+    // This change gets the one backup of five minutes.
+    cluster.client(0).await.set_user(&User::new("fig", "leaf")).await.unwrap();
+    until("a backup has the user", async || (archive.ids().await.len() == 2).then_some(())).await;
     // The sidecar notices the change only after these puts.
     testbed::member::send_signal(child.id().unwrap(), "STOP");
     etcdctl(version, &cluster, "auth enable");
     let root = root(&cluster, 0).await;
     let (secret, _) = (put(&root).await, put(&root).await);
     testbed::member::send_signal(child.id().unwrap(), "CONT");
-    until("a backup has the users", async || (archive.ids().await.len() == 2).then_some(())).await;
+    until("a backup has passwords", async || (archive.ids().await.len() == 3).then_some(())).await;
     stop(child).await;
     let fetched = fetch(&archive, secret).await;
     let shown = archive.json(&["show", fetched["id"].as_str().unwrap()]).await.to_string();

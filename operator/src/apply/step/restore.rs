@@ -117,8 +117,8 @@ impl StepRunner<'_> {
             tls_secret: objects::backup_client_tls(name),
             raised_by,
             up_to: None,
-            // Then the spec decides about passwords, whatever the backup has.
-            without_passwords: auth.is_some_and(|auth| auth.enabled.is_some()),
+            // Not with `true`: clients reach the first member before authentication is switched on.
+            without_passwords: auth.is_some_and(|auth| auth.enabled == Some(false)),
         }
     }
 
