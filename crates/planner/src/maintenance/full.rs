@@ -47,7 +47,7 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
     if let Some((version, fix)) = gaining.find_map(|(&number, _)| flaw(view, number)) {
         return Err(format!(
             "the database is full and stays so: etcd {version} can lose data when it is defragmented; raise \
-             spec.etcd.quotaBackendBytes, then go to {fix} or later (spec.version)"
+             spec.etcd.quotaBackendBytes by a quarter, then go to {fix} or later (spec.version)"
         ));
     }
     let why = |_, database: &Database| {
