@@ -42,6 +42,14 @@ pub async fn fetch(archive: &Archive, words: &[&str]) -> (Value, std::path::Path
     (archive.json(&words).await, file)
 }
 
+/// Seeded as the properties are.
+fn random() -> fastrand::Rng {
+    let seed = std::env::var("PROPTEST_RNG_SEED").ok().and_then(|seed| seed.parse().ok());
+    let seed = seed.unwrap_or_else(|| fastrand::u64(..));
+    println!("PROPTEST_RNG_SEED={seed}");
+    fastrand::Rng::with_seed(seed)
+}
+
 /// Puts and deletions, of single keys and ranges, with leases that end and some that do not.
 async fn work(version: Version, cluster: &Cluster, rounds: u32) -> i64 {
     let (client, url) = (cluster.client(0).await, &cluster.members[0].place.client_url);
@@ -49,9 +57,10 @@ async fn work(version: Version, cluster: &Cluster, rounds: u32) -> i64 {
         let words = [&["--endpoints", url], words].concat();
         String::from_utf8(output(version.program("etcdctl"), &words)).unwrap()
     };
+    let mut random = random();
     for round in 0..rounds {
         for number in 0..40 {
-            let key = format!("/fig/{:02}", (round * 7 + number) % 60);
+            let key = format!("/fig/{:02}", random.u8(..60));
             client.put(key.as_bytes(), format!("{round}.{number}").as_bytes()).await.unwrap();
         }
         client.delete(b"/fig/11").await.unwrap();
@@ -95,7 +104,9 @@ async fn any_revision(version: Version, archive: Archive) {
     .await;
     stop(child).await;
     let client = cluster.client(0).await;
-    for revision in [begun, begun + 1, begun + 57, last - 3, last - 2, last - 50, last] {
+    let mut random = random();
+    let chosen = [(); 3].map(|()| random.i64(begun..last));
+    for revision in [begun, begun + 1, last - 3, last - 2, last].into_iter().chain(chosen) {
         let (fetched, file) = fetch(&archive, &["--revision", &revision.to_string()]).await;
         assert_eq!(
             (&fetched["revision"], &fetched["unknownLeases"]),
@@ -105,6 +116,15 @@ async fn any_revision(version: Version, archive: Archive) {
     }
     let sentence = archive.run(&["fetch", "--revision", &(last + 1).to_string(), "-o", "x"]).await;
     assert!(sentence.fails(1).ends_with(&format!("the nearest is {last}")), "{sentence:?}");
+
+    let words = ["--revision", &chosen[0].to_string(), "--keep-revisions"];
+    let (_, file) = fetch(&archive, &words).await;
+    let restored = Restored::start(version, &std::fs::read(file).unwrap(), &[]).await;
+    assert_eq!(
+        restored.client.hash_of_keys(chosen[0], LIMIT).await.unwrap(),
+        client.hash_of_keys(chosen[0], LIMIT).await.unwrap()
+    );
+    drop(restored);
 
     let words = ["--revision", &last.to_string(), "--keep-revisions"];
     let (_, file) = fetch(&archive, &words).await;

@@ -58,7 +58,7 @@ pub const OPERATORS: &str = "app.kubernetes.io/name=etcd-operator";
 /// Selects the pods of backup sidecars.
 pub const SIDECARS: &str = "app=etcd_backup_tool";
 /// Selects the pods of members that Services lead to.
-pub const MEMBERS: &str = "app=etcd";
+pub const MEMBERS: &str = "app=etcd,etcd_node";
 
 /// The variable with the path of the program `cargo xtask`, for scenarios that run it.
 pub const XTASK: &str = "ETCD_OPERATOR_XTASK";

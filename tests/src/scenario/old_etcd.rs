@@ -69,7 +69,8 @@ impl OldEtcd {
         let (namespace, authority) = (sandbox.namespace(), Authority::new()?);
         let hosts =
             ["etcd", "kv"].map(|service| format!("*.{service}.{namespace}.svc.cluster.local"));
-        let hosts = [&hosts[..], &["localhost".to_owned()]].concat();
+        let hosts =
+            [&hosts[..], &[format!("*.kv.{namespace}.svc"), "localhost".to_owned()]].concat();
         for (secret, owner) in
             [("members", "members"), ("operators", "operator"), ("roots", "root")]
         {

@@ -26,13 +26,13 @@ const WITHOUT_QUORUM: &str =
 async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_data() -> Result<()>
 {
     Sandbox::run("watched", async |sandbox| {
-        let backup = BackupStore::Volume.policy(&json!({"rpo": "2h"}));
+        let backup = BackupStore::Volume.policy(&json!({"rpo": "2h", "changeLog": {}}));
         let cluster = sandbox.cluster("kv", json!({"size": 3, "backup": backup})).await?;
         let created = cluster.get().await?;
         ensure!(!is_ready(&created), "a new cluster is ready: {:?}", created.status);
         let ready = cluster.ready(3).await?;
         sandbox.kubectl(&["wait", "etcd/kv", "--for=condition=Ready", "--timeout=20s"], "").await?;
-        backups(&cluster, "the first backup", |it| it.backups == 1).await?;
+        backups(&cluster, "the first backup", |it| it.backups >= 1).await?;
 
         let writer = cluster.writer();
         let prometheus = Prometheus::start(sandbox).await?;
@@ -41,6 +41,13 @@ async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_d
         sandbox.cluster("copy", copy).await?.ready(1).await?;
         has_data(&prometheus, sandbox.namespace()).await?;
         each_cluster_is_a_job(&prometheus, sandbox.namespace()).await?;
+        // The alert with a limit that every log is beyond.
+        let behind = prometheus::alert("EtcdChangeLogBehind")?.replace("> 900", ">= 0");
+        prometheus
+            .gives(&format!(
+                r#"({behind}) and on (name) etcd_operator_cluster_condition{{name="kv"}}"#
+            ))
+            .await?;
         let broken = prometheus.broken_rules().await?;
         ensure!(broken.is_empty(), "{broken:#?}");
 

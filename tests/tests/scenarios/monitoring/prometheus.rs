@@ -150,6 +150,14 @@ impl Prometheus {
     }
 }
 
+/// The expression of one of our alerts.
+pub(super) fn alert(name: &str) -> Result<String> {
+    let all = serde_saphyr::from_str::<Value>(ALERTS)?;
+    let mut rules = list(&all, "/spec/groups").flat_map(|group| list(group, "/rules"));
+    let rule = rules.find(|rule| at(rule, "/alert") == name).context("no such alert")?;
+    Ok(at(rule, "/expr").as_str().context("no expression")?.to_owned())
+}
+
 /// A target for each port of a pod, with the labels of Prometheus' service discovery.
 fn ports(pod: &Pod) -> Vec<Value> {
     let status = pod.status.clone().unwrap_or_default();
