@@ -92,6 +92,13 @@ impl Cluster {
                 list.members.iter().all(|member| !member.name.is_empty()).then_some(())
             })
             .await;
+            // A new member may have the layout of 3.5 for four seconds, and a change log takes its change for an upgrade.
+            until("the member has the storage version of its etcd", async || {
+                let stored = client.status().await.ok()?.storage_version;
+                let minor = self.version.minor();
+                (self.version == Version::V3_5 || stored.starts_with(minor)).then_some(())
+            })
+            .await;
         }
     }
 }
