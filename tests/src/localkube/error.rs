@@ -76,7 +76,7 @@ pub enum Error {
         nodes: u8,
     },
     /// A condition was waited for in vain.
-    #[error("{what} after {limit:?}; see {}", see.display())]
+    #[error("{what} after {limit:?}; see {}{}", see.display(), end_of(see))]
     Late {
         /// What is not the case, as a sentence without its end.
         what: String,
@@ -86,7 +86,7 @@ pub enum Error {
         see: PathBuf,
     },
     /// A daemon ended by itself.
-    #[error("{daemon} ended right after its start; its log {} says why", log.display())]
+    #[error("{daemon} ended right after its start; its log {} says why{}", log.display(), end_of(log))]
     DaemonEnded {
         /// Its name.
         daemon: String,
@@ -136,5 +136,26 @@ impl Error {
     ) -> impl FnOnce(std::io::Error) -> Error {
         let path = path.as_ref().to_owned();
         move |source| Error::File { action, path, source }
+    }
+}
+
+/// The last lines of a log. The log is deleted with the local Kubernetes, which CI takes down before anybody looks.
+fn end_of(log: &Path) -> String {
+    let text = std::fs::read_to_string(log).unwrap_or_default();
+    let lines: Vec<&str> = text.lines().collect();
+    let last = lines.iter().skip(lines.len().saturating_sub(12));
+    last.map(|line| format!("\n  {line:.300}")).collect::<Vec<_>>().concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_error_of_a_daemon_quotes_the_end_of_its_log() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, format!("first\n{}address in use\n", "noise\n".repeat(20))).unwrap();
+        let error = Error::DaemonEnded { daemon: "it".into(), log: log.path().into() }.to_string();
+        assert!(error.ends_with("\n  address in use") && !error.contains("first"), "{error}");
     }
 }

@@ -73,10 +73,19 @@ pub(super) fn start_agents(
     if node.to_string() != FAULTY {
         kubelet_args.push(format!("--node-labels={}={}", QUIET.0, QUIET.1).into());
     }
-    start(paths, node, "kubelet", program("kubelet"), kubelet_args)?;
+    start(paths, node, "kubelet", "sh".into(), restarting(program("kubelet"), kubelet_args))?;
     let proxy_args = vec!["--config".into(), dir.join("kube-proxy.yaml").into()];
     start(paths, node, "kube-proxy", program("kube-proxy"), proxy_args)?;
     Ok(())
+}
+
+/// Arguments for `sh` that start `program` again whenever it fails, as systemd does on a real node.
+///
+/// A kubelet exits if a step of its start fails, and the kubelets of one machine get in each other's way: all of
+/// them bind `/var/lib/kubelet/device-plugins/kubelet.sock`, and each watches the control groups of all.
+fn restarting(program: PathBuf, args: Vec<OsString>) -> Vec<OsString> {
+    let script = r#"until "$0" "$@"; do echo "$0 failed and starts again"; sleep 1; done"#;
+    ["-c".into(), script.into(), program.into()].into_iter().chain(args).collect()
 }
 
 fn start(
@@ -88,4 +97,20 @@ fn start(
 ) -> Result<process::Process, Error> {
     let (name, netns) = (daemon_name(node, daemon), node.netns());
     process::start(paths, Daemon { name: &name, netns: &netns, program, args })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{command, run};
+
+    #[tokio::test]
+    async fn a_daemon_that_fails_is_started_again_with_its_arguments() {
+        let folder = tempfile::tempdir().unwrap();
+        let made = folder.path().join("a name with blanks");
+        let fails_once = r#"test -e "$0" || { touch "$0"; exit 1; }; echo serves"#;
+        let args = restarting("sh".into(), vec!["-c".into(), fails_once.into(), made.into()]);
+        let log = run(command("sh").args(args), Duration::from_mins(1)).await.unwrap();
+        assert_eq!(log.trim_end(), "sh failed and starts again\nserves");
+    }
 }

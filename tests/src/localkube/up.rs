@@ -215,16 +215,16 @@ impl Start<'_> {
 }
 
 async fn wait_until_ready(kubectl: &Kubectl, paths: &Paths, count: u8) -> Result<(), Error> {
-    let late = Late {
-        what: "not all nodes are Ready",
-        limit: NODES_LIMIT,
-        see: paths.log(&node::daemon_name(Node::FIRST, "kubelet")),
-    };
-    let all =
-        |said: &str| said.lines().filter(|state| *state == "True").count() == usize::from(count);
-    let states = r#"{range .items[*].status.conditions[?(@.type=="Ready")]}{.status}{"\n"}{end}"#;
-    let query = format!("jsonpath={states}");
-    kubectl.until(&["get", "nodes", "-o", &query], all, late).await?;
+    for node in Node::first(count) {
+        let late = Late {
+            what: "a node is not Ready",
+            limit: NODES_LIMIT,
+            see: paths.log(&node::daemon_name(node, "kubelet")),
+        };
+        let ready = r#"jsonpath={.status.conditions[?(@.type=="Ready")].status}"#;
+        let get = ["get", "node", &node.to_string(), "-o", ready];
+        kubectl.until(&get, |status| status.trim() == "True", late).await?;
+    }
     // Before it exists, the first pod of a namespace is refused.
     let late = Late {
         what: "the service account `default` does not exist",
