@@ -14,7 +14,7 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tests::command::{command, run_with_input};
+use tests::command::{command, run, run_with_input};
 use tests::localkube::{programs, workspace};
 use tests::progress::Progress;
 use tests::scenario::operator::{apply_all, render};
@@ -22,8 +22,8 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, fingerprints, namespaced_operator,
 
 /// Helm's own limit is five minutes.
 const LIMIT: Duration = Duration::from_mins(6);
-/// How the description of the Cluster definition begins.
-const DESCRIPTION: &str = "An etcd cluster.";
+/// The commit with the charts of the release before. Its chart `etcd` makes root by a Job.
+const RELEASE_BEFORE: &str = "15d7db9";
 
 /// Helm in one namespace.
 struct Helm<'a> {
@@ -61,24 +61,14 @@ fn text(path: &Path) -> Result<String> {
     path.to_str().map(str::to_owned).context("a path is not text")
 }
 
-/// The operator's chart with a lower version and another description in a definition.
-fn earlier_chart(folder: &Path) -> Result<String> {
-    let chart = PathBuf::from(chart("etcd-operator")?);
-    std::fs::create_dir(folder.join("templates"))?;
-    for file in [
-        "Chart.yaml",
-        "values.yaml",
-        "values.schema.json",
-        "templates/definitions.yaml",
-        "templates/operator.yaml",
-    ] {
-        let now = std::fs::read_to_string(chart.join(file))?;
-        let before = now
-            .replace("\nversion: ", "\nversion: 0.0.1-before-")
-            .replace(DESCRIPTION, "An earlier etcd cluster.");
-        std::fs::write(folder.join(file), before)?;
-    }
-    text(folder)
+/// The charts `etcd-operator` and `etcd` of the release before, from the repository's history.
+async fn earlier_charts(folder: &Path) -> Result<(String, String)> {
+    let mut unpack = command("sh");
+    let script =
+        r#"git archive "$0" deploy/charts | tar --extract --strip-components=2 --directory "$1""#;
+    unpack.current_dir(workspace()).args(["-c", script, RELEASE_BEFORE]).arg(folder);
+    run(&mut unpack, LIMIT).await.context("a shallow clone lacks the release before")?;
+    Ok((text(&folder.join("etcd-operator"))?, text(&folder.join("etcd"))?))
 }
 
 /// Values for one replica of the present build, for the namespace of the release.
@@ -89,30 +79,32 @@ fn operator(log_level: &str) -> Value {
     })
 }
 
-/// There is no chart of an earlier release yet, so one is made from the present chart.
+/// Runs alone, since the definitions of all scenarios are those of the release before meanwhile.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_its_operator()
 -> Result<()> {
     Sandbox::run("helm", async |sandbox| {
         let helm = Helm::new(sandbox).await?;
-        let before = tempfile::tempdir()?;
-        let (before, now) = (earlier_chart(before.path())?, chart("etcd-operator")?);
+        let folder = tempfile::tempdir()?;
+        let (before, etcd_before) = earlier_charts(folder.path()).await?;
+        let (now, etcd) = (chart("etcd-operator")?, chart("etcd")?);
+        let present = definition(sandbox).await?.spec;
         // The definitions exist already.
         let install =
             ["install", "operator", &before, "--wait", "--take-ownership", "--force-conflicts"];
         helm.run(&install, &operator("info")).await?;
         namespaced_operator::wait_ready(sandbox).await?;
+        ensure!(definition(sandbox).await?.spec != present, "the chart has today's definition");
 
-        let cluster = cluster_by_helm(&helm).await?;
+        let three = json!({"replicaCount": 3, "persistence": {"size": "256Mi"}});
+        let cluster = cluster_by_helm(&helm, "kv", &etcd_before, three).await?;
         let pods = members(sandbox, &cluster).await?;
         helm.run(&["upgrade", "operator", &now, "--wait"], &operator("debug")).await?;
         namespaced_operator::wait_ready(sandbox).await?;
         let definition = definition(sandbox).await?;
-        ensure!(
-            description(&definition).starts_with(DESCRIPTION),
-            "the definition was not upgraded"
-        );
+        ensure!(definition.spec == present, "the definition was not upgraded");
+        helm.run(&["upgrade", "kv", &etcd, "--reuse-values", "--wait"], &Value::Null).await?;
 
         // Otherwise uninstalling would delete the clusters of all scenarios.
         let policy = definition.annotations().get("helm.sh/resource-policy").map(String::as_str);
@@ -126,8 +118,8 @@ async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_
         // A new installation takes over what the uninstallation left, without further flags.
         helm.run(&["install", "operator", &now, "--wait"], &operator("info")).await?;
         namespaced_operator::wait_ready(sandbox).await?;
-        helm.run(&["upgrade", "kv", &chart("etcd")?, "--reuse-values", "--wait"], &Value::Null)
-            .await?;
+        let one = json!({"replicaCount": 1, "persistence": {"enabled": false}});
+        cluster_by_helm(&helm, "new", &etcd, one).await?;
         helm.run(&["uninstall", "kv", "--wait"], &Value::Null).await?;
         sandbox.kubectl(&["get", "secret", "kv-etcd-root"], "").await?;
         let stays = ["get", "etcd", &cluster, "-o=jsonpath={.metadata.deletionTimestamp}"];
@@ -139,18 +131,21 @@ async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_
 }
 
 /// Installs a cluster with a root user and writes a key as root. Returns the name of the cluster.
-async fn cluster_by_helm(helm: &Helm<'_>) -> Result<String> {
+async fn cluster_by_helm(
+    helm: &Helm<'_>,
+    release: &str,
+    chart: &str,
+    mut values: Value,
+) -> Result<String> {
     let sandbox = helm.sandbox;
-    let values = json!({
-        "replicaCount": 3, "persistence": {"size": "256Mi"},
-        "auth": {"rbac": {"create": true, "rootPassword": "plum"}},
-    });
-    let notes = helm.run(&["install", "kv", &chart("etcd")?, "--wait"], &values).await?;
-    let name = "kv-etcd".to_owned();
+    let root = json!({"rbac": {"create": true, "rootPassword": "plum"}});
+    values.as_object_mut().context("values are a map")?.insert("auth".into(), root);
+    let notes = helm.run(&["install", release, chart, "--wait"], &values).await?;
+    let name = format!("{release}-etcd");
     let clusters: Api<api::v1beta1::Cluster> = sandbox.api();
     let status = request(clusters.get(&name)).await?.status.unwrap_or_default();
     ensure!(status.phase == Some(Phase::Running), "Helm did not wait: {status:?}");
-    ensure!(notes.contains("http://kv-etcd-client."), "{notes}");
+    ensure!(notes.contains(&format!("http://{name}-client.")), "{notes}");
     let refused = etcdctl(sandbox, &name, &["put", "hello", "world"]).await;
     ensure!(refused.is_err(), "a client without a user may write");
     etcdctl(sandbox, &name, &["--user=root:plum", "put", "hello", "world"]).await?;
@@ -172,12 +167,6 @@ async fn members(sandbox: &Sandbox, cluster: &str) -> Result<Vec<Pod>> {
 
 async fn definition(sandbox: &Sandbox) -> Result<CustomResourceDefinition> {
     request(Api::all(sandbox.client.clone()).get("clusters.etcd.coreos.com")).await
-}
-
-fn description(definition: &CustomResourceDefinition) -> &str {
-    let schemas = definition.spec.versions.iter().filter_map(|version| version.schema.as_ref());
-    let mut roots = schemas.filter_map(|schema| schema.open_api_v3_schema.as_ref());
-    roots.find_map(|root| root.description.as_deref()).unwrap_or_default()
 }
 
 async fn volumes_stay(sandbox: &Sandbox, cluster: &str) -> Result<()> {
