@@ -262,28 +262,11 @@ fn address(pod: &Pod) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::observe::member_answer::leader_status as status;
     use planner::names::UrlScheme;
 
     const CLUSTER: ClusterId = ClusterId(0xC);
     const OURS: &str = "http://orders-0003.orders.shop.svc:2380";
-
-    fn status(id: u64, cluster_id: ClusterId) -> MemberStatus {
-        MemberStatus {
-            member_id: MemberId(id),
-            cluster_id,
-            version: "3.6.16".into(),
-            storage_version: "3.6.0".into(),
-            db_size: 1,
-            db_size_in_use: 1,
-            leader: Some(MemberId(id)),
-            revision: 1,
-            raft_term: 1,
-            raft_index: 1,
-            raft_applied_index: 1,
-            is_learner: false,
-            errors: Vec::new(),
-        }
-    }
 
     /// The number of this member, when the pod of number 3 answers as this member of this cluster.
     fn number(urls: &[&str], answers_as: u64, cluster: ClusterId) -> Option<u32> {

@@ -38,28 +38,15 @@ pub fn limit(
 
 #[cfg(test)]
 mod tests {
-    use etcd::{ClusterId, MemberId, MemberStatus};
+    use etcd::{ClusterId, MemberStatus};
     use serde_json::json;
 
     use super::*;
     use crate::k8s::containers::ETCD_CONTAINER;
+    use crate::observe::member_answer::leader_status;
 
     fn status(version: &str) -> MemberStatus {
-        MemberStatus {
-            member_id: MemberId(1),
-            cluster_id: ClusterId(1),
-            version: version.into(),
-            storage_version: String::new(),
-            db_size: 1,
-            db_size_in_use: 1,
-            leader: Some(MemberId(1)),
-            revision: 1,
-            raft_term: 1,
-            raft_index: 1,
-            raft_applied_index: 1,
-            is_learner: false,
-            errors: Vec::new(),
-        }
+        MemberStatus { version: version.into(), ..leader_status(1, ClusterId(1)) }
     }
 
     /// The limit for members of these versions, whose pods are configured with these limits.

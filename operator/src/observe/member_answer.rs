@@ -24,3 +24,23 @@ impl OldMemberAnswer {
         self.answer.status.as_ref().ok().map(|status| status.member_id)
     }
 }
+
+/// The status of a sound voter of etcd 3.6 that leads.
+#[cfg(test)]
+pub fn leader_status(id: u64, cluster_id: etcd::ClusterId) -> MemberStatus {
+    MemberStatus {
+        member_id: MemberId(id),
+        cluster_id,
+        version: "3.6.16".into(),
+        storage_version: "3.6.0".into(),
+        db_size: 1,
+        db_size_in_use: 1,
+        leader: Some(MemberId(id)),
+        revision: 1,
+        raft_term: 1,
+        raft_index: 1,
+        raft_applied_index: 1,
+        is_learner: false,
+        errors: Vec::new(),
+    }
+}

@@ -5,7 +5,7 @@ use etcd::{ClusterId, Member, MemberId, MemberList, MemberStatus};
 use serde_json::json;
 
 use super::*;
-use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer};
+use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer, leader_status};
 use crate::spec::validate;
 
 fn member(id: u64) -> Member {
@@ -28,19 +28,10 @@ fn list(members: u64) -> MemberList {
 
 fn status(id: u64) -> MemberStatus {
     MemberStatus {
-        member_id: MemberId(id),
-        cluster_id: ClusterId(7),
         version: "3.5.21".into(),
-        storage_version: String::new(),
         db_size: 3 << 20,
-        db_size_in_use: 1,
         leader: Some(MemberId(0)),
-        revision: 1,
-        raft_term: 1,
-        raft_index: 1,
-        raft_applied_index: 1,
-        is_learner: false,
-        errors: Vec::new(),
+        ..leader_status(id, ClusterId(7))
     }
 }
 

@@ -168,6 +168,14 @@ fn written(run: RunId) -> Writer {
     writer
 }
 
+/// Stores a piece in the archive of the fixtures.
+async fn put(store: &dyn Store, run: RunId, writer: Writer) -> PieceName {
+    let piece = writer.finish().unwrap();
+    let key = run.piece(&fixture::archive(), &piece.name).unwrap();
+    store.put_if_absent(&key, compress(piece.raw).await.unwrap(), None).await.unwrap();
+    piece.name
+}
+
 #[tokio::test]
 async fn backup_and_log_make_the_database_of_any_revision() {
     let store: Arc<dyn Store> = Arc::new(Objects::memory());
@@ -175,9 +183,7 @@ async fn backup_and_log_make_the_database_of_any_revision() {
     fixture::store(&*store, 3, "10:00:00").await;
     let run = RunId::new(at("10:00:00"), 7);
     info(run).write(&*store, &archive).await.unwrap();
-    let piece = written(run).finish().unwrap();
-    let key = run.piece(&archive, &piece.name).unwrap();
-    store.put_if_absent(&key, compress(piece.raw).await.unwrap(), None).await.unwrap();
+    put(&*store, run, written(run)).await;
     let folder = tempfile::tempdir().unwrap();
     let file = tempfile::tempfile().unwrap();
     let size = database(file.try_clone().unwrap());
@@ -218,9 +224,7 @@ async fn a_log_with_another_chain_than_the_manifest_names_leads_nowhere() {
     let mut writer = Writer::new(run, 0xcdf81, own, at("10:00:00"));
     let rows = vec![Row { deletes: false, value: value(b'd', 4, 4, 1, 0).into() }];
     writer.add(&Entry::Change(Change { revision: 4, rows, more: false })).unwrap();
-    let piece = writer.finish().unwrap();
-    let key = run.piece(&archive, &piece.name).unwrap();
-    store.put_if_absent(&key, compress(piece.raw).await.unwrap(), None).await.unwrap();
+    put(&*store, run, writer).await;
     let backups = catalogue::list(&*store, &archive).await.unwrap();
     let mut timeline = read(&store, backups, Moment::Latest).await.unwrap();
     let log = StoredLog { store, archive };
@@ -250,12 +254,10 @@ async fn it_is_told_that_etcd_asked_for_passwords_and_does_not_any_more() {
     let (archive, run) = (fixture::archive(), RunId::new(at("10:00:00"), 7));
     let mut writer = written(run);
     writer.add(&Entry::Auth(Auth { revision: 4, enabled: true })).unwrap();
-    let piece = writer.finish().unwrap();
-    let key = run.piece(&archive, &piece.name).unwrap();
-    store.put_if_absent(&key, compress(piece.raw).await.unwrap(), None).await.unwrap();
+    let piece = put(&*store, run, writer).await;
     let (folder, file) = (tempfile::tempdir().unwrap(), tempfile::tempfile().unwrap());
     let size = database(file.try_clone().unwrap());
-    let (log, steps) = (StoredLog { store, archive }, vec![Step { piece: piece.name, run }]);
+    let (log, steps) = (StoredLog { store, archive }, vec![Step { piece, run }]);
     let pieces = Pieces::download(&log, steps, folder.path(), EtcdId(0xcdf81)).await.unwrap();
     let new = tempfile::tempfile().unwrap();
     let (_, other_users) = rebuild(file, size, &pieces, 6, Options::default(), new).unwrap();
@@ -277,9 +279,8 @@ async fn a_time_is_found_while_nothing_changes_and_behind_a_piece_without_marks(
     let mut unmarked = Writer::new(run, 0xcdf81, idle.last(), answered);
     let rows = vec![Row { deletes: false, value: value(b'd', 7, 7, 1, 0).into() }];
     unmarked.add(&Entry::Change(Change { revision: 7, rows, more: false })).unwrap();
-    for piece in [busy, idle, unmarked].map(|writer| writer.finish().unwrap()) {
-        let key = run.piece(&archive, &piece.name).unwrap();
-        store.put_if_absent(&key, compress(piece.raw).await.unwrap(), None).await.unwrap();
+    for writer in [busy, idle, unmarked] {
+        put(&*store, run, writer).await;
     }
     for (time, expected) in
         [("10:05:00", Some((3, 1, 6))), ("10:10:01", Some((3, 1, 6))), ("10:15:00", None)]
@@ -303,9 +304,7 @@ async fn pieces_within_a_merged_one_do_not_hide_its_marks() {
         });
         let archive = fixture::archive();
         for (run, writer) in parts.into_iter().chain([(run, written(run))]) {
-            let piece = writer.finish().unwrap();
-            let key = run.piece(&archive, &piece.name).unwrap();
-            store.put_if_absent(&key, compress(piece.raw).await.unwrap(), None).await.unwrap();
+            put(&*store, run, writer).await;
         }
         let (source, moment) = (StoredLog { store, archive }, Moment::Time(at("10:00:02")));
         let log = Log::read(&source, String::new(), moment).await.unwrap();
