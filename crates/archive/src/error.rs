@@ -80,6 +80,16 @@ pub enum Error {
     /// The store does not support the call.
     #[error("the store does not support {0}")]
     Unsupported(String),
+    /// A local file cannot be used, into which something of the store is downloaded.
+    #[error("{path}: {detail}")]
+    Disk {
+        /// The file.
+        path: String,
+        /// The kind of the error.
+        kind: std::io::ErrorKind,
+        /// The message of the system.
+        detail: String,
+    },
     /// Any other error, with the message of the store.
     #[error("{what} failed: {detail}")]
     Other {
@@ -110,6 +120,7 @@ impl Error {
             Self::UnknownFormat { .. } => "UnknownFormat",
             Self::BadInput(_) => "BadInput",
             Self::Unsupported(_) => "Unsupported",
+            Self::Disk { .. } => "DiskFailed",
             Self::Other { .. } => "Other",
         }
     }

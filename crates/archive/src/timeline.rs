@@ -36,7 +36,7 @@ pub use read::read;
 pub use rebuild::rebuild;
 pub use refusal::Refusal;
 pub use source::{Source, StoredLog};
-pub use users::OtherUsers;
+pub use users::{OtherUsers, last_auth};
 
 /// A log that is written has a mark each minute at least, also while no client writes into etcd.
 const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
@@ -126,11 +126,17 @@ impl Timeline {
 
     /// The last revision that the log has behind a hole at the end of this choice. `None` if the choice has all.
     pub fn behind_hole(&self, choice: &Choice<'_>) -> Option<u64> {
-        let Choice { snapshot, revision, .. } = choice;
+        let ends = self.since(choice.snapshot).into_iter().map(|step| step.piece.last);
+        ends.max().filter(|last| *last > choice.revision)
+    }
+
+    /// The pieces of a backup's history that were written since it was begun, also those without changes or behind a hole.
+    pub fn since(&self, snapshot: &Snapshot) -> Vec<Step> {
         let runs = snapshot.going_on(&self.runs(snapshot));
-        let names = runs.iter().flat_map(|run| &run.pieces).map(|piece| piece.name);
-        let later = names.filter(|name| name.time >= snapshot.id.start() && name.last > *revision);
-        later.map(|name| name.last).max()
+        let steps = runs.iter().flat_map(|run| {
+            run.pieces.iter().map(|listed| Step { piece: listed.name, run: run.id })
+        });
+        steps.filter(|step| step.piece.time >= snapshot.id.start()).collect()
     }
 
     fn sound(&self) -> impl Iterator<Item = &Snapshot> {

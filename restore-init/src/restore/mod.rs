@@ -188,6 +188,7 @@ async fn snapshot(
     let manifest = &backup.manifest;
     workspace.check_space(manifest.raw.size)?;
     let work = async {
+        backup.check_passwords().await?;
         let is_other = backup.revision != manifest.revision;
         let log = if is_other { Some(workspace.log()?) } else { None };
         // Not after the snapshot, since the sidecar merges pieces with others meanwhile.

@@ -41,8 +41,9 @@ pub(crate) enum Problem {
         nearest: u64,
     },
     #[error(
-        "etcd began to ask for passwords after backup {0}, so anybody could read the restored data. To restore it all the \
-         same, give --without-passwords; for a Cluster, set spec.auth.enabled to false and delete this pod"
+        "etcd began to ask for passwords after backup {0}, so anybody could read the restored data. Name a later backup \
+         by --backup. To restore it all the same, give --without-passwords; for a Cluster, set spec.auth.enabled to false and \
+         delete this pod"
     )]
     WithoutPasswords(String),
     /// An earlier run has found it damaged, see [`super::refused`].
@@ -81,6 +82,20 @@ impl Problem {
     /// An error of the disk; `doing` describes the operation.
     pub(crate) fn disk(doing: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Disk { doing: doing.into(), source }
+    }
+
+    /// An error of reading the change log, unless it is damage: nothing else allows to restore less of the log.
+    pub(crate) fn unless_damage(error: &archive::Error) -> Result<(), Self> {
+        match error.clone() {
+            archive::Error::NotFound(piece) => Err(Self::Other(anyhow::anyhow!(
+                "{piece} of the change log was merged with others meanwhile; they are looked for again"
+            ))),
+            archive::Error::Disk { path, kind, detail } => {
+                Err(Self::disk(format!("writing {path}"))(io::Error::new(kind, detail)))
+            }
+            error if fault_of(&error) == Fault::Backup => Ok(()),
+            error => Err(error.into()),
+        }
     }
 
     /// For errors after the manifest was read: a missing object means that the backup was deleted meanwhile.
@@ -221,6 +236,23 @@ mod tests {
         assert!(said.starts_with("backup 7-x was deleted while it was being read"), "{said}");
         let other = Problem::Archive(Error::Unavailable("x".into())).while_reading("7-x");
         assert_eq!(other.reason(), "Unavailable");
+    }
+
+    #[test]
+    fn only_damage_allows_to_leave_out_a_part_of_the_log() {
+        let text = || "x".to_owned();
+        for error in [
+            Error::Unavailable(text()),
+            Error::Throttled(text()),
+            Error::Credentials(text()),
+            Error::Denied { what: text(), detail: text() },
+            Error::Other { what: text(), detail: text() },
+            Error::NotFound(text()),
+        ] {
+            let problem = Problem::unless_damage(&error).unwrap_err();
+            assert!(problem.is_retryable() && problem.fault() != Fault::Backup, "{problem:?}");
+        }
+        Problem::unless_damage(&Error::damaged("x", "y")).unwrap();
     }
 
     #[test]

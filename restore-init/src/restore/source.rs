@@ -47,6 +47,8 @@ pub(crate) struct SelectedLog {
     pieces: Vec<Step>,
     /// What the pieces must pass through.
     joint: Option<Position>,
+    /// All pieces that were written since the backup, if the newest data is restored.
+    since_backup: Vec<Step>,
     /// Why the rest of the log cannot be restored.
     pub problem: Option<String>,
 }
@@ -85,14 +87,28 @@ impl SelectedBackup {
     pub(crate) async fn pieces(&self, folder: &Path) -> Result<Pieces, Problem> {
         let (steps, etcd) = (self.log.pieces.clone(), self.manifest.cluster.etcd_cluster_id);
         let log = self.source.log();
-        let pieces = Pieces::download(&*log, steps, folder, etcd).await;
-        pieces.map(|pieces| pieces.through(self.log.joint)).map_err(|error| match error {
-            error if error.is_retryable() => error.into(),
-            archive::Error::NotFound(piece) => Problem::Other(anyhow::anyhow!(
-                "{piece} of the change log was merged with others meanwhile; they are looked for again"
-            )),
-            error => self.leads_nowhere(build::Error::Log(error.into()), 0),
-        })
+        match Pieces::download(&*log, steps, folder, etcd).await {
+            Ok(pieces) => Ok(pieces.through(self.log.joint)),
+            Err(error) => {
+                Problem::unless_damage(&error)?;
+                Err(self.leads_nowhere(build::Error::Log(error.into()), 0))
+            }
+        }
+    }
+
+    /// Refuses a backup without passwords if the log shows them after the restored revision, where no rebuild reads it.
+    pub(crate) async fn check_passwords(&self) -> Result<(), Problem> {
+        if self.may_be_open || self.manifest.auth_enabled {
+            return Ok(());
+        }
+        let unread = self.log.since_backup.iter().filter(|step| step.piece.first > self.revision);
+        match timeline::last_auth(&*self.source.log(), unread.copied().collect()).await {
+            Ok(Some(auth)) if auth.enabled => {
+                Err(Problem::WithoutPasswords(self.manifest.id.to_string()))
+            }
+            Ok(_) => Ok(()),
+            Err(error) => Problem::unless_damage(&error),
+        }
     }
 
     /// The problem that the revision cannot be made of the backup and the change log, which is sound up to `sound`.
@@ -196,7 +212,8 @@ async fn follow(
     };
     let log = Log::read(&*source.log(), manifest.cluster.uid.clone(), to).await;
     let logs = match log {
-        Err(error) if !config.is_exact() && !error.is_retryable() => {
+        Err(error) if !config.is_exact() => {
+            Problem::unless_damage(&error)?;
             return alone(Some(format!("the change log cannot be read: {error}")));
         }
         log => vec![log?],
@@ -204,10 +221,15 @@ async fn follow(
     let timeline = Timeline { snapshots: vec![manifest.into()], logs };
     let refused = |refusal| Problem::NoBackup(format!("backup {}: {refusal}", manifest.id));
     let choice = timeline.choose(to).map_err(refused)?;
-    let last = timeline.behind_hole(&choice).filter(|_| to == Moment::Latest);
+    let is_latest = to == Moment::Latest;
+    let since_backup = if is_latest { timeline.since(choice.snapshot) } else { Vec::new() };
+    let last = timeline.behind_hole(&choice).filter(|_| is_latest);
     let problem =
         last.map(|last| format!("the change log has a hole there, and goes on to {last}"));
-    Ok((SelectedLog { pieces: choice.pieces, joint: choice.joint, problem }, choice.revision))
+    Ok((
+        SelectedLog { pieces: choice.pieces, joint: choice.joint, since_backup, problem },
+        choice.revision,
+    ))
 }
 
 async fn in_store(

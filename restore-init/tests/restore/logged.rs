@@ -1,6 +1,6 @@
 //! Restores of a backup with the change log that follows on it.
 
-use std::{os::unix::process::ExitStatusExt, path::PathBuf};
+use std::{fs::File, os::unix::process::ExitStatusExt, path::PathBuf};
 
 use api::restore::Fault;
 use archive::{
@@ -17,6 +17,7 @@ use crate::{
     original::{Original, Target},
     program::Program,
     sidecar::Sidecar,
+    space::Disk,
 };
 
 const V: Version = Version::V3_6;
@@ -58,20 +59,35 @@ impl Logged {
         Self { original, backup, last, piece, first_half }
     }
 
+    fn lose_first_piece(&self) {
+        for file in std::fs::read_dir(self.piece.parent().unwrap()).unwrap() {
+            let file = file.unwrap().path();
+            if file != self.piece && file.extension().unwrap() == "gz" {
+                std::fs::remove_file(file).unwrap();
+            }
+        }
+    }
+
     fn then(&self, version: Version, revision: u64) -> serde_json::Value {
         keys(version, self.original.place(), &["--rev", &revision.to_string()])
     }
 }
 
-/// Writes the rows into two pieces. Returns the file of the second one, and the last revision of the first one.
-async fn store(backup: &Stored, after: u64, records: &[Record], more: &[Entry]) -> (PathBuf, u64) {
+/// Begins a run beside the backup, and its first piece after this revision.
+async fn begin(backup: &Stored, after: u64) -> (Files, RunId, Writer) {
     let start: Timestamp = backup.manifest.started;
     let run = RunId::new(start, 7);
     let info = RunInfo::new(run, &archive(), backup.manifest.cluster.etcd_cluster_id);
     let store = Files::open(backup.folder.path(), Timeouts::default()).await.unwrap();
     info.write(&store, &archive()).await.unwrap();
     let etcd = backup.manifest.cluster.etcd_cluster_id.0;
-    let mut writer = Writer::new(run, etcd, Position::begin(run, after), start);
+    (store, run, Writer::new(run, etcd, Position::begin(run, after), start))
+}
+
+/// Writes the rows into two pieces. Returns the file of the second one, and the last revision of the first one.
+async fn store(backup: &Stored, after: u64, records: &[Record], more: &[Entry]) -> (PathBuf, u64) {
+    let (store, run, mut writer) = begin(backup, after).await;
+    let (start, etcd) = (backup.manifest.started, backup.manifest.cluster.etcd_cluster_id.0);
     let half = after.midpoint(records.last().unwrap().mod_revision);
     for revision in records.chunk_by(|one, next| one.mod_revision == next.mod_revision) {
         if revision[0].mod_revision == half + 1 {
@@ -179,12 +195,7 @@ async fn a_damaged_log_is_refused_by_who_asks_for_it_and_else_ends_before_the_da
 #[tokio::test]
 async fn a_restore_that_ends_at_a_hole_says_how_far_the_log_goes_on() {
     let (logged, target) = (Logged::start(V).await, Target::new());
-    for file in std::fs::read_dir(logged.piece.parent().unwrap()).unwrap() {
-        let file = file.unwrap().path();
-        if file != logged.piece && file.extension().unwrap() == "gz" {
-            std::fs::remove_file(file).unwrap();
-        }
-    }
+    logged.lose_first_piece();
 
     let report = Program::new(&logged.backup, &target, V).run().await.restored();
 
@@ -208,6 +219,36 @@ async fn data_that_had_passwords_comes_back_without_them_only_on_request() {
 
     assert_eq!(report.revision, Some(logged.last));
     assert!(report.message.contains("ask for passwords"), "{}", report.message);
+}
+
+/// Nothing is rebuilt here: the backup is all that can be had.
+#[tokio::test]
+async fn passwords_behind_a_hole_or_after_the_last_change_count_too() {
+    let closed = Entry::Auth(Auth { revision: 9, enabled: true });
+    let behind_hole = Logged::with(V, std::slice::from_ref(&closed)).await;
+    behind_hole.lose_first_piece();
+    let idle = Stored::of(&behind_hole.original).await;
+    let (store, run, mut writer) = begin(&idle, idle.manifest.revision).await;
+    writer.add(&closed).unwrap();
+    put(&store, run, writer).await;
+
+    for backup in [&behind_hole.backup, &idle] {
+        let target = Target::new();
+        Program::new(backup, &target, V).run().await.failed(3, "WithoutPasswords");
+        let report = Program::new(backup, &target, V).args(["--without-passwords"]).run().await;
+        assert_eq!(report.restored().revision, Some(backup.manifest.revision));
+    }
+}
+
+#[tokio::test]
+async fn a_log_that_does_not_fit_on_the_disk_is_not_left_out() {
+    let (logged, target) = (Logged::start(V).await, Target::new());
+    let _disk = Disk::new(target.folder.path(), 200);
+    File::options().write(true).open(&logged.piece).unwrap().set_len(250 << 20).unwrap();
+
+    let report = Program::new(&logged.backup, &target, V).run().await.failed(1, "NoSpace");
+
+    assert_eq!((report.fault, target.files()), (Some(Fault::Disk), Vec::new()));
 }
 
 #[tokio::test]

@@ -23,10 +23,10 @@ use crate::{
 const V: Version = Version::V3_6;
 
 /// A small file system on a folder, until this is dropped.
-struct Disk<'a>(&'a Path);
+pub(crate) struct Disk<'a>(&'a Path);
 
 impl<'a> Disk<'a> {
-    fn new(folder: &'a Path, megabytes: u32) -> Self {
+    pub(crate) fn new(folder: &'a Path, megabytes: u32) -> Self {
         run("mount", &["-t", "tmpfs", "-o", &format!("size={megabytes}m"), "tmpfs"], folder);
         Self(folder)
     }

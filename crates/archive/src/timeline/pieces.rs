@@ -157,7 +157,7 @@ fn path(folder: &Path, step: &Step) -> PathBuf {
 }
 
 fn failed(path: &Path, error: &std::io::Error) -> Error {
-    Error::Other { what: path.display().to_string(), detail: error.to_string() }
+    Error::Disk { path: path.display().to_string(), kind: error.kind(), detail: error.to_string() }
 }
 
 async fn fetch(source: &dyn Source, step: &Step, path: &Path) -> Result<()> {

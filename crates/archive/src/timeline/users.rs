@@ -1,6 +1,16 @@
 //! Compares the users of a backup with what the change log says of those at a revision. Only backups hold users.
 
-use crate::log::{Auth, Entry};
+use std::cmp::Reverse;
+
+use super::source::{self, Source};
+use crate::{
+    download::persist,
+    error::Result,
+    log::{self, Auth, Entry, PieceReader, Step},
+};
+
+/// A log has the state of the users every ten seconds, and a piece every half second at most.
+const SEARCHED_PIECES: usize = 32;
 
 /// How the users of a rebuilt database differ from those at its revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -13,6 +23,28 @@ pub enum OtherUsers {
     /// Users or roles differ.
     #[error("users and roles are the backup's, and were others at that revision")]
     Changed,
+}
+
+/// The last state of the users in these pieces. Damaged pieces say nothing.
+pub async fn last_auth(source: &dyn Source, mut steps: Vec<Step>) -> Result<Option<Auth>> {
+    steps.sort_unstable_by_key(|step| Reverse((step.piece.time, step.piece.last)));
+    for step in steps.into_iter().take(SEARCHED_PIECES) {
+        let bytes = persist(async || source::whole(source, &step).await).await?;
+        if let Ok(Some(auth)) = last_in_piece(step, &bytes) {
+            return Ok(Some(auth));
+        }
+    }
+    Ok(None)
+}
+
+fn last_in_piece(step: Step, bytes: &[u8]) -> log::Result<Option<Auth>> {
+    let (mut reader, mut last) = (PieceReader::open(step.run, step.piece, bytes)?, None);
+    while let Some(entry) = reader.next()? {
+        if let Entry::Auth(auth) = entry {
+            last = Some(auth);
+        }
+    }
+    Ok(last)
 }
 
 /// The states of the users around a revision.
