@@ -42,8 +42,8 @@ pub(super) struct Maintenance {
     pub(super) keep: SignedDuration,
     /// For how long the store locks merged pieces.
     pub(super) lock: Option<SignedDuration>,
-    /// The compacted revision of each known backup, and whether it has passwords: manifests never change.
-    pub(super) manifests: BTreeMap<BackupId, (u64, bool)>,
+    /// What the manifest of each known backup says: manifests never change.
+    pub(super) manifests: BTreeMap<BackupId, Base>,
 }
 
 impl Maintenance {
@@ -125,10 +125,7 @@ impl Maintenance {
         let mut read = std::pin::pin!(catalogue::read_all(&self.store, unknown));
         while let Some((one, committed)) = read.next().await {
             match committed {
-                Ok(catalogue::Committed { manifest, .. }) => {
-                    self.manifests
-                        .insert(one.id, (manifest.compact_revision, manifest.auth_enabled));
-                }
+                Ok(_) => drop(self.manifests.insert(one.id, Base::of(&one, &committed))),
                 Err(Error::NotFound(_) | Error::Damaged { .. } | Error::UnknownFormat { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -138,15 +135,15 @@ impl Maintenance {
 
     /// One whose manifest cannot be read counts as damaged.
     fn base(&self, listed: &Listed, present: Timestamp) -> Base {
-        let known = self.manifests.get(&listed.id).copied();
-        let (compacted, auth_enabled) = known.unwrap_or((listed.id.revision(), false));
+        let known = self.manifests.get(&listed.id);
         Base {
             revision: listed.id.revision(),
-            compacted,
+            compacted: known.map_or(listed.id.revision(), |known| known.compacted),
             start: listed.id.start(),
             committed: listed.committed,
             is_sound: known.is_some() && listed.flaw(None).is_none(),
-            auth_enabled,
+            auth_enabled: known.is_some_and(|known| known.auth_enabled),
+            users_changed: known.and_then(|known| known.users_changed),
             // A restore that has begun with it may need the log after it.
             is_read: listed.is_read(present),
         }

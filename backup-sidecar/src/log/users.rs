@@ -52,7 +52,7 @@ impl Users {
                     // Each time, since a restore reads no piece without changes. It fails only when the log ends.
                     drop(self.events.send(Event::Auth(observed.auth)).await);
                     due = match &last {
-                        Some(last) => due.or_else(|| observed.order(last)),
+                        Some(last) => one_order(due, observed.order(last)),
                         None if observed.auth.enabled => self.order_at_start().await,
                         None => None,
                     };
@@ -78,6 +78,11 @@ impl Users {
         let manifest = catalogue::read(&*self.store, &self.archive, id).await.ok()?.manifest;
         (!manifest.auth_enabled).then(|| UsersChanged { revision: manifest.revision }.order(now()))
     }
+}
+
+/// One backup serves both orders. It gets the first ID that says from which revision other users count.
+fn one_order(earlier: Option<String>, later: Option<String>) -> Option<String> {
+    earlier.into_iter().chain(later).min_by_key(|order| UsersChanged::of_order(order).is_none())
 }
 
 /// The call for the users writes an entry into etcd's log. So it is made only after other entries: a cluster at rest stays
@@ -111,5 +116,19 @@ impl Observed {
         // etcd raises the version after an upgrade of the last member.
         let is_upgraded = self.storage_version != before.storage_version;
         is_upgraded.then(|| format!("log-change-{:x}", now().as_second()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_order_for_users_is_not_lost_behind_another() {
+        let [first, second] = [5, 9].map(|revision| Some(UsersChanged { revision }.order(now())));
+        let upgraded = Some("log-change-1".to_owned());
+        assert_eq!(one_order(upgraded.clone(), second.clone()), second);
+        assert_eq!(one_order(first.clone(), second), first);
+        assert_eq!(one_order(upgraded.clone(), None), upgraded);
     }
 }

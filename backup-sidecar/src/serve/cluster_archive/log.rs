@@ -65,6 +65,9 @@ impl ClusterArchive {
             committed: one.committed,
             is_sound: !self.candidate(one).is_damaged,
             auth_enabled: self.known_of(one).is_some_and(|known| known.backup.auth_enabled),
+            users_changed: self
+                .known_of(one)
+                .and_then(|known| log::UsersChanged::of_order(known.backup.request.as_deref()?)),
             is_read: one.is_read(now),
         };
         listed.iter().map(base).collect()

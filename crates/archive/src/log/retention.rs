@@ -8,6 +8,7 @@ use super::{
     list::{Listed, Run},
     name::{PieceName, RunId},
     path::{Step, lineage, origin, reach},
+    users::UsersChanged,
 };
 use crate::{
     catalogue, catalogue::Committed, error::Result, layout::BackupId, retention::Candidate,
@@ -43,6 +44,8 @@ pub struct Base {
     pub is_sound: bool,
     /// Whether etcd's authentication is on in it.
     pub auth_enabled: bool,
+    /// The change for which it was taken.
+    pub users_changed: Option<UsersChanged>,
     /// Whether a client reads it, for instance to restore it with the log.
     pub is_read: bool,
 }
@@ -58,6 +61,8 @@ impl Base {
             committed: listed.committed,
             is_sound: manifest.is_some() && !Candidate::of(listed, committed).is_damaged,
             auth_enabled: manifest.is_some_and(|read| read.manifest.auth_enabled),
+            users_changed: manifest
+                .and_then(|read| UsersChanged::of_order(read.manifest.request.as_deref()?)),
             is_read: false,
         }
     }
@@ -123,7 +128,8 @@ pub fn first(bases: &[Base], border: Timestamp) -> Option<Base> {
 
 /// The backups that must stay as long as the log: its [`first`], or the oldest while all are younger than that; one for each
 /// stretch of [`LONGEST`] revisions, so that no restore reads more; and one for each quarter of the time, without which the
-/// log could never begin later, and would grow. The first one with passwords stays, too.
+/// log could never begin later, and would grow. The first one with passwords stays, too, and the one that says since
+/// when there are passwords.
 pub fn needed(bases: &[Base], now: Timestamp, keep: SignedDuration) -> Vec<Base> {
     let border = now.checked_sub(keep).unwrap_or(Timestamp::MIN);
     let oldest =
@@ -133,13 +139,15 @@ pub fn needed(bases: &[Base], now: Timestamp, keep: SignedDuration) -> Vec<Base>
         bases.iter().filter(|base| base.is_sound && base.start > first.start).collect();
     later.sort_unstable_by_key(|base| (base.start, base.revision));
     let (mut needed, mut last) = (vec![first], first);
+    let mut awaits_order = false;
     for base in later {
         let is_far = needed.last().is_some_and(|from| from.is_far(base, keep));
         if is_far && needed.last() != Some(&last) {
             needed.push(last);
         }
-        if last.is_closed_by(base) {
+        if last.is_closed_by(base) || (awaits_order && base.users_changed.is_some()) {
             needed.push(*base);
+            awaits_order = base.users_changed.is_none();
         }
         last = *base;
     }

@@ -44,6 +44,7 @@ fn base(minute: u64, history: u64) -> Base {
         committed: start,
         is_sound: true,
         auth_enabled: false,
+        users_changed: None,
         is_read: false,
     }
 }
@@ -148,6 +149,16 @@ fn the_first_backup_with_passwords_stays() {
     let bases =
         [10, 20, 30, 40].map(|minute| Base { auth_enabled: minute >= 30, ..base(minute, 0) });
     assert_eq!(needed(&bases, at(50), HOUR * 24), [bases[0], bases[2]]);
+}
+
+#[test]
+fn the_backup_for_passwords_stays_although_a_scheduled_one_came_first() {
+    let bases = [10, 20, 30, 40, 50].map(|minute| Base {
+        auth_enabled: minute >= 20,
+        users_changed: (minute >= 40).then_some(UsersChanged { revision: 150 }),
+        ..base(minute, 0)
+    });
+    assert_eq!(needed(&bases, at(60), HOUR * 24), [bases[0], bases[1], bases[3]]);
 }
 
 /// Otherwise the oldest backup would be followed by nothing but the newest ones for ever, and the log could not be cut.
