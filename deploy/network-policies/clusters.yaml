@@ -61,5 +61,6 @@ spec:
             matchExpressions: [{key: etcd_node, operator: Exists}]
       ports: [{port: 2379}]
     # The bucket, and the service with credentials for it. Write the port of your own S3 server here.
+    # Pod identity of EKS and workload identity of GKE ask the node at port 80: add that for them.
     - ports: [{port: 443}]
     - ports: [{port: 53}, {port: 53, protocol: UDP}]

@@ -25,6 +25,7 @@ auth:
     secureTransport: false
   rbac:
     # True: etcd asks for users. There is root, with the password below, and <cluster>-client for applications.
+    # False switches nothing off: for that leave it true, and write spec.auth.enabled=false.
     create: false
     # To change it later, change it in etcd first: etcdctl user passwd root.
     rootPassword: ""

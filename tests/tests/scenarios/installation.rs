@@ -250,6 +250,7 @@ async fn charts_with_any_values_make_what_kubernetes_accepts_or_say_what_to_writ
             (json!({"disasterRecovery": {"enabled": true}}), "absent; write backup"),
             (json!({"replicas": 3}), "'replicas' not allowed"),
             (json!({"auth": {"rbac": {"create": true}}}), "write auth.rbac.rootPassword"),
+            (json!({"auth": {"rbac": {"rootPassword": "plum"}}}), "write auth.rbac.create=true"),
         ] {
             let error = helm.run(&["template", "kv", &etcd], &values).await;
             let error = error.err().with_context(|| format!("{values} is accepted"))?.to_string();
