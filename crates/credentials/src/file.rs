@@ -84,7 +84,7 @@ impl AwsFile {
             .ok_or_else(|| Unusable(format!("{place} is no setting; write it as NAME = VALUE")))?;
         match settings.last_mut() {
             Some(above) if indent > above.indent && above.value.as_deref() == Ok("") => {
-                above.nested.push(format!("{name} = {value}"));
+                above.nested.push(setting_line(&name, value));
             }
             _ => {
                 let value = read_value(&format!("{place}: {name}"), &name, value);
@@ -157,13 +157,19 @@ impl AwsFile {
             lines.push(format!("[{}]\n", section.name));
             for Setting { name, value, nested, .. } in &section.settings {
                 if let Ok(value) = value {
-                    lines.push(format!("{name} = {value}\n"));
-                    lines.extend(nested.iter().map(|line| format!("  {line}\n")));
+                    lines.push(setting_line(name, value));
+                    lines.extend(nested.iter().map(|line| format!("  {line}")));
                 }
             }
         }
         lines.concat()
     }
+}
+
+/// After a space, a value that begins with a comment character would be a comment.
+fn setting_line(name: &str, value: &str) -> String {
+    let space = if value.starts_with(COMMENT) { "" } else { " " };
+    format!("{name} ={space}{value}\n")
 }
 
 fn read_value(place: &str, name: &str, value: &str) -> Result<String, Unusable> {

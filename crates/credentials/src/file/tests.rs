@@ -111,6 +111,14 @@ fn the_sdk_gets_sections_commands_and_nested_settings_as_they_are() {
 }
 
 #[test]
+fn a_value_that_begins_like_a_comment_is_written_whole() {
+    let file = AwsFile::read("x", b"[a]\naws_secret_access_key=#plum\ns3=\n  b=;c\n").unwrap();
+    let again = AwsFile::read("x", file.to_text().as_bytes()).unwrap();
+    assert_eq!(again.get("a", "aws_secret_access_key").unwrap(), Some("#plum"));
+    assert!(again.to_text().ends_with("  b =;c\n"), "{}", again.to_text());
+}
+
+#[test]
 fn nothing_secret_is_printed() {
     let shown = format!("{:?} {:?}", read(GOOD), keys(GOOD));
     assert!(!shown.contains("quince"), "{shown}");
