@@ -120,8 +120,7 @@ impl Error {
             Self::UnknownFormat { .. } => "UnknownFormat",
             Self::BadInput(_) => "BadInput",
             Self::Unsupported(_) => "Unsupported",
-            Self::Disk { .. } => "DiskFailed",
-            Self::Other { .. } => "Other",
+            Self::Disk { .. } | Self::Other { .. } => "Other",
         }
     }
 
