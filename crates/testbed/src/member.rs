@@ -6,9 +6,10 @@ use std::{
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::atomic::{AtomicU8, Ordering},
+    time::Instant,
 };
 
-use crate::programs::Version;
+use crate::{PATIENCE, programs::Version};
 
 static MEMBERS: AtomicU8 = AtomicU8::new(1);
 
@@ -112,10 +113,22 @@ impl Drop for Process {
     }
 }
 
-/// Sends a signal by name to one process.
+/// Sends a signal by name to one process. After `STOP` it waits for all threads, which a busy machine stops one by one.
 pub fn send_signal(id: u32, name: &str) {
     let sent = Command::new("kill").args([&format!("-{name}"), &id.to_string()]).status().unwrap();
     assert!(sent.success(), "no process {id} to send SIG{name} to");
+    let begun = Instant::now();
+    while name == "STOP" && !is_stopped(id) {
+        assert!(begun.elapsed() < PATIENCE, "process {id} does not stop");
+        std::thread::yield_now();
+    }
+}
+
+/// The state follows the command's name in `stat`: stopped, or ended.
+fn is_stopped(id: u32) -> bool {
+    let threads = std::fs::read_dir(format!("/proc/{id}/task")).into_iter().flatten().flatten();
+    let mut stats = threads.filter_map(|it| std::fs::read_to_string(it.path().join("stat")).ok());
+    stats.all(|stat| stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with(['T', 'Z'])))
 }
 
 /// A line of `/proc/ID/status` in MiB, such as `VmRSS:`, or `VmHWM:` for the maximum since the start. `None` after the

@@ -42,13 +42,8 @@ async fn a_full_database_takes_writes_again_once_it_is_compacted_defragmented_an
     assert!(ready.ends_with(" 200 OK"), "{ready}");
 
     answered(async || client.compact(full.revision, LIMIT).await).await.unwrap();
-    // etcd counts the pages as free after the next commit, and a commit needs a request.
-    until("the room is free", async || {
-        client.delete(b"nothing").await.unwrap();
-        let status = client.status().await.unwrap();
-        (status.db_size_in_use < 1_000_000 && status.db_size >= full.db_size).then_some(())
-    })
-    .await;
+    // The size in use may stay, too: etcd counts the pages as free only after later writes.
+    assert!(client.status().await.unwrap().db_size >= full.db_size);
     client.defragment(LIMIT).await.unwrap();
     let after = client.status().await.unwrap();
     assert!(after.db_size < 1_000_000, "{after:?}");

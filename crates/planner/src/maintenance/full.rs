@@ -88,7 +88,7 @@ fn when_freed(auto_compaction: AutoCompaction) -> String {
 
 /// Whether defragmenting this database may make room.
 ///
-/// etcd 3.5 and 3.6 count what a compaction freed as in use until the next write, and a full database takes no writes.
+/// etcd may count what a compaction freed as in use until the next write, and a full database takes no writes.
 /// So the size in use counts only after a defragmentation that is newer than the last compaction. It counts for an
 /// hour, since a user may have compacted too.
 fn may_gain(view: &ClusterView<'_>, database: &Database) -> bool {
