@@ -283,9 +283,10 @@ pub(crate) fn now() -> String {
     k8s_openapi::jiff::Timestamp::now().to_string()
 }
 
-/// Creates a cluster from a backup. It has no backup of its own yet when this returns.
+/// Creates a cluster from a backup. Its own backups are suspended.
 async fn without_own_backups(sandbox: &Sandbox, restore: Value) -> Result<TestCluster> {
-    let spec = json!({"size": 1, "backup": volume_policy(), "restore": restore});
+    let policy = BackupStore::Volume.policy(&json!({"suspend": true}));
+    let spec = json!({"size": 1, "backup": policy, "restore": restore});
     let cluster = sandbox.cluster("by-time", spec).await?;
     cluster.ready(1).await?;
     restore_server_is_gone(sandbox, "by-time", TIMEOUT).await?;
@@ -308,6 +309,7 @@ async fn is_restored_again(
     sandbox.say(last.message.as_deref().unwrap_or_default());
     ensure!(last.cause == RestoreCause::Recovery && last.revision > revision, "{last:?}");
     says(last.message.as_deref(), "with which this cluster began")?;
+    cluster.change(json!({"backup": {"suspend": false}})).await?;
     cluster
         .until("a backup of its own", TIMEOUT, |status| {
             status.last_restore.as_ref().is_some_and(|last| last.backed_up)
