@@ -49,7 +49,7 @@ impl Users {
             let Some(client) = self.watched.borrow().clone() else { continue };
             match observe(&client, last.as_ref()).await {
                 Ok(observed) => {
-                    // Each time, since a restore reads no piece without changes. It fails only when the log ends.
+                    // Each time, since a rebuild reads no piece without changes. It fails only when the log ends.
                     drop(self.events.send(Event::Auth(observed.auth)).await);
                     due = match &last {
                         Some(last) => one_order(due, observed.order(last)),
