@@ -123,6 +123,12 @@ impl OtherOperators {
         Ok(holder)
     }
 
+    /// Whether the last read of this namespace's Lease found another operator. Reconciles repeat
+    /// that read, so a caller that must not wait for the API server can rely on it.
+    pub fn was_left(&self, namespace: &str) -> bool {
+        lock(&self.seen).get(namespace).is_some_and(|seen| seen.holder.is_some())
+    }
+
     /// Whether the operator of this namespace may have ended, so that its clusters are reconciled
     /// again soon.
     pub fn is_in_doubt(&self, namespace: &str) -> bool {
