@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::source::{self, Source};
 use crate::{
     download::persist,
-    error::Result,
+    error::{Error, Result},
     log::{self, Auth, Entry, PieceReader, Step},
 };
 
@@ -29,7 +29,10 @@ pub enum OtherUsers {
 pub async fn last_auth(source: &dyn Source, mut steps: Vec<Step>) -> Result<Option<Auth>> {
     steps.sort_unstable_by_key(|step| Reverse((step.piece.time, step.piece.last)));
     for step in steps.into_iter().take(SEARCHED_PIECES) {
-        let bytes = persist(async || source::whole(source, &step).await).await?;
+        let bytes = match persist(async || source::whole(source, &step).await).await {
+            Err(Error::Damaged { .. }) => continue,
+            bytes => bytes?,
+        };
         if let Ok(Some(auth)) = last_in_piece(step, &bytes) {
             return Ok(Some(auth));
         }
@@ -79,8 +82,40 @@ impl Noted {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+    use futures::stream::{self, BoxStream, StreamExt};
+
     use super::*;
-    use crate::log::Mark;
+    use crate::log::{Mark, Piece, PieceName, Position, Run, RunId, Writer};
+
+    /// A store that has this piece, and finds every other one damaged.
+    struct OnePiece(Piece);
+
+    #[async_trait::async_trait]
+    impl Source for OnePiece {
+        async fn runs(&self) -> Result<Vec<Run>> {
+            Ok(Vec::new())
+        }
+
+        async fn piece(&self, step: &Step) -> Result<BoxStream<'static, Result<Bytes>>> {
+            if step.piece != self.0.name {
+                return Err(Error::damaged("a piece", "it is cut off"));
+            }
+            Ok(stream::iter([Ok(log::compress(self.0.raw.clone()).await.unwrap())]).boxed())
+        }
+    }
+
+    #[tokio::test]
+    async fn a_piece_that_the_store_finds_damaged_does_not_hide_the_users_of_an_older_one() {
+        let time = jiff::Timestamp::UNIX_EPOCH;
+        let (run, auth) = (RunId::new(time, 1), Auth { revision: 3, enabled: true });
+        let mut writer = Writer::new(run, 1, Position::begin(run, 7), time);
+        writer.add(&Entry::Auth(auth)).unwrap();
+        let piece = writer.finish().unwrap();
+        let names = [piece.name, PieceName { first: 8, last: 9, time }];
+        let steps = names.map(|piece| Step { piece, run }).to_vec();
+        assert_eq!(last_auth(&OnePiece(piece), steps).await.unwrap(), Some(auth));
+    }
 
     /// The backup has the users of revision 5, without passwords.
     fn compared(before: &[(u64, bool)], after: &[(u64, bool)]) -> Option<OtherUsers> {
