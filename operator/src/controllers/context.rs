@@ -76,9 +76,7 @@ pub fn forget_deleted(ctx: &Context) {
         .collect();
     ctx.certificates.keep(|uid| uids.contains(uid) || running.contains(uid));
     ctx.memories.keep(|uid| uids.contains(uid));
-    let namespaces: HashSet<_> =
-        clusters.iter().filter_map(|cluster| cluster.namespace()).collect();
-    ctx.other_operators.keep(|namespace| namespaces.contains(namespace), |uid| uids.contains(uid));
+    ctx.other_operators.keep(|uid| uids.contains(uid));
     let there = clusters.iter().map(|cluster| {
         let phase = cluster.0.as_ref().ok().and_then(|cluster| cluster.status.as_ref()?.phase);
         let namespace = cluster.namespace().unwrap_or_default();

@@ -32,6 +32,10 @@ const LEASE_FOR: Duration = Duration::from_secs(5);
 /// seconds.
 const SUCCESSION: Duration = Duration::from_secs(20);
 
+/// A namespace is forgotten this long after the last read of its Lease. Only two reads show that a
+/// Lease has expired, and a namespace with Backups or volumes alone is read every 30 seconds at least.
+const REMEMBERED: Duration = Duration::from_mins(2);
+
 /// The namespaces that are left to another operator.
 pub struct OtherOperators {
     /// The namespace of this operator's own Lease; none for an operator of one namespace.
@@ -135,9 +139,9 @@ impl OtherOperators {
         lock(&self.seen).get(namespace).is_some_and(NamespaceOperator::is_in_doubt)
     }
 
-    /// Forgets the namespaces that hold no cluster any more, and the clusters that are gone.
-    pub fn keep(&self, has_clusters: impl Fn(&str) -> bool, is_there: impl Fn(&str) -> bool) {
-        lock(&self.seen).retain(|namespace, _| has_clusters(namespace));
+    /// Forgets the namespaces that nothing asks about any more, and the clusters that are gone.
+    pub fn keep(&self, is_there: impl Fn(&str) -> bool) {
+        lock(&self.seen).retain(|_, seen| seen.at.elapsed() < REMEMBERED);
         lock(&self.reported).retain(|uid| is_there(uid));
     }
 
@@ -169,6 +173,7 @@ fn is_forbidden(error: &Error) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::clock;
+    use crate::k8s::fake_api_server::FakeApiServer;
     use http::{Request, Response};
     use kube::client::Body;
     use serde_json::{Value, json};
@@ -261,9 +266,6 @@ mod tests {
         assert_eq!(of_all.cached_holder(&client, "shop").await.unwrap().as_deref(), Some("theirs"));
         assert_eq!(of_all.cached_holder(&client, "shop").await.unwrap().as_deref(), Some("theirs"));
         assert_eq!(asked.lock().unwrap().len(), 1, "it is remembered for a while");
-        of_all.keep(|namespace| namespace == "shop", |_| true);
-        of_all.cached_holder(&client, "shop").await.unwrap();
-        assert_eq!(asked.lock().unwrap().len(), 1, "as long as a cluster is there");
         of_all.fresh_holder(&client, "shop").await.unwrap();
         assert_eq!(asked.lock().unwrap().len(), 2, "and read again before a step");
         assert_eq!(of_all.cached_holder(&client, "etcd-operator").await.unwrap(), None, "its own");
@@ -271,6 +273,22 @@ mod tests {
         assert_eq!(of_one.cached_holder(&client, "shop").await.unwrap(), None);
         let path = "/apis/coordination.k8s.io/v1/namespaces/shop/leases/etcd-operator";
         assert_eq!(*asked.lock().unwrap(), [path, path]);
+    }
+
+    /// The Backups of a deleted cluster would keep their finalizers for ever.
+    #[tokio::test(start_paused = true)]
+    async fn the_lease_of_a_killed_operator_expires_in_a_namespace_without_clusters() {
+        let path = "/apis/coordination.k8s.io/v1/namespaces/shop/leases/etcd-operator";
+        let left = lease("theirs", "2020-01-01T00:00:00.000000Z");
+        let (client, _server) = FakeApiServer::with(&[(path, left)]).serve();
+        let of_all = OtherOperators::new(None, "etcd-operator");
+        assert!(of_all.cached_holder(&client, "shop").await.unwrap().is_some());
+        tokio::time::advance(Duration::from_secs(30)).await;
+        of_all.keep(|_| false);
+        assert_eq!(of_all.cached_holder(&client, "shop").await.unwrap(), None);
+        tokio::time::advance(REMEMBERED).await;
+        of_all.keep(|_| false);
+        assert!(lock(&of_all.seen).is_empty(), "a namespace that is not read is forgotten");
     }
 
     /// A cluster at rest is reconciled four times a minute. That must not cause four requests.
@@ -302,7 +320,7 @@ mod tests {
         assert!(others.event("u-1", Some("theirs")).is_none());
         assert!(others.event("u-1", None).is_none());
         assert!(others.event("u-1", Some("theirs")).is_some());
-        others.keep(|_| true, |uid| uid != "u-1");
+        others.keep(|uid| uid != "u-1");
         assert!(lock(&others.reported).is_empty(), "a cluster that is gone is forgotten");
     }
 }
