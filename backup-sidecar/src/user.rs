@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_told_and_no_password_is_shown() {
+    fn what_is_missing_is_reported_and_no_password_is_shown() {
         assert!(user(Some("root"), None).unwrap_err().contains("ETCDCTL_PASSWORD"));
         assert!(user(Some(":plums"), None).unwrap_err().contains("no name"));
         assert!(user(None, Some("plums")).unwrap_err().contains("--user NAME"));

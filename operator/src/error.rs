@@ -158,7 +158,7 @@ impl Error {
     }
 
     /// The error with its causes in one line, without repetition.
-    pub fn sentence(&self) -> String {
+    pub fn message(&self) -> String {
         let mut text = self.to_string();
         if let Self::Kubernetes { source, .. } = self
             && let kube::Error::Api(status) = source.as_ref()
@@ -259,15 +259,15 @@ mod tests {
                      request is 10m";
         let status = kube::core::Status::failure(words, "Forbidden").with_code(403).boxed();
         let source = Box::new(kube::Error::Api(status));
-        let sentence = Error::Kubernetes { what: "creating a pod", source }.sentence();
-        assert_eq!(sentence, format!("the Kubernetes API refused (creating a pod): {words}"));
+        let message = Error::Kubernetes { what: "creating a pod", source }.message();
+        assert_eq!(message, format!("the Kubernetes API refused (creating a pod): {words}"));
     }
 
     #[test]
     fn a_cause_that_the_error_contains_is_not_repeated() {
         let io = std::io::Error::other("connection reset");
         let source = Box::new(kube::Error::ReadEvents(io));
-        let sentence = Error::Kubernetes { what: "reading a pod", source }.sentence();
-        assert_eq!(sentence.matches("connection reset").count(), 1, "{sentence}");
+        let message = Error::Kubernetes { what: "reading a pod", source }.message();
+        assert_eq!(message.matches("connection reset").count(), 1, "{message}");
     }
 }

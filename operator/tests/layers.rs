@@ -1,4 +1,4 @@
-//! Which part of the operator may import which, and that no files of the planner import one another in a circle.
+//! Which part of the operator may import which, and that no files of the operator or the planner import one another in a circle.
 //! docs/architecture.md shows the same order.
 
 #![allow(
@@ -32,7 +32,7 @@ const LAYERS: [&str; 14] = [
     "process",
 ];
 
-/// The paths below `crate` that a file names, without those of its tests.
+/// The paths that a file names, without those of its tests.
 #[derive(Default)]
 struct Named(BTreeSet<Vec<String>>);
 
@@ -74,14 +74,26 @@ impl<'ast> Visit<'ast> for Named {
         flatten(&item.tree, &[], &mut self.0);
     }
 
+    /// syn does not parse the arguments of a macro.
+    fn visit_macro(&mut self, call: &'ast syn::Macro) {
+        let text = call.tokens.to_string().replace(" :: ", "::");
+        let words = text.split(|it: char| !it.is_alphanumeric() && it != '_' && it != ':');
+        let paths = words.filter(|word| word.contains("::"));
+        self.0.extend(paths.map(|path| path.split("::").map(str::to_owned).collect()));
+        visit::visit_macro(self, call);
+    }
+
     fn visit_path(&mut self, path: &'ast syn::Path) {
         self.0.insert(path.segments.iter().map(|segment| segment.ident.to_string()).collect());
         visit::visit_path(self, path);
     }
 }
 
-/// The modules of a crate, at least so many, as their paths below `crate`, with what each imports.
-fn imports(root: &str, at_least: usize) -> BTreeMap<Vec<String>, BTreeSet<Vec<String>>> {
+/// From each module to what it imports, both as paths below `crate`.
+type Imports = BTreeMap<Vec<String>, BTreeSet<Vec<String>>>;
+
+/// The imports of a crate that has at least so many modules.
+fn imports(root: &str, at_least: usize) -> Imports {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(root);
     let (mut folders, mut all) = (vec![root.clone()], BTreeMap::new());
     while let Some(folder) = folders.pop() {
@@ -94,13 +106,35 @@ fn imports(root: &str, at_least: usize) -> BTreeMap<Vec<String>, BTreeSet<Vec<St
                 let text = std::fs::read_to_string(&path).unwrap();
                 let mut named = Named::default();
                 named.visit_file(&syn::parse_file(&text).unwrap());
-                let ours = named.0.into_iter().filter(|it| it[0] == "crate" && it.len() > 1);
-                all.insert(module(&root, &path), ours.map(|it| it[1..].to_vec()).collect());
+                all.insert(module(&root, &path), named.0);
             }
         }
     }
     assert!(all.len() >= at_least, "only {} modules", all.len());
-    all
+    let is_module = |path: &[String]| all.contains_key(path);
+    let resolved = all.iter().map(|(module, named)| {
+        let ours = named.iter().filter_map(|path| below_crate(module, path, is_module));
+        (module.clone(), ours.filter(|path| !path.is_empty()).collect())
+    });
+    resolved.collect()
+}
+
+/// The path below `crate`, as this module means it. `None` for other crates and for local names.
+fn below_crate(
+    module: &[String],
+    path: &[String],
+    is_module: impl Fn(&[String]) -> bool,
+) -> Option<Vec<String>> {
+    let up = path.iter().take_while(|part| *part == "super").count();
+    match &*path[0] {
+        "crate" => Some(path[1..].to_vec()),
+        "self" => Some([module, &path[1..]].concat()),
+        "super" => Some([&module[..module.len() - up], &path[up..]].concat()),
+        _ if path.len() > 1 && is_module(&[module, &path[..1]].concat()) => {
+            Some([module, path].concat())
+        }
+        _ => None,
+    }
 }
 
 /// A module of tests alone is declared so by the file above it.
@@ -131,7 +165,12 @@ fn no_import_runs_against_the_order_of_layers() {
         let own = place(&module[0]).unwrap_or_else(|| panic!("{} is in no layer", module[0]));
         for import in imports {
             let its = place(&import[0]);
-            assert!(its <= Some(own), "{} imports {}", module.join("::"), import.join("::"));
+            assert!(
+                its.is_some_and(|its| its <= own),
+                "{} imports {}",
+                module.join("::"),
+                import.join("::")
+            );
         }
     }
 }
@@ -160,9 +199,13 @@ fn within_a_folder_no_files_import_one_another_in_a_circle() {
     assert!(circles.is_empty(), "{}", circles.join("\n"));
 }
 
-/// Removes what imports nothing that is left. What stays is in a circle, or imports one.
+/// Removes what imports nothing that is left, and what nothing imports. Circles stay.
 fn circles_of<T: Clone + Ord>(mut arrows: BTreeMap<T, BTreeSet<T>>) -> BTreeMap<T, BTreeSet<T>> {
-    while let Some(last) = arrows.iter().find(|(_, to)| to.is_empty()).map(|it| it.0.clone()) {
+    let outermost = |arrows: &BTreeMap<T, BTreeSet<T>>| {
+        let is_imported = |one: &T| arrows.values().any(|to| to.contains(one));
+        arrows.iter().find(|(one, to)| to.is_empty() || !is_imported(one)).map(|it| it.0.clone())
+    };
+    while let Some(last) = outermost(&arrows) {
         arrows.remove(&last);
         for to in arrows.values_mut() {
             to.remove(&last);
@@ -171,20 +214,33 @@ fn circles_of<T: Clone + Ord>(mut arrows: BTreeMap<T, BTreeSet<T>>) -> BTreeMap<
     arrows
 }
 
-/// An import of an item counts for the file that defines or re-exports it. A file imports the modules that it declares.
-#[test]
-fn no_file_of_the_planner_imports_one_that_imports_it() {
-    let all = imports("../crates/planner/src", 30);
+/// From each file to the files that it imports. An import of an item counts for the file that defines or re-exports it.
+fn files(all: &Imports) -> Imports {
     let file = |import: &Vec<String>| {
         let mut paths = (0..=import.len()).rev().map(|end| import[..end].to_vec());
         paths.find(|path| all.contains_key(path)).unwrap()
     };
     let arrows = all.iter().map(|(module, imports)| {
-        let is_child = |other: &&Vec<String>| other.split_last().is_some_and(|it| it.1 == *module);
-        let children = all.keys().filter(is_child).cloned();
-        let files = imports.iter().map(file).chain(children).filter(|to| to != module);
-        (module.clone(), files.collect::<BTreeSet<_>>())
+        (module.clone(), imports.iter().map(file).filter(|to| to != module).collect())
     });
-    let circles = circles_of(arrows.collect());
+    arrows.collect()
+}
+
+#[test]
+fn no_file_of_the_operator_imports_one_that_imports_it() {
+    let circles = circles_of(files(&imports("src", 100)));
+    assert!(circles.is_empty(), "{circles:?}");
+}
+
+/// Here a file also counts as importing the modules that it declares.
+#[test]
+fn no_file_of_the_planner_imports_one_that_imports_it() {
+    let mut arrows = files(&imports("../crates/planner/src", 30));
+    for child in arrows.clone().into_keys() {
+        if let Some(parent) = child.split_last().and_then(|(_, parent)| arrows.get_mut(parent)) {
+            parent.insert(child.clone());
+        }
+    }
+    let circles = circles_of(arrows);
     assert!(circles.is_empty(), "{circles:?}");
 }

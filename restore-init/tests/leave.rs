@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use api::leaving::{AT_ONCE, END, STAY};
 use testbed::{
-    PATIENCE,
+    TIMEOUT,
     cluster::Cluster,
     member::{Place, memory},
     programs::Version,
@@ -50,7 +50,7 @@ fn leave(cluster: &Cluster, limit: &str) -> Child {
 
 /// Waits for the end of the hook and returns its output.
 async fn end(hook: Child) -> String {
-    let ended = timeout(PATIENCE, hook.wait_with_output()).await.expect("the hook ends").unwrap();
+    let ended = timeout(TIMEOUT, hook.wait_with_output()).await.expect("the hook ends").unwrap();
     assert!(ended.status.success(), "a kubelet reports a hook that fails");
     String::from_utf8(ended.stderr).unwrap()
 }

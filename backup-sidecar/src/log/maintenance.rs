@@ -169,7 +169,7 @@ impl Maintenance {
     }
 
     /// While a pod is replaced two may write for a moment.
-    fn warn_of_rival(&self, other: &Run, runs: &[Run]) {
+    fn warn_of_other_writer(&self, other: &Run, runs: &[Run]) {
         let own = runs.iter().find(|run| Some(run.id) == self.state.status().run);
         let last = |run: &Run| run.pieces.iter().map(|piece| piece.modified).max();
         let first = own.and_then(|run| run.pieces.iter().map(|piece| piece.modified).min());
@@ -188,7 +188,7 @@ impl Maintenance {
             let last = run.pieces.iter().map(|piece| piece.modified).max();
             let has_ended = last.is_none_or(|last| present.duration_since(last) > ENDED);
             if Some(run.id) != own && !has_ended {
-                self.warn_of_rival(run, runs);
+                self.warn_of_other_writer(run, runs);
                 continue;
             }
             let run = merge::delete_merged(&*self.store, &self.archive, run).await?;

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn every_problem_of_a_file_is_told_at_once() {
+    fn every_problem_of_a_file_is_reported_at_once() {
         let mut value = good();
         value["cluster"]["uid"] = json!("../x");
         value["policy"] = json!({

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_waits_is_told_of_the_next_change_or_after_its_wait() {
+    async fn a_waiting_caller_gets_the_next_change_or_an_answer_after_its_wait() {
         let status = status();
         let wait = Duration::from_secs(30);
         let before = tokio::time::Instant::now();

@@ -5,7 +5,7 @@ use crate::harness::Archive;
 const ID: &str = "000000000001e240-20261122T164906Z";
 
 #[tokio::test]
-async fn what_cannot_be_used_is_told_with_code_2() {
+async fn what_cannot_be_used_is_reported_with_code_2() {
     let archive = Archive::in_a_folder();
     for (words, advice) in [
         (&["list", "--store", "ftp://x"][..], "s3://BUCKET"),
@@ -38,7 +38,7 @@ async fn what_cannot_be_used_is_told_with_code_2() {
 }
 
 #[tokio::test]
-async fn what_fails_is_told_with_code_1() {
+async fn what_fails_is_reported_with_code_1() {
     let archive = Archive::in_a_folder();
     for (words, advice) in [
         (&["list", "--store", "file:///nowhere/at/all"][..], "create it, or correct its name"),

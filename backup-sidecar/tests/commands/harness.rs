@@ -9,7 +9,7 @@ use std::{
 use archive::manifest::Manifest;
 use serde_json::Value;
 use tempfile::TempDir;
-use testbed::{PATIENCE, cluster::Cluster, s3};
+use testbed::{TIMEOUT, cluster::Cluster, s3};
 use tokio::process::{Child, Command};
 
 /// A store for backups, with its flags for the program.
@@ -167,7 +167,7 @@ impl Archive {
 
 impl Run {
     pub async fn of(child: Child) -> Self {
-        let output = tokio::time::timeout(PATIENCE, child.wait_with_output()).await;
+        let output = tokio::time::timeout(TIMEOUT, child.wait_with_output()).await;
         let Output { status, stdout, stderr } = output.expect("the program ends").unwrap();
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
         Self { code: status.code(), stdout: text(stdout), stderr: text(stderr) }

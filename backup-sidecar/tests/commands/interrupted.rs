@@ -114,7 +114,7 @@ async fn a_fetch_that_is_interrupted_leaves_no_file() {
 }
 
 #[tokio::test]
-async fn who_interrupts_a_backup_is_told_and_nothing_of_it_is_left() {
+async fn an_interrupted_backup_is_reported_and_nothing_of_it_is_left() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
     fill(&cluster, MEGABYTES).await;

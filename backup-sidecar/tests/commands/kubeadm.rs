@@ -84,8 +84,10 @@ async fn the_command_lines_of_the_ready_cron_job_back_up_and_prune() {
 }
 
 #[tokio::test]
-async fn a_missing_certificate_is_told_from_a_member_that_is_dead() {
-    if !testbed::alone("kubeadm::a_missing_certificate_is_told_from_a_member_that_is_dead").await {
+async fn a_missing_certificate_is_distinguished_from_a_member_that_is_dead() {
+    if !testbed::alone("kubeadm::a_missing_certificate_is_distinguished_from_a_member_that_is_dead")
+        .await
+    {
         return;
     }
     let (mut etcd, archive) = (etcd(Version::V3_6), Archive::in_a_folder());

@@ -2,13 +2,13 @@
 
 use std::os::unix::process::ExitStatusExt;
 
-use testbed::{PATIENCE, until};
+use testbed::{TIMEOUT, until};
 use tokio::time::timeout;
 
 use crate::{followed::Followed, logged::stop};
 
 async fn die_at(log: &Followed, point: &str) {
-    let ended = timeout(PATIENCE, log.command().env(fault::VARIABLE, point).output()).await;
+    let ended = timeout(TIMEOUT, log.command().env(fault::VARIABLE, point).output()).await;
     assert_eq!(ended.expect(point).unwrap().status.signal(), Some(6));
 }
 

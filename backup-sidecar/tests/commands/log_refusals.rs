@@ -1,6 +1,6 @@
 //! What a change log does not have is refused with the nearest revisions, which can be had.
 
-use testbed::{PATIENCE, programs::Version, s3::Server};
+use testbed::{TIMEOUT, programs::Version, s3::Server};
 
 use crate::{
     followed::Followed,
@@ -26,7 +26,7 @@ async fn compact(log: &Followed) -> i64 {
     for value in 0..3 {
         last = log.client.put(b"/plum", &[value]).await.unwrap();
     }
-    log.client.compact(last, PATIENCE).await.unwrap();
+    log.client.compact(last, TIMEOUT).await.unwrap();
     last
 }
 

@@ -52,7 +52,7 @@ async fn any_revision_since_the_first_backup_can_be_fetched(version: Version) {
         }
         archive.take(&cluster, &[]).await;
         if round == 1 {
-            client.compact(last - 5, testbed::PATIENCE).await.unwrap();
+            client.compact(last - 5, testbed::TIMEOUT).await.unwrap();
         }
     }
     let file = archive.scratch("then.db");
@@ -80,7 +80,7 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
     for _ in 0..9 {
         client.put(b"/fig", b"leaf").await.unwrap();
     }
-    client.compact(6, testbed::PATIENCE).await.unwrap();
+    client.compact(6, testbed::TIMEOUT).await.unwrap();
     let id = archive.take(&cluster, &[]).await.id.to_string();
     let file = archive.scratch("then.db");
     let refused = async |words: &[&str]| {

@@ -100,7 +100,7 @@ async fn what_is_changed_after_the_preview_is_left_alone_and_named() {
 }
 
 #[tokio::test]
-async fn another_etcd_is_told_apart() {
+async fn another_etcd_is_distinguished() {
     let cluster = Cluster::start(V, 1).await;
     let archive = Archive::in_a_folder();
     cluster.client(0).await.put(b"/fig", b"sweet").await.unwrap();

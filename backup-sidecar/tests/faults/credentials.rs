@@ -37,7 +37,7 @@ async fn a_bucket_that_was_removed_is_named_with_what_to_do() {
 }
 
 #[tokio::test]
-async fn credentials_that_are_wrong_or_revoked_are_told() {
+async fn credentials_that_are_wrong_or_revoked_are_reported() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
     for (variable, value) in [

@@ -21,7 +21,7 @@ async fn a_member_whose_snapshot_comes_to_no_end_gives_way_to_another() {
 }
 
 #[tokio::test]
-async fn where_there_is_no_other_member_it_is_told_and_the_next_backup_works() {
+async fn where_there_is_no_other_member_it_is_reported_and_the_next_backup_works() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
     fill(&cluster, 2).await;

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use testbed::{PATIENCE, cluster::Cluster, programs::Version, s3::Server, until};
+use testbed::{TIMEOUT, cluster::Cluster, programs::Version, s3::Server, until};
 
 use crate::{
     following::spawn,
@@ -46,7 +46,7 @@ async fn while_the_store_is_away_etcd_does_not_wait_and_then_nothing_is_missing(
     server.kill();
     let away = Instant::now();
     writer.wait(300).await;
-    assert!(away.elapsed() < PATIENCE / 2, "puts waited for the store");
+    assert!(away.elapsed() < TIMEOUT / 2, "puts waited for the store");
     until("three seconds", async || (away.elapsed() > Duration::from_secs(3)).then_some(())).await;
     server.restart().await;
     writer.wait(50).await;

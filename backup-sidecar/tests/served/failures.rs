@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[tokio::test]
-async fn a_store_that_dies_is_told_with_since_and_why_and_backups_go_on_when_it_is_back() {
+async fn a_store_that_dies_is_reported_with_since_and_why_and_backups_go_on_when_it_is_back() {
     let (cluster, mut server) = tokio::join!(Cluster::start(Version::V3_6, 1), s3::Server::start());
     let archive = Archive::on(&server, "plums").await;
     let site = Site::of(&cluster, &archive, 1, 0);

@@ -14,7 +14,7 @@ use axum::http::Method;
 use rustls::ClientConfig;
 use serde_json::json;
 use tempfile::TempDir;
-use testbed::{PATIENCE, cluster::Cluster, member::send_signal, until};
+use testbed::{TIMEOUT, cluster::Cluster, member::send_signal, until};
 use tokio::process::Child;
 
 use crate::{
@@ -155,7 +155,7 @@ impl Site {
             }
             status
         };
-        let Ok(status) = tokio::time::timeout(PATIENCE, wait).await else {
+        let Ok(status) = tokio::time::timeout(TIMEOUT, wait).await else {
             panic!("{what}: not seen; {:?}", self.status().await)
         };
         status
@@ -169,7 +169,7 @@ impl Running {
 
     /// Waits for the end of the process and returns the exit code.
     pub async fn end(mut self) -> Option<i32> {
-        let end = tokio::time::timeout(PATIENCE, self.0.wait()).await;
+        let end = tokio::time::timeout(TIMEOUT, self.0.wait()).await;
         end.expect("the sidecar ends").unwrap().code()
     }
 

@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_of_a_processor_are_told_apart() {
+    fn shares_of_a_processor_are_distinguished() {
         for (text, expected) in
             [("11m", Some(11)), ("0.5", Some(500)), ("2", Some(2000)), ("1.5Ki", Some(1_536_000))]
         {

@@ -18,7 +18,7 @@ use crate::observed::{MemberPod, Members, Membership, Observed, PodRole, PodStat
 use crate::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 use crate::record::{Restore, RestoreCause, RestoreStage};
 use crate::restore::context::RestoreContext;
-use crate::restore::save_survivor::BackupOrder;
+use crate::restore::save_survivor::SurvivorOrder;
 use crate::{authentication, create, return_on_volume, rollout, unusable_backups};
 
 /// Records which backup a new cluster gets.
@@ -76,7 +76,7 @@ pub(crate) fn plan(
     }
     match &restore.stage {
         RestoreStage::Saving { survivor, order } => {
-            let saving = BackupOrder { survivor: *survivor, order: *order };
+            let saving = SurvivorOrder { survivor: *survivor, order: *order };
             save_survivor::plan(desired, observed, restore, saving, now)
         }
         RestoreStage::Restoring { backup, saved } => {

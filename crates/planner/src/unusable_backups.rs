@@ -10,12 +10,12 @@ pub(crate) fn newer_unusable<'a>(
     archive: &'a Archive,
     than: Option<&'a BackupRef>,
 ) -> impl Iterator<Item = &'a UnusableBackup> {
-    let flawed = match archive {
-        Archive::Known { unusable: flawed, .. } => flawed.as_slice(),
+    let unusable = match archive {
+        Archive::Known { unusable, .. } => unusable.as_slice(),
         Archive::NoPolicy | Archive::Unknown(_) => &[],
     };
     let is_newer = move |one: &&UnusableBackup| than.is_none_or(|than| one.age() > than.age());
-    flawed.iter().filter(is_newer)
+    unusable.iter().filter(is_newer)
 }
 
 /// The unusable backups that are skipped when this one is restored.

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_that_lose_data_when_they_are_defragmented_are_told_apart() {
+    fn versions_that_lose_data_when_they_are_defragmented_are_distinguished() {
         for (text, fix) in [
             ("3.5.11", Some("3.5.23")),
             ("3.5.22", Some("3.5.23")),

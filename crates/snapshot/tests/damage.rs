@@ -60,7 +60,7 @@ fn refused(bytes: Vec<u8>) -> Error {
 }
 
 #[test]
-fn any_changed_byte_is_told_by_the_digest_at_least() {
+fn any_changed_byte_is_found_by_the_digest_at_least() {
     let good = good();
     for at in (0..good.len()).step_by(997).chain(good.len() - 32..good.len()) {
         let mut bytes = good.clone();

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_taken_is_told_and_not_taken_for_missing_ipv6() {
+    fn a_port_that_is_taken_is_reported_and_not_taken_for_missing_ipv6() {
         // EADDRINUSE and EACCES.
         let kinds = [98, 13].map(|number| refusing(number).unwrap_err().kind());
         assert_eq!(kinds, [ErrorKind::AddrInUse, ErrorKind::PermissionDenied]);

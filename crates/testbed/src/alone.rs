@@ -4,7 +4,7 @@ use std::{env, process::Output};
 
 use tokio::{process::Command, time::timeout};
 
-use crate::PATIENCE;
+use crate::TIMEOUT;
 
 /// This variable is set in the child.
 const CHILD: &str = "TESTBED_ALONE";
@@ -28,7 +28,7 @@ pub async fn alone(test: &str) -> bool {
     command.args(["--map-root-user", "--net", "--mount", "sh", "-c", SCRIPT]);
     command.arg(env::current_exe().unwrap()).args(["--exact", test, "--nocapture"]);
     command.env(CHILD, "yes").kill_on_drop(true);
-    let output = timeout(PATIENCE * 3, command.output()).await.expect("the child ends").unwrap();
+    let output = timeout(TIMEOUT * 3, command.output()).await.expect("the child ends").unwrap();
     let Output { status, stdout, stderr } = output;
     let said = [stdout, stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
     assert!(status.success() && said.contains("1 passed"), "{status}: {said}");

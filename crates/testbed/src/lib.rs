@@ -30,16 +30,16 @@ pub use alone::alone;
 pub use endless::endless;
 
 /// The timeout of tests, long enough for a loaded machine.
-pub const PATIENCE: Duration = Duration::from_mins(1);
+pub const TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Calls `ask` every 50 ms until it returns a value; panics with `what` after [`PATIENCE`].
+/// Calls `ask` every 50 ms until it returns a value; panics with `what` after [`TIMEOUT`].
 pub async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
         if let Some(answer) = ask().await {
             return answer;
         }
-        assert!(start.elapsed() < PATIENCE, "{what}: not seen within {PATIENCE:?}");
+        assert!(start.elapsed() < TIMEOUT, "{what}: not seen within {TIMEOUT:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

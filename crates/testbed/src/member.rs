@@ -9,7 +9,7 @@ use std::{
     time::Instant,
 };
 
-use crate::{PATIENCE, programs::Version};
+use crate::{TIMEOUT, programs::Version};
 
 static MEMBERS: AtomicU8 = AtomicU8::new(1);
 
@@ -119,7 +119,7 @@ pub fn send_signal(id: u32, name: &str) {
     assert!(sent.success(), "no process {id} to send SIG{name} to");
     let begun = Instant::now();
     while name == "STOP" && !is_stopped(id) {
-        assert!(begun.elapsed() < PATIENCE, "process {id} does not stop");
+        assert!(begun.elapsed() < TIMEOUT, "process {id} does not stop");
         std::thread::yield_now();
     }
 }

@@ -68,7 +68,7 @@ pub async fn follow_spec(
                 }
                 // A member that does not answer now is asked again.
                 Err(Error::Etcd { source, .. }) if is_on_already && !is_refusal(&source) => None,
-                Err(error) => Some(problem(reason::AUTH_REQUIRED, error.sentence())),
+                Err(error) => Some(problem(reason::AUTH_REQUIRED, error.message())),
             };
         }
     };

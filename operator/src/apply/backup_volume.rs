@@ -7,65 +7,21 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
-
 use api::quantity::bytes;
 use api::{annotations, labels, objects};
-use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, ResourceExt};
-use serde_json::json;
 
-use crate::clock;
+use crate::apply::volume_sizes::request_size;
 use crate::error::Error;
 use crate::k8s::objects::Objects;
+use crate::observe::refused_sizes::RefusedSizes;
 use crate::resources::sidecar::volume;
 use crate::spec::ValidatedCluster;
 use crate::spec::backup::BackupVolume;
 
 const KIND: &str = "PersistentVolumeClaim";
-/// After this time the operator tries again: the storage class may let volumes grow by then.
-const BELIEVED: SignedDuration = SignedDuration::from_mins(5);
-
-/// Sizes that Kubernetes refused, by the cluster's UID. After a restart of the operator they are
-/// requested again.
-#[derive(Default)]
-pub struct RefusedSizes(Mutex<HashMap<String, Refusal>>);
-
-#[derive(Clone)]
-struct Refusal {
-    at: Timestamp,
-    mebibytes: i64,
-    sentence: String,
-}
-
-impl RefusedSizes {
-    /// Why a cluster's volume does not have the size that the policy asks for, if Kubernetes
-    /// refused that.
-    pub fn sentence(&self, uid: &str, volume: &BackupVolume) -> Option<String> {
-        self.of(uid, volume).map(|refusal| refusal.sentence)
-    }
-
-    /// Forgets all clusters but these.
-    pub fn keep(&self, is_there: impl Fn(&str) -> bool) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|uid, _| is_there(uid));
-    }
-
-    fn of(&self, uid: &str, volume: &BackupVolume) -> Option<Refusal> {
-        let refusals = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        refusals.get(uid).filter(|refusal| refusal.mebibytes == volume.mebibytes).cloned()
-    }
-
-    fn note(&self, uid: &str, refusal: Option<Refusal>) {
-        let mut refusals = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match refusal {
-            Some(refusal) => refusals.insert(uid.to_owned(), refusal),
-            None => refusals.remove(uid),
-        };
-    }
-}
 
 /// The `PersistentVolumeClaim` of one cluster's backup volume.
 pub struct BackupClaim<'a> {
@@ -87,7 +43,7 @@ impl<'a> BackupClaim<'a> {
         &self,
         cache: &Store<PersistentVolumeClaim>,
         volume: &BackupVolume,
-        refusals: &RefusedSizes,
+        refusals: &mut RefusedSizes,
     ) -> Result<(), Error> {
         let name = self.name.clone();
         let key = ObjectRef::new(&name).within(&self.cluster.name.namespace);
@@ -104,7 +60,10 @@ impl<'a> BackupClaim<'a> {
             Some(there) if there.metadata.deletion_timestamp.is_some() => {
                 Err(Error::BackupsGoing { claim: name, volume: volume_name(&there) })
             }
-            Some(there) => self.grow(&there, volume, refusals).await,
+            Some(there) if can_grow(&there, volume) => {
+                request_size(&self.claims, &there, &size(volume), refusals).await
+            }
+            Some(_) => Ok(()),
         }
     }
 
@@ -129,50 +88,24 @@ impl<'a> BackupClaim<'a> {
         let wanted = volume::claim(self.cluster, volume);
         self.claims.create(&wanted, "creating the backup volume's claim").await.map(drop)
     }
+}
 
-    /// Requests a larger size, if the policy asks for more than is requested.
-    async fn grow(
-        &self,
-        there: &PersistentVolumeClaim,
-        volume: &BackupVolume,
-        refusals: &RefusedSizes,
-    ) -> Result<(), Error> {
-        let (now, uid) = (clock::now(), &self.cluster.uid);
-        let known = refusals.of(uid, volume);
-        if !can_grow(there, volume) || known.is_some_and(|it| now.duration_since(it.at) < BELIEVED)
-        {
-            return Ok(());
-        }
-        let refusal = match self.request(there, volume).await {
-            Ok(()) => None,
-            Err(error) => Some(refused(&error).ok_or(error)?),
-        };
-        let sentence = |why| {
-            format!(
-                "the backup volume stays at {}, since Kubernetes refuses to make it {}Mi: {why}",
-                requested(there).unwrap_or("its size"),
-                volume.mebibytes
-            )
-        };
-        let refusal = refusal.map(|why| Refusal {
-            at: now,
-            mebibytes: volume.mebibytes,
-            sentence: sentence(why),
-        });
-        refusals.note(uid, refusal);
-        Ok(())
-    }
+/// Why the volume does not have the size that the policy asks for, if Kubernetes refused that size.
+pub fn refused_size(
+    claim: &PersistentVolumeClaim,
+    volume: &BackupVolume,
+    refusals: &RefusedSizes,
+) -> Option<String> {
+    let wanted = size(volume);
+    let why = refusals.why(claim, &wanted).filter(|_| can_grow(claim, volume))?;
+    let has = requested(claim)?;
+    Some(format!(
+        "the backup volume stays at {has}, since Kubernetes refuses to make it {wanted}: {why}"
+    ))
+}
 
-    async fn request(
-        &self,
-        there: &PersistentVolumeClaim,
-        volume: &BackupVolume,
-    ) -> Result<(), Error> {
-        let storage = format!("{}Mi", volume.mebibytes);
-        let change = json!({"spec": {"resources": {"requests": {"storage": storage}}}});
-        let what = "growing the backup volume's claim";
-        self.claims.patch_unchanged(there, change, what).await.map(drop)
-    }
+fn size(volume: &BackupVolume) -> String {
+    format!("{}Mi", volume.mebibytes)
 }
 
 /// Whether a `PersistentVolumeClaim` is for the backups of a cluster of this name, whatever the
@@ -230,15 +163,4 @@ fn can_grow(claim: &PersistentVolumeClaim, volume: &BackupVolume) -> bool {
 fn requested(claim: &PersistentVolumeClaim) -> Option<&str> {
     let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
     requests.get("storage").map(|quantity| quantity.0.as_str())
-}
-
-/// The message of Kubernetes, if it refuses the request and a retry would not help.
-fn refused(error: &Error) -> Option<String> {
-    let Error::Kubernetes { source, .. } = error else { return None };
-    match source.as_ref() {
-        kube::Error::Api(status) if matches!(status.code, 403 | 422) => {
-            Some(status.message.clone())
-        }
-        _ => None,
-    }
 }

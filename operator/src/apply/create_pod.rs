@@ -72,7 +72,7 @@ mod tests {
         let pod = serde_json::from_value(pod).unwrap();
         let created = create(&Objects::new(&client, "shop"), &pod, MEMBER, false).await;
         let there = table.get(&format!("{PODS}/kv-0000"));
-        created.map(|()| there.unwrap()).map_err(|error| error.sentence())
+        created.map(|()| there.unwrap()).map_err(|error| error.message())
     }
 
     #[tokio::test]

@@ -24,7 +24,7 @@ use crate::k8s::owner::NO_VERSION;
 use crate::k8s::owner::{expect_version, is_orphan, is_owned};
 use crate::k8s::watches::Caches;
 use crate::observe::state::{ClusterState, without_service_labels};
-use crate::resources::owner::is_leaving;
+use crate::resources::owner::is_garbage;
 use crate::resources::{disruption_budget, services};
 use crate::spec::ValidatedCluster;
 
@@ -59,7 +59,7 @@ pub async fn add_service_labels(
     for pod in without_service_labels(cluster, pods) {
         let change = json!({"metadata": {"labels": {labels::COMPONENT: MEMBER}}});
         fault::point("before-admit");
-        Objects::<Pod>::beside(client, pod.as_ref())
+        Objects::<Pod>::in_namespace_of(client, pod.as_ref())
             .patch(pod.as_ref(), change, "leading clients to the restored member")
             .await?;
         fault::point("after-admit");
@@ -81,7 +81,7 @@ pub async fn apply_one<K: Namespaced + Serialize + 'static>(
     let cached = cache.get(&ObjectRef::from_obj(&wanted));
     if let Some(there) = &cached {
         let meta = there.meta();
-        if !is_owned(meta, &cluster.uid) && !is_leaving(meta, cluster) && !is_left(meta) {
+        if !is_owned(meta, &cluster.uid) && !is_garbage(meta, cluster) && !is_left(meta) {
             return Err(clash());
         }
         if is_owned(there.meta(), &cluster.uid) && is_applied(&wanted, there.as_ref()) {
@@ -95,7 +95,7 @@ pub async fn apply_one<K: Namespaced + Serialize + 'static>(
     let others = there.as_ref().filter(|it| !is_owned(it.meta(), &cluster.uid));
     if let Some(meta) = others.map(Resource::meta).filter(|it| !is_left(it)) {
         let left = "waiting for the deletion of an earlier cluster's object";
-        return Err(if is_leaving(meta, cluster) {
+        return Err(if is_garbage(meta, cluster) {
             Error::Conflict { what: left }
         } else {
             clash()

@@ -174,7 +174,9 @@ impl RestoreServer<'_> {
     async fn delete_earlier_pod(&self, pod: &Pod) -> Result<(), Error> {
         let at_once = DeleteOptions { if_unchanged: false, grace: Some(0) };
         let what = "deleting the restore server of an earlier release";
-        Objects::<Pod>::beside(self.backups.client, pod).delete_with(pod, at_once, what).await
+        Objects::<Pod>::in_namespace_of(self.backups.client, pod)
+            .delete_with(pod, at_once, what)
+            .await
     }
 
     /// Why the restore server does not answer. `error` is what the call said.
@@ -209,7 +211,7 @@ impl RestoreServer<'_> {
         let cluster = self.backups.cluster;
         let selector = labels::reader_selector(&cluster.name.name, &cluster.uid);
         self.backups.caches.pods.state_filter(|pod| {
-            pod.namespace().as_ref() == Some(&cluster.name.namespace)
+            pod.metadata.namespace.as_ref() == Some(&cluster.name.namespace)
                 && selector.iter().all(|(key, value)| pod.labels().get(key) == Some(value))
                 && !has_ended(pod)
         })

@@ -118,6 +118,16 @@ async fn resize(
     let Some(wanted) = size(storage).and_then(|wanted| target(there, wanted)) else {
         return Ok(());
     };
+    request_size(claims, there, wanted, refusals).await
+}
+
+/// Requests this size, unless Kubernetes refused it a short time ago. A refusal is noted, and is no error.
+pub async fn request_size(
+    claims: &Objects<PersistentVolumeClaim>,
+    there: &PersistentVolumeClaim,
+    wanted: &str,
+    refusals: &mut RefusedSizes,
+) -> Result<(), Error> {
     if refusals.is_recent(there, wanted, clock::now()) {
         return Ok(());
     }

@@ -41,7 +41,7 @@ pub struct Certificates {
     pub connections: Option<EtcdConnections>,
     /// The same for members that an adopted etcd cluster had before. Their logins are kept apart, since the
     /// connections to pods that are gone are closed.
-    pub beside: Option<EtcdConnections>,
+    pub old_members: Option<EtcdConnections>,
     /// What is wrong with certificates and credentials.
     pub problems: Vec<CertificateProblem>,
     /// A sentence for the user, for example that a certificate ends soon.
@@ -63,7 +63,7 @@ impl Certificates {
     /// Without `spec.TLS` and `spec.auth`.
     fn plain() -> Self {
         let connections = || Some(EtcdConnections::default());
-        Self { connections: connections(), beside: connections(), ..Self::default() }
+        Self { connections: connections(), old_members: connections(), ..Self::default() }
     }
 }
 
@@ -162,7 +162,7 @@ impl LastRead {
             return Arc::clone(&self.certificates);
         }
         let since = self.at.strftime("%Y-%m-%d at %H:%M UTC");
-        let notice = format!("no certificate is renewed since {since}: {}", error.sentence());
+        let notice = format!("no certificate is renewed since {since}: {}", error.message());
         Arc::new(Certificates { notice: Some(notice), ..Certificates::clone(&self.certificates) })
     }
 }
@@ -199,10 +199,14 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
         }
         _ => previous,
     };
-    let beside = last.and_then(|last| last.certificates.beside.clone());
+    let old_members = last.and_then(|last| last.certificates.old_members.clone());
     let is_kept =
-        beside.is_some() && last.is_some_and(|last| last.own == *own && last.user == *user);
-    let beside = if is_kept { beside } else { connections.as_ref().map(EtcdConnections::beside) };
+        old_members.is_some() && last.is_some_and(|last| last.own == *own && last.user == *user);
+    let old_members = if is_kept {
+        old_members
+    } else {
+        connections.as_ref().map(EtcdConnections::for_other_members)
+    };
     let tls = match last {
         Some(last) if concerns_members => last.certificates.tls.clone(),
         _ => tls.clone(),
@@ -211,7 +215,16 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
         (problems.clone(), notice.clone(), next_authorities.clone());
     let users = loaded.users.clone();
     let is_root = own.as_ref().is_some_and(check::is_of_root);
-    Certificates { tls, connections, beside, problems, notice, next_authorities, users, is_root }
+    Certificates {
+        tls,
+        connections,
+        old_members,
+        problems,
+        notice,
+        next_authorities,
+        users,
+        is_root,
+    }
 }
 
 /// What is remembered of all clusters, by UID.
@@ -252,7 +265,7 @@ impl CertificateCache {
     }
 
     /// Forgets all clusters but these.
-    pub fn keep(&self, is_there: impl Fn(&str) -> bool) {
+    pub fn retain(&self, is_there: impl Fn(&str) -> bool) {
         self.all().retain(|uid, _| is_there(uid));
     }
 

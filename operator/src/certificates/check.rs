@@ -23,7 +23,7 @@ pub enum CertificateUse<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedCertificate {
     /// What is wrong, and what the user has to do.
-    pub sentence: String,
+    pub message: String,
     /// Only the names are wrong, so that other names may be covered.
     pub is_name: bool,
 }
@@ -157,9 +157,9 @@ fn explained(
 }
 
 fn refused(content: &SecretContent, why: &str, is_name: bool) -> RefusedCertificate {
-    let sentence = format!(
+    let message = format!(
         "the certificate {} in Secret {} cannot be used: {why}; put one that can into the same Secret",
         content.keys.certificate, content.secret
     );
-    RefusedCertificate { sentence, is_name }
+    RefusedCertificate { message, is_name }
 }

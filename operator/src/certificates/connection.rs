@@ -97,7 +97,7 @@ impl<'a> ConnectionSecret<'a> {
 }
 
 fn problem(error: &Error) -> CertificateProblem {
-    let why = format!("applications have no Secret to connect with: {}", error.sentence());
+    let why = format!("applications have no Secret to connect with: {}", error.message());
     CertificateProblem::connection(why)
 }
 
@@ -197,10 +197,10 @@ mod tests {
         server.refuse(&format!("PATCH {PATH}"), StatusCode::FORBIDDEN, "exceeded quota: secrets");
         let (user, problem) = ensure(&server, "ca", true).await;
         let problem = problem.unwrap();
-        assert!(problem.sentence.contains("exceeded quota") && !problem.concerns_members);
+        assert!(problem.message.contains("exceeded quota") && !problem.concerns_members);
         assert_eq!(user, None, "nobody could read this password");
         server.put(PATH, json!({"metadata": {"name": "orders-connection", "uid": "s"}}));
         let (_, problem) = ensure(&server, "ca", false).await;
-        assert!(problem.unwrap().sentence.contains("does not belong to this cluster"));
+        assert!(problem.unwrap().message.contains("does not belong to this cluster"));
     }
 }

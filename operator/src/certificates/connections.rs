@@ -43,12 +43,12 @@ impl EtcdConnections {
 
     /// The same certificate and user for other members.
     #[must_use]
-    pub fn beside(&self) -> Self {
+    pub fn for_other_members(&self) -> Self {
         Self::new(self.reach.clone(), self.tls.clone(), self.user.clone())
     }
 
     /// Closes the connections to all addresses but these. Another pod may have an old address by now.
-    pub fn keep(&self, is_there: impl Fn(&str) -> bool) {
+    pub fn retain(&self, is_there: impl Fn(&str) -> bool) {
         self.sessions().retain(|address, _| is_there(address));
     }
 

@@ -155,7 +155,7 @@ impl CertificateIssuer<'_> {
         let of_clients = match self.certificates(&client_tls, &authority, &user, now).await {
             // Members start without it.
             Err(error) if matches!(error, Error::Clash { .. }) || is_refused(&error) => {
-                Err(error.sentence())
+                Err(error.message())
             }
             issued => Ok(issued?),
         };

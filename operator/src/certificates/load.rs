@@ -175,7 +175,7 @@ impl SecretLoader<'_> {
                 Ok(LoadedSecrets { tls, own, for_clients, notice, next_authorities, ..none })
             }
             Err(error) if is_lasting(&error) => {
-                let problem = CertificateProblem::missing(error.sentence());
+                let problem = CertificateProblem::missing(error.message());
                 let can_start = issuer.has_member_certificates(now).await;
                 let problems = vec![if can_start { problem.of_operator() } else { problem }];
                 let own = issuer.read().await.ok().flatten();

@@ -10,38 +10,38 @@ pub struct CertificateProblem {
     /// Reason of the condition.
     pub reason: &'static str,
     /// One sentence.
-    pub sentence: String,
+    pub message: String,
     /// A member that starts now would fail, or the other members would refuse it.
     pub concerns_members: bool,
 }
 
 impl CertificateProblem {
     /// A Secret or a key of it is missing.
-    pub fn missing(sentence: String) -> Self {
-        Self::new(condition::TLS_READY, reason::CERTIFICATE_MISSING, sentence)
+    pub fn missing(message: String) -> Self {
+        Self::new(condition::TLS_READY, reason::CERTIFICATE_MISSING, message)
     }
 
     /// A certificate cannot be used.
-    pub fn unusable(sentence: String) -> Self {
-        Self::new(condition::TLS_READY, reason::CERTIFICATE_UNUSABLE, sentence)
+    pub fn unusable(message: String) -> Self {
+        Self::new(condition::TLS_READY, reason::CERTIFICATE_UNUSABLE, message)
     }
 
     /// `spec.auth.rootSecret` cannot be used.
-    pub fn user(sentence: String) -> Self {
-        Self::new(condition::AUTH_READY, reason::SECRET_UNUSABLE, sentence).of_operator()
+    pub fn user(message: String) -> Self {
+        Self::new(condition::AUTH_READY, reason::SECRET_UNUSABLE, message).of_operator()
     }
 
     /// The Secret for applications cannot be written.
-    pub fn connection(sentence: String) -> Self {
-        Self::new(condition::DEGRADED, reason::SECRET_UNUSABLE, sentence).of_operator()
+    pub fn connection(message: String) -> Self {
+        Self::new(condition::DEGRADED, reason::SECRET_UNUSABLE, message).of_operator()
     }
 
     /// Both problems in one sentence, so that the user can correct them together.
     pub fn both(first: Option<Self>, second: Self) -> Self {
         match first {
             Some(first) => {
-                let sentence = format!("{}; {}", first.sentence, second.sentence);
-                Self { sentence, ..first }
+                let message = format!("{}; {}", first.message, second.message);
+                Self { message, ..first }
             }
             None => second,
         }
@@ -53,7 +53,7 @@ impl CertificateProblem {
         Self { concerns_members: false, ..self }
     }
 
-    fn new(condition: &'static str, reason: &'static str, sentence: String) -> Self {
-        Self { condition, reason, sentence, concerns_members: true }
+    fn new(condition: &'static str, reason: &'static str, message: String) -> Self {
+        Self { condition, reason, message, concerns_members: true }
     }
 }

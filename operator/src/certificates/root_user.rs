@@ -37,7 +37,7 @@ impl RootSecret<'_> {
         };
         let secret = match secret {
             Err(error) if is_refused(&error) => {
-                return Ok(Err(CertificateProblem::user(error.sentence())));
+                return Ok(Err(CertificateProblem::user(error.message())));
             }
             secret => secret?,
         };
@@ -116,7 +116,7 @@ mod tests {
         let (client, _serving) = server.serve();
         let cluster = cluster();
         let store = SecretStore::new(&client, &cluster);
-        secret.read(&store, &cluster).await.unwrap().map_err(|problem| problem.sentence)
+        secret.read(&store, &cluster).await.unwrap().map_err(|problem| problem.message)
     }
 
     #[tokio::test]

@@ -15,7 +15,7 @@ use crate::k8s::delete::remove;
 use crate::k8s::objects::Objects;
 use crate::k8s::owner::{expect_version, is_orphan, is_owned};
 use crate::resources;
-use crate::resources::owner::{is_leaving, owned_by};
+use crate::resources::owner::{is_garbage, owned_by};
 use crate::spec::ValidatedCluster;
 use crate::spec::store_access::Data;
 use crate::spec::tls::{CertificateRole, SecretKeys};
@@ -119,7 +119,7 @@ impl<'a> SecretStore<'a> {
             }
             let change = json!({"metadata": owned_by(cluster)});
             self.objects().patch_unchanged(&there, change, "taking a Secret over").await.map(Some)
-        } else if is_leaving(meta, cluster) {
+        } else if is_garbage(meta, cluster) {
             Err(Error::Conflict {
                 what: "waiting until the Secret of an earlier cluster is deleted",
             })

@@ -48,7 +48,7 @@ async fn find(
     namespace: &str,
 ) -> Result<Result<SecretContent, String>, Error> {
     Ok(match store.get(name).await {
-        Err(error) if is_refused(&error) => Err(error.sentence()),
+        Err(error) if is_refused(&error) => Err(error.message()),
         secret => match secret? {
             Some(secret) => SecretContent::find(name, &secret, role),
             None => Err(format!(

@@ -58,7 +58,7 @@ impl CertificateCheck<'_> {
         if let Ok(Some(reach)) = &servers {
             tls.clients.clone_from(reach);
         }
-        let unusable = |refused: RefusedCertificate| CertificateProblem::unusable(refused.sentence);
+        let unusable = |refused: RefusedCertificate| CertificateProblem::unusable(refused.message);
         let of_members = missing.or_else(|| peers.and(servers).err().map(unusable));
         let of_operator = || {
             let checked = self.operators(server.as_ref()?, own.as_ref()?);
@@ -137,7 +137,7 @@ impl CertificateCheck<'_> {
         if all.is_empty() {
             return Ok(());
         }
-        let sentence = format!(
+        let message = format!(
             "{} refuse the certificate {} in Secret {}: they started before {} of Secret {} held its authority, and \
              etcd reads authorities only when it starts. Put the previous certificate back, delete these pods one at a \
              time, each after the one before is replaced, and then renew the certificate. If the previous certificate \
@@ -148,7 +148,7 @@ impl CertificateCheck<'_> {
             by.keys.authorities,
             by.secret,
         );
-        Err(RefusedCertificate { sentence, is_name: false })
+        Err(RefusedCertificate { message, is_name: false })
     }
 
     /// The first form of the members' names that the certificate covers.
@@ -166,11 +166,11 @@ impl CertificateCheck<'_> {
             }
         }
         let all = certificate_names::of_members(&self.cluster.name, self.domain).join(" or ");
-        let sentence = format!(
+        let message = format!(
             "the certificate {} in Secret {} does not cover the members' names: make it for {all}",
             shown.keys.certificate, shown.secret
         );
-        Err(RefusedCertificate { sentence, is_name: true })
+        Err(RefusedCertificate { message, is_name: true })
     }
 
     fn covers(
@@ -235,11 +235,11 @@ fn settings(
 
 /// The members' certificate is right, and the operator does not trust its authority.
 fn distrust(own: &SecretContent, server: &SecretContent) -> CertificateProblem {
-    let sentence = format!(
+    let message = format!(
         "the operator does not trust the members' certificate in Secret {}: {} of Secret {} lacks its authority, add it",
         server.secret, own.keys.authorities, own.secret
     );
-    CertificateProblem::unusable(sentence).of_operator()
+    CertificateProblem::unusable(message).of_operator()
 }
 
 /// The certificate would be right if all members were new.
@@ -249,12 +249,12 @@ fn lacks_old_names(
     reach: &UrlScheme,
 ) -> RefusedCertificate {
     let domain = reach.domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
-    let sentence = format!(
+    let message = format!(
         "the certificate {} in Secret {} does not cover the names by which the members that run know each \
          other: make it for *.{}.{}.svc{domain} as well",
         peer.keys.certificate, peer.secret, cluster.name, cluster.namespace
     );
-    RefusedCertificate { sentence, is_name: true }
+    RefusedCertificate { message, is_name: true }
 }
 
 /// The user's certificates, once they are checked.

@@ -34,7 +34,7 @@ const CAUGHT_UP: Duration = Duration::from_millis(200);
 pub async fn reconcile(guarded: Arc<GuardedCluster>, ctx: Arc<Context>) -> Result<Action, Error> {
     let started = Instant::now();
     if let Err(invalid) = &guarded.0
-        && !finalizer::is_leaving(&guarded)
+        && !finalizer::holds_deletion(&guarded)
     {
         tracing::warn!(cluster = guarded.name_any(), error = %invalid.error, "malformed Cluster");
         return Ok(Action::await_change());
@@ -57,10 +57,10 @@ async fn managed(
     if is_left_to_another(guarded, ctx).await? {
         let namespace = guarded.namespace().unwrap_or_default();
         ctx.metrics.forget(&namespace, &guarded.name_any());
-        let is_in_doubt = ctx.other_operators.is_in_doubt(&namespace);
-        let requeue = if is_in_doubt { Requeue::Soon } else { Requeue::AtRest };
+        let is_unconfirmed = ctx.other_operators.is_unconfirmed(&namespace);
+        let requeue = if is_unconfirmed { Requeue::Soon } else { Requeue::AtRest };
         Ok(Action::requeue(memory.requeue.next(requeue, false)))
-    } else if finalizer::is_leaving(guarded) {
+    } else if finalizer::holds_deletion(guarded) {
         Box::pin(deletion::reconcile(guarded, ctx, &memory.history)).await
     } else {
         Box::pin(one_step(&ObjectRef::from_obj(guarded), ctx, memory)).await
@@ -71,7 +71,7 @@ async fn managed(
 async fn is_left_to_another(cluster: &GuardedCluster, ctx: &Context) -> Result<bool, Error> {
     let namespace = cluster.namespace().unwrap_or_default();
     let holder = ctx.other_operators.cached_holder(&ctx.client, &namespace).await?;
-    if ctx.other_operators.is_in_doubt(&namespace) {
+    if ctx.other_operators.is_unconfirmed(&namespace) {
         return Ok(holder.is_some());
     }
     let event = ctx.other_operators.event(&cluster.uid().unwrap_or_default(), holder.as_deref());
@@ -103,7 +103,7 @@ async fn one_step(
     ctx.waiting.decide(&decided.current, &stay);
 
     // First what surrounds the members, then at most one step on a member.
-    let (decided, backups) = Box::pin(backups(decided, ctx)).await;
+    let (decided, backups) = Box::pin(backups(decided, ctx, history)).await;
     let surroundings = apply_surroundings(&decided, ctx, history).await;
     let (decided, attempt) = match surroundings {
         // A cluster that may hold data is repaired, whatever is wrong with the objects around it.
@@ -172,13 +172,18 @@ async fn pull_image(decided: &Decision, ctx: &Context, history: &mut History) ->
 }
 
 /// Applies the backups once the cluster has served. A failure there does not end the reconcile.
-async fn backups(decided: Decision, ctx: &Context) -> (Decision, BackupState) {
+async fn backups(
+    decided: Decision,
+    ctx: &Context,
+    history: &mut History,
+) -> (Decision, BackupState) {
     let Decision { current, cluster, .. } = &decided;
     let backup_context = backup_context(cluster, ctx);
     let may_change = current.observed.has_served() && !cluster.desired.paused;
     // A sidecar with certificates that cannot be used would reach no member.
     let may_change = may_change && current.certificates.problem().is_none();
-    let (backups, object) = Box::pin(backup_context.apply(&current.cluster, may_change)).await;
+    let applying = backup_context.apply(&current.cluster, may_change, &mut history.refused_sizes);
+    let (backups, object) = Box::pin(applying).await;
     (decided.with_object(object), backups)
 }
 
@@ -291,7 +296,7 @@ fn log(
             tracing::debug!(namespace, name, ?step, wait, "{why}");
         }
         Err(error) => {
-            tracing::warn!(namespace, name, ?step, error = error.sentence(), "failed: {why}");
+            tracing::warn!(namespace, name, ?step, error = error.message(), "failed: {why}");
         }
     }
 }
@@ -305,14 +310,14 @@ pub fn on_error(cluster: Arc<GuardedCluster>, error: &Error, ctx: Arc<Context>) 
         tracing::debug!(
             namespace = key.namespace,
             name = key.name,
-            error = error.sentence(),
+            error = error.message(),
             "reconciling again"
         );
     } else {
         tracing::warn!(
             namespace = key.namespace,
             name = key.name,
-            error = error.sentence(),
+            error = error.message(),
             "reconcile failed"
         );
     }

@@ -64,19 +64,19 @@ pub async fn count_clusters(ctx: &Context) -> Infallible {
 }
 
 /// Forgets the clusters that are gone, and counts the others.
-pub fn forget_deleted(ctx: &Context) {
+fn forget_deleted(ctx: &Context) {
     let clusters = ctx.caches.clusters.state();
     let uids: HashSet<String> = clusters.iter().filter_map(|cluster| cluster.uid()).collect();
-    ctx.backup.keep(|uid| uids.contains(uid));
+    ctx.backup.retain(|uid| uids.contains(uid));
     // The operator still connects to members of deleted clusters, to let them end.
     let pods = ctx.caches.pods.state();
     let running: HashSet<&str> = pods
         .iter()
         .filter_map(|pod| pod.labels().get(labels::CLUSTER_UID).map(String::as_str))
         .collect();
-    ctx.certificates.keep(|uid| uids.contains(uid) || running.contains(uid));
-    ctx.memories.keep(|uid| uids.contains(uid));
-    ctx.other_operators.keep(|uid| uids.contains(uid));
+    ctx.certificates.retain(|uid| uids.contains(uid) || running.contains(uid));
+    ctx.memories.retain(|uid| uids.contains(uid));
+    ctx.other_operators.retain(|uid| uids.contains(uid));
     let there = clusters.iter().map(|cluster| {
         let phase = cluster.0.as_ref().ok().and_then(|cluster| cluster.status.as_ref()?.phase);
         let namespace = cluster.namespace().unwrap_or_default();

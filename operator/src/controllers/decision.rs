@@ -93,8 +93,9 @@ pub async fn decide(
     let running = Box::pin(adoption::find(client, &current, &cluster, caches)).await;
     let observed = Observed { running, ..current.observed };
     let current = ClusterState { observed, ..current };
+    let backups = backup_context(&cluster, ctx);
     let (source, chosen) =
-        Box::pin(restore_source::find(&current, &backup_context(&cluster, ctx))).await;
+        Box::pin(restore_source::find(&current, &backups, &mut history.pinned_backup)).await;
     let observed = Observed { source, ..current.observed };
     let current = ClusterState { observed, chosen, ..current };
     let plan = plan(&cluster, &current, now());
@@ -142,7 +143,7 @@ fn certificate_problems(certificates: &Certificates) -> impl Iterator<Item = Spe
     certificates.problems.iter().map(|problem| SpecProblem {
         condition: problem.condition,
         reason: problem.reason,
-        message: problem.sentence.clone(),
+        message: problem.message.clone(),
         blocks: problem.condition == TLS_READY,
     })
 }

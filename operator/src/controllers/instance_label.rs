@@ -58,7 +58,7 @@ impl Unlabelling<'_> {
                 Err(error) if is_not_found(&error) => {}
                 Err(error) => {
                     let (namespace, name) = (object.namespace(), object.name_any());
-                    let (kind, error) = (K::kind(&()), error.sentence());
+                    let (kind, error) = (K::kind(&()), error.message());
                     tracing::warn!(%kind, namespace, name, error, "cannot remove the label {INSTANCE}");
                 }
             }

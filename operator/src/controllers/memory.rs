@@ -1,4 +1,7 @@
 //! What the operator remembers of each cluster between reconciles. A restart loses all of it.
+//!
+//! A reconcile locks this memory from its start to its end. So two caches stay in the context, since other tasks read them
+//! meanwhile: certificates, for the messages to pods that wait, and the sidecars' clients and reports, for Backups.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex as StdMutex, PoisonError};
@@ -29,7 +32,7 @@ impl Memories {
     }
 
     /// Forgets all clusters but these.
-    pub fn keep(&self, is_there: impl Fn(&str) -> bool) {
+    pub fn retain(&self, is_there: impl Fn(&str) -> bool) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|uid, _| is_there(uid));
     }
@@ -45,7 +48,7 @@ mod tests {
         for uid in ["gone", "there"] {
             memories.of(uid).lock().await.requeue.unchanged = 7;
         }
-        memories.keep(|uid| uid == "there");
+        memories.retain(|uid| uid == "there");
         assert_eq!(memories.of("there").lock().await.requeue.unchanged, 7);
         assert_eq!(memories.of("gone").lock().await.requeue.unchanged, 0);
     }

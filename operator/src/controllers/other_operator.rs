@@ -76,7 +76,7 @@ impl NamespaceOperator {
     }
 
     /// Whether the operator may have ended, which will show soon.
-    fn is_in_doubt(&self) -> bool {
+    fn is_unconfirmed(&self) -> bool {
         self.missed.is_some() || self.holder.is_some() && !self.was_alive
     }
 }
@@ -135,12 +135,12 @@ impl OtherOperators {
 
     /// Whether the operator of this namespace may have ended, so that its clusters are reconciled
     /// again soon.
-    pub fn is_in_doubt(&self, namespace: &str) -> bool {
-        lock(&self.seen).get(namespace).is_some_and(NamespaceOperator::is_in_doubt)
+    pub fn is_unconfirmed(&self, namespace: &str) -> bool {
+        lock(&self.seen).get(namespace).is_some_and(NamespaceOperator::is_unconfirmed)
     }
 
     /// Forgets the namespaces that nothing asks about any more, and the clusters that are gone.
-    pub fn keep(&self, is_there: impl Fn(&str) -> bool) {
+    pub fn retain(&self, is_there: impl Fn(&str) -> bool) {
         lock(&self.seen).retain(|_, seen| seen.at.elapsed() < REMEMBERED);
         lock(&self.reported).retain(|uid| is_there(uid));
     }
@@ -203,15 +203,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_operator_runs_as_long_as_its_lease_changes_whatever_times_it_writes() {
         let mut seen = after(0, "theirs", 0, None).await;
-        assert!(seen.is_in_doubt(), "it may have ended long ago");
+        assert!(seen.is_unconfirmed(), "it may have ended long ago");
         for second in 1..50 {
             seen = after(14, "theirs", second, Some(&seen)).await;
-            assert_eq!((seen.holder.as_deref(), seen.is_in_doubt()), (Some("theirs"), false));
+            assert_eq!((seen.holder.as_deref(), seen.is_unconfirmed()), (Some("theirs"), false));
         }
         let same = after(14, "theirs", 49, Some(&seen)).await;
         assert_eq!((same.holder.as_deref(), same.missed), (Some("theirs"), None));
         let expired = after(1, "theirs", 49, Some(&same)).await;
-        assert_eq!((expired.holder.as_deref(), expired.is_in_doubt()), (Some("theirs"), true));
+        assert_eq!((expired.holder.as_deref(), expired.is_unconfirmed()), (Some("theirs"), true));
         let gone = after(20, "theirs", 49, Some(&expired)).await;
         assert_eq!(gone.holder, None);
     }
@@ -235,7 +235,7 @@ mod tests {
         );
         let old = after(1, "old", 1, Some(&none)).await;
         let missed = after(300, "", 2, Some(&old)).await;
-        assert_eq!((missed.holder.as_deref(), missed.is_in_doubt()), (Some("old"), true));
+        assert_eq!((missed.holder.as_deref(), missed.is_unconfirmed()), (Some("old"), true));
         let new = after(2, "new", 3, Some(&missed)).await;
         assert_eq!((new.holder.as_deref(), new.missed), (Some("new"), None));
         let late = after(17, "", 4, Some(&missed)).await;
@@ -284,10 +284,10 @@ mod tests {
         let of_all = OtherOperators::new(None, "etcd-operator");
         assert!(of_all.cached_holder(&client, "shop").await.unwrap().is_some());
         tokio::time::advance(Duration::from_secs(30)).await;
-        of_all.keep(|_| false);
+        of_all.retain(|_| false);
         assert_eq!(of_all.cached_holder(&client, "shop").await.unwrap(), None);
         tokio::time::advance(REMEMBERED).await;
-        of_all.keep(|_| false);
+        of_all.retain(|_| false);
         assert!(lock(&of_all.seen).is_empty(), "a namespace that is not read is forgotten");
     }
 
@@ -320,7 +320,7 @@ mod tests {
         assert!(others.event("u-1", Some("theirs")).is_none());
         assert!(others.event("u-1", None).is_none());
         assert!(others.event("u-1", Some("theirs")).is_some());
-        others.keep(|uid| uid != "u-1");
+        others.retain(|uid| uid != "u-1");
         assert!(lock(&others.reported).is_empty(), "a cluster that is gone is forgotten");
     }
 }

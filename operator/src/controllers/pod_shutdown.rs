@@ -43,7 +43,7 @@ pub async fn run(ctx: &Context) -> Infallible {
     loop {
         tokio::time::sleep(EACH).await;
         let (pods, clusters) = (ctx.caches.pods.state(), ctx.caches.clusters.state());
-        ctx.waiting.forget_all_but(&pods);
+        ctx.waiting.retain(&pods);
         let Messages { decisions, gone } =
             Messages::of(&pods, &clusters, &ctx.waiting, &ctx.other_operators, clock::now());
         let decisions = join_all(decisions.into_iter().map(async |(pod, stays)| {
@@ -92,7 +92,7 @@ impl<'a> Messages<'a> {
                 }
                 // The last backup of the cluster is being made. A member without a message ends
                 // after some seconds.
-                Some(cluster) if finalizer::is_leaving(cluster) => {}
+                Some(cluster) if finalizer::holds_deletion(cluster) => {}
                 _ => all.gone.extend(uid.filter(|_| is_deleted(pod))),
             }
         }
@@ -103,7 +103,8 @@ impl<'a> Messages<'a> {
 /// Ends the members that a cluster of this name has left. Kubernetes deletes their pods.
 pub async fn end_members_of(ctx: &Context, gone: &ObjectRef<DynamicObject>) {
     let is_left = |pod: &Pod| {
-        pod.namespace() == gone.namespace && pod.labels().get(labels::CLUSTER) == Some(&gone.name)
+        pod.metadata.namespace == gone.namespace
+            && pod.labels().get(labels::CLUSTER) == Some(&gone.name)
     };
     let pods = ctx.caches.pods.state_filter(is_left);
     let uids: BTreeSet<&String> =

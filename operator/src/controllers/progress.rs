@@ -32,7 +32,7 @@ impl Progress {
     }
 
     /// Returns once no reconcile has ended for three minutes although there is a cluster.
-    pub async fn barks(&self, is_work_there: impl Fn() -> bool) {
+    pub async fn until_stuck(&self, is_work_there: impl Fn() -> bool) {
         loop {
             tokio::time::sleep(INTERVAL).await;
             if !is_work_there() {
@@ -56,7 +56,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn it_returns_when_no_reconcile_ends() {
-        timeout(HOUR, Progress::new().barks(|| true)).await.unwrap();
+        timeout(HOUR, Progress::new().until_stuck(|| true)).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
@@ -69,13 +69,13 @@ mod tests {
             }
         };
         let both = async {
-            tokio::select! { () = progress.barks(|| true) => (), () = reconciling => () }
+            tokio::select! { () = progress.until_stuck(|| true) => (), () = reconciling => () }
         };
         timeout(HOUR, both).await.unwrap_err();
     }
 
     #[tokio::test(start_paused = true)]
     async fn it_waits_when_there_is_no_cluster() {
-        timeout(HOUR, Progress::new().barks(|| false)).await.unwrap_err();
+        timeout(HOUR, Progress::new().until_stuck(|| false)).await.unwrap_err();
     }
 }

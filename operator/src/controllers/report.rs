@@ -70,7 +70,7 @@ fn with_failure(plan: Plan, attempt: &StepAttempt) -> Plan {
         Ok(Some(StepOutcome::Refused(why))) => {
             format!("Kubernetes refuses a pod with this template: {why}")
         }
-        Err(error) => error.sentence(),
+        Err(error) => error.message(),
         Ok(_) => return plan,
     };
     let is_said = plan.message.contains(&why);

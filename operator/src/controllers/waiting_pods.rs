@@ -41,7 +41,7 @@ impl WaitingPods {
         decided.or_else(|| waits(pod, false, now).then_some(true))
     }
 
-    pub(crate) fn forget_all_but(&self, pods: &[Arc<Pod>]) {
+    pub(crate) fn retain(&self, pods: &[Arc<Pod>]) {
         let there: HashSet<String> = pods.iter().filter_map(|pod| pod.uid()).collect();
         self.all().retain(|uid, _| there.contains(uid));
     }

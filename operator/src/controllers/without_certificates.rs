@@ -19,7 +19,7 @@ pub fn limit(plan: Plan, problem: &CertificateProblem, observed: &Observed) -> P
     if !problem.concerns_members && plan.step.as_ref().is_some_and(may_go_on) {
         return plan;
     }
-    Plan { step: None, message: problem.sentence.clone(), requeue: Requeue::Later, ..plan }
+    Plan { step: None, message: problem.message.clone(), requeue: Requeue::Later, ..plan }
 }
 
 /// A return on a volume changes no membership. An image is rolled back once its container was seen

@@ -20,7 +20,7 @@ pub async fn write(
     status: ClusterStatus,
 ) -> Result<Arc<Cluster>, Error> {
     let changed = Cluster { status: Some(status), ..cluster.clone() };
-    let clusters = Objects::beside(client, cluster);
+    let clusters = Objects::in_namespace_of(client, cluster);
     let written = clusters.replace_status(&changed, "writing the status").await?;
     match dropped(&changed, &written) {
         Some(field) => Err(Error::OldDefinition { field }),

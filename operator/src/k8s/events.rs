@@ -47,7 +47,7 @@ impl EventRecorder {
                 // Kubernetes deletes the Events of a namespace together with it.
                 Err(error) if is_namespace_ending(&error) => return,
                 Err(error) => {
-                    let (error, reason) = (error.sentence(), event.reason);
+                    let (error, reason) = (error.message(), event.reason);
                     tracing::warn!(error, reason, name = object.name_any(), "lost an Event");
                 }
             }

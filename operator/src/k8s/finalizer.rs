@@ -44,11 +44,13 @@ async fn write<K: Namespaced>(
     finalizers: &[String],
 ) -> Result<K, Error> {
     let change = json!({"metadata": {"finalizers": finalizers}});
-    Objects::beside(client, object).patch_unchanged(object, change, "changing the finalizers").await
+    Objects::in_namespace_of(client, object)
+        .patch_unchanged(object, change, "changing the finalizers")
+        .await
 }
 
 /// Whether this cluster is being deleted and has a finalizer of the operator.
-pub fn is_leaving(cluster: &GuardedCluster) -> bool {
+pub fn holds_deletion(cluster: &GuardedCluster) -> bool {
     let is_deleted = cluster.meta().deletion_timestamp.is_some();
     is_deleted && finalizers::OF_CLUSTERS.iter().any(|finalizer| is_on(cluster, finalizer))
 }

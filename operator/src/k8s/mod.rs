@@ -16,6 +16,9 @@ pub mod watches;
 use std::future::Future;
 use std::time::Duration;
 
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
 use crate::error::Error;
 
 /// The time limit of a call: longer than the API server needs under load, and short enough for a reconcile to end.
@@ -75,6 +78,11 @@ pub fn is_namespace_ending(error: &Error) -> bool {
     let kube::Error::Api(status) = source.as_ref() else { return false };
     let causes = status.details.iter().flat_map(|details| &details.causes);
     causes.into_iter().any(|cause| cause.reason == "NamespaceTerminating")
+}
+
+/// Kubernetes keeps whole seconds; a fraction would differ from what is read back.
+pub fn seconds(at: Timestamp) -> Time {
+    Time(Timestamp::from_second(at.as_second()).unwrap_or(at))
 }
 
 /// The message of Kubernetes, without the operator's own text.

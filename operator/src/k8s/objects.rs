@@ -37,7 +37,7 @@ impl<K: Namespaced> Objects<K> {
     }
 
     /// The objects in the namespace of this object.
-    pub fn beside(client: &Client, object: &impl Resource) -> Self {
+    pub fn in_namespace_of(client: &Client, object: &impl Resource) -> Self {
         Self::new(client, &object.namespace().unwrap_or_default())
     }
 

@@ -192,8 +192,7 @@ async fn access(
     policy: &AdoptPolicy,
 ) -> Result<CopyAccess, String> {
     let secret = async |name: &str, field: &str| {
-        let secret =
-            read_secret(client, namespace, name).await.map_err(|error| error.sentence())?;
+        let secret = read_secret(client, namespace, name).await.map_err(|error| error.message())?;
         let missing =
             format!("Secret {name}, which spec.adopt.{field} names, is missing: create it");
         secret.ok_or(missing)
@@ -206,7 +205,7 @@ async fn access(
         let found = secret(name, "tls.operatorSecret").await?;
         versions.push(found.resource_version());
         let content = SecretContent::find(name, &found, CertificateRole::Operator)?;
-        certificate = Some(readable(&content).map_err(|refused| refused.sentence)?);
+        certificate = Some(readable(&content).map_err(|refused| refused.message)?);
         let (secret, keys) = (name.clone(), content.keys);
         settings.client = Some(TlsSecret { secret, keys, has_client_pair: false });
         settings.clients = UrlScheme { encrypted: true, ..UrlScheme::default() };

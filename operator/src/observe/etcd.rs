@@ -56,7 +56,7 @@ impl EtcdState {
         };
         let asked = pods.iter().filter_map(|(&number, pod)| Some((number, target(pod)?)));
         let asked: BTreeMap<u32, (String, Duration)> = asked.collect();
-        access.keep(|address| asked.values().any(|(one, _)| one == address));
+        access.retain(|address| asked.values().any(|(one, _)| one == address));
         let answers = asked.into_iter().map(|(number, (address, timeout))| async move {
             let host = name.host_by(number, &access.reach);
             let (client, status) = Box::pin(access.ask(&address, &host, timeout)).await;

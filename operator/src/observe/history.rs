@@ -12,6 +12,7 @@ use crate::observe::missing_pods::MissingPods;
 use crate::observe::refused_pods::RefusedPods;
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::shared_nodes::VolumeNodes;
+use crate::sidecar::pins::BackupPin;
 
 /// What is remembered of one cluster.
 #[derive(Default)]
@@ -28,6 +29,8 @@ pub struct History {
     pub refused_pods: RefusedPods,
     /// Sizes of volumes that Kubernetes refused.
     pub refused_sizes: RefusedSizes,
+    /// The backup that a restore keeps from being pruned.
+    pub pinned_backup: BackupPin,
     /// The compaction or defragmentation that runs.
     pub maintenance: MaintenanceTasks,
     /// When etcd's authentication was last seen to be as the spec says.

@@ -96,7 +96,7 @@ pub async fn read(
     let access = certificates.connections.as_ref();
     let members = members_of(client, caches, &cluster, &name, access, from);
     let (pods, etcd) = Box::pin(members).await?;
-    let etcd = match &certificates.beside {
+    let etcd = match &certificates.old_members {
         Some(access) if old_members::are_asked(&cluster) => {
             Box::pin(old_members::ask(&cluster, &name, etcd, access)).await
         }
@@ -244,7 +244,7 @@ pub(crate) async fn owned_pods(
     let candidates = match from {
         ReadFrom::Cached => caches
             .pods
-            .state_filter(|pod| pod.namespace().as_deref() == Some(name.namespace.as_str())),
+            .state_filter(|pod| pod.metadata.namespace.as_deref() == Some(name.namespace.as_str())),
         ReadFrom::Fresh => {
             let api: Api<Pod> = Api::namespaced(client.clone(), &name.namespace);
             let ours = ListParams::default().labels(&format!(
@@ -310,7 +310,7 @@ pub fn pull_pods(
 ) -> BTreeMap<u32, Arc<Pod>> {
     let uid = cluster.uid().unwrap_or_default();
     let number = |pod: &Pod| {
-        let is_ours = pod.namespace().as_deref() == Some(&name.namespace);
+        let is_ours = pod.metadata.namespace.as_deref() == Some(&name.namespace);
         let component = pod.labels().get(labels::COMPONENT)?;
         let is_pull_pod = component == labels::COMPONENT_TRIAL && is_owned(&pod.metadata, &uid);
         let member = pod.labels().get(labels::NODE).filter(|_| is_ours && is_pull_pod)?;

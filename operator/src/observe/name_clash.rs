@@ -56,10 +56,11 @@ fn client_service_taken(services: &Store<Service>, cluster: &Cluster) -> Option<
 /// A message if a cluster with precedence needs one of this cluster's names.
 fn name_conflict(clusters: &Store<GuardedCluster>, cluster: &Cluster) -> Option<String> {
     let ours = needed(cluster);
-    let is_beside = |other: &GuardedCluster| {
-        other.namespace() == cluster.namespace() && other.name_any() != cluster.name_any()
+    let is_neighbour = |other: &GuardedCluster| {
+        other.meta().namespace == cluster.metadata.namespace
+            && other.name_any() != cluster.name_any()
     };
-    let others = clusters.state_filter(is_beside);
+    let others = clusters.state_filter(is_neighbour);
     let first = others.iter().filter_map(|other| other.0.as_ref().ok());
     first.filter(|other| rank(other) > rank(cluster)).find_map(|other| {
         let (kind, name) = needed(other).intersection(&ours).next().cloned()?;

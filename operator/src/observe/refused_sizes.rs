@@ -1,4 +1,4 @@
-//! Sizes of members' volumes that Kubernetes refused.
+//! Sizes of volumes that Kubernetes refused.
 
 use std::collections::HashMap;
 
@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
 
 /// After this time the operator tries again: the storage class may let volumes grow by then.
-const BELIEVED: SignedDuration = SignedDuration::from_mins(5);
+const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(5);
 
 /// The refusals, by the UID of the `PersistentVolumeClaim`.
 #[derive(Default)]
@@ -22,12 +22,13 @@ struct Refusal {
 impl RefusedSizes {
     /// Why Kubernetes refused this size, if it did.
     pub fn why(&self, claim: &PersistentVolumeClaim, wanted: &str) -> Option<&str> {
-        self.of(claim, wanted).map(|refusal| refusal.why.as_str())
+        self.refusal(claim, wanted).map(|refusal| refusal.why.as_str())
     }
 
     /// Whether Kubernetes refused this size a short time ago.
     pub fn is_recent(&self, claim: &PersistentVolumeClaim, wanted: &str, now: Timestamp) -> bool {
-        self.of(claim, wanted).is_some_and(|refusal| now.duration_since(refusal.at) < BELIEVED)
+        self.refusal(claim, wanted)
+            .is_some_and(|refusal| now.duration_since(refusal.at) < RETRY_AFTER)
     }
 
     /// Notes the answer of Kubernetes to a request for this size: why it was refused, or nothing.
@@ -39,7 +40,7 @@ impl RefusedSizes {
         at: Timestamp,
     ) {
         // An old refusal is of a PersistentVolumeClaim that is gone or has grown.
-        self.0.retain(|_, other| at.duration_since(other.at) < BELIEVED * 2);
+        self.0.retain(|_, other| at.duration_since(other.at) < RETRY_AFTER * 2);
         let Some(uid) = claim.uid() else { return };
         match refusal {
             Some(why) => self.0.insert(uid, Refusal { at, wanted: wanted.to_owned(), why }),
@@ -47,7 +48,7 @@ impl RefusedSizes {
         };
     }
 
-    fn of(&self, claim: &PersistentVolumeClaim, wanted: &str) -> Option<&Refusal> {
+    fn refusal(&self, claim: &PersistentVolumeClaim, wanted: &str) -> Option<&Refusal> {
         self.0.get(&claim.uid()?).filter(|refusal| refusal.wanted == wanted)
     }
 }

@@ -103,7 +103,7 @@ impl LeaderElection {
                     Ok(Ok(true)) => next = self.renewed + RENEWAL,
                     Ok(Ok(false)) => return Ok(()),
                     Ok(Err(error)) => {
-                        tracing::warn!(error = error.sentence(), "the lease was not renewed");
+                        tracing::warn!(error = error.message(), "the lease was not renewed");
                         next = Instant::now() + RETRY;
                     }
                     Err(_) => {}
@@ -160,7 +160,7 @@ impl LeaderElection {
             Err(error) => Err(error),
         };
         if let Err(error) = taken {
-            tracing::warn!(error = error.sentence(), "the lease could not be taken");
+            tracing::warn!(error = error.message(), "the lease could not be taken");
             sleep(RETRY).await;
         }
         false

@@ -37,7 +37,7 @@ use crate::apply::sidecar::memory;
 use crate::certificates::cache;
 use crate::clock;
 use crate::controllers::cluster::{on_error, reconcile};
-use crate::controllers::context::{Context, count_clusters, forget_deleted};
+use crate::controllers::context::{Context, count_clusters};
 use crate::controllers::memory::Memories;
 use crate::controllers::other_operator::OtherOperators;
 use crate::controllers::progress::Progress;
@@ -162,10 +162,9 @@ async fn lead(
         .for_each_concurrent(None, move |outcome| {
             let ctx = Arc::clone(&tidied);
             async move {
-                // A deleted cluster is not reconciled again, so its memory is removed here.
+                // A deleted cluster is not reconciled again, so its members are ended here.
                 if let Err(controller::Error::ObjectNotFound(gone)) = outcome {
                     pod_shutdown::end_members_of(&ctx, &gone).await;
-                    forget_deleted(&ctx);
                 }
             }
         });
@@ -193,7 +192,7 @@ async fn lead(
         never = pod_shutdown::run(&watched) => match never {},
         never = count_clusters(&watched) => match never {},
         () = stop.cancelled() => Ok(()),
-        () = watched.progress.barks(|| caches.hold_clusters()) => {
+        () = watched.progress.until_stuck(|| caches.hold_clusters()) => {
             bail!("no reconcile has finished for 3 minutes; the process exits so that Kubernetes restarts it");
         }
         lost = election.lost() => {

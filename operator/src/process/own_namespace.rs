@@ -44,7 +44,7 @@ pub async fn release(client: &Client, namespace: &str) {
     };
     let error = match tokio::time::timeout(LIMIT, releasing).await {
         Ok(Ok(())) => return,
-        Ok(Err(error)) => error.sentence(),
+        Ok(Err(error)) => error.message(),
         Err(_) => format!("it took longer than {LIMIT:?}"),
     };
     tracing::warn!(

@@ -11,7 +11,7 @@ use crate::spec::ValidatedCluster;
 
 /// Whether Kubernetes deletes the object without the operator: it is being deleted already, or an earlier cluster
 /// with the same name owned it.
-pub fn is_leaving(meta: &ObjectMeta, cluster: &ValidatedCluster) -> bool {
+pub fn is_garbage(meta: &ObjectMeta, cluster: &ValidatedCluster) -> bool {
     let is_earlier = |owner: &OwnerReference| {
         owner.kind == Cluster::kind(&()) && owner.name == cluster.name.name
     };

@@ -3,9 +3,6 @@
 //! A sidecar that answers a request for a manifest notes the time, and no sidecar prunes that backup for a day. So the
 //! operator requests the manifest before it records the selection, and again while the restore has not read the backup.
 
-use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
-
 use api::sidecar::StoredBackup;
 use jiff::{SignedDuration, Timestamp};
 use planner::BackupRef;
@@ -17,54 +14,40 @@ use crate::sidecar::client::SidecarClient;
 const AGAIN: SignedDuration = SignedDuration::from_hours(1);
 const AGAIN_AFTER_FAILURE: SignedDuration = SignedDuration::from_mins(1);
 
-/// The pinned backups, by UID of the cluster that is restored. After a restart of the operator they are pinned again.
+/// The backup that a cluster's restore has pinned. After a restart of the operator it is pinned again.
 #[derive(Default)]
-pub struct BackupPins {
-    known: Mutex<HashMap<String, BackupPin>>,
-}
+pub struct BackupPin(Option<Pin>);
 
-#[derive(Clone)]
-struct BackupPin {
+struct Pin {
     id: String,
     due: Timestamp,
     before: Option<String>,
 }
 
-impl BackupPins {
+impl BackupPin {
     /// Whether the backup must be pinned again.
-    pub fn is_due(&self, uid: &str, id: &str, now: Timestamp) -> bool {
-        self.get(uid, id).is_none_or(|pin| now >= pin.due)
+    pub fn is_due(&self, id: &str, now: Timestamp) -> bool {
+        self.get(id).is_none_or(|pin| now >= pin.due)
     }
 
     /// The ID of the backup before this one, if it is known.
-    pub fn before(&self, uid: &str, id: &str) -> Option<String> {
-        self.get(uid, id)?.before
+    pub fn before(&self, id: &str) -> Option<String> {
+        self.get(id)?.before.clone()
     }
 
     /// Remembers that the backup is pinned, and the ID of the backup before it.
-    pub fn pinned(&self, uid: &str, id: &str, before: Option<String>, now: Timestamp) {
-        self.set(uid, BackupPin { id: id.into(), due: after(now, AGAIN), before });
+    pub fn pinned(&mut self, id: &str, before: Option<String>, now: Timestamp) {
+        self.0 = Some(Pin { id: id.into(), due: after(now, AGAIN), before });
     }
 
     /// Remembers that the backup could not be pinned.
-    pub fn failed(&self, uid: &str, id: &str, now: Timestamp) {
-        let before = self.before(uid, id);
-        self.set(uid, BackupPin { id: id.into(), due: after(now, AGAIN_AFTER_FAILURE), before });
+    pub fn failed(&mut self, id: &str, now: Timestamp) {
+        let before = self.before(id);
+        self.0 = Some(Pin { id: id.into(), due: after(now, AGAIN_AFTER_FAILURE), before });
     }
 
-    /// Forgets all clusters but these.
-    pub fn keep(&self, is_there: impl Fn(&str) -> bool) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.retain(|uid, _| is_there(uid));
-    }
-
-    fn get(&self, uid: &str, id: &str) -> Option<BackupPin> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.get(uid).filter(|pin| pin.id == id).cloned()
-    }
-
-    fn set(&self, uid: &str, pin: BackupPin) {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner).insert(uid.into(), pin);
+    fn get(&self, id: &str) -> Option<&Pin> {
+        self.0.as_ref().filter(|pin| pin.id == id)
     }
 }
 
@@ -159,16 +142,15 @@ mod tests {
 
     #[test]
     fn a_backup_is_pinned_again_long_before_a_day_is_over() {
-        let pins = BackupPins::default();
-        assert!(pins.is_due("u-1", "b-2", at(0)), "after a restart");
-        pins.pinned("u-1", "b-2", Some("b-1".into()), at(0));
-        assert!(!pins.is_due("u-1", "b-2", at(3_599)) && pins.is_due("u-1", "b-2", at(3_600)));
-        assert!(pins.is_due("u-1", "b-9", at(1)), "another one was selected");
-        pins.failed("u-1", "b-2", at(3_600));
-        assert!(!pins.is_due("u-1", "b-2", at(3_601)) && pins.is_due("u-1", "b-2", at(3_660)));
-        assert_eq!(pins.before("u-1", "b-2").as_deref(), Some("b-1"));
-        pins.keep(|uid| uid != "u-1");
-        assert_eq!(pins.before("u-1", "b-2"), None);
+        let mut pins = BackupPin::default();
+        assert!(pins.is_due("b-2", at(0)), "after a restart");
+        pins.pinned("b-2", Some("b-1".into()), at(0));
+        assert!(!pins.is_due("b-2", at(3_599)) && pins.is_due("b-2", at(3_600)));
+        assert!(pins.is_due("b-9", at(1)), "another one was selected");
+        pins.failed("b-2", at(3_600));
+        assert!(!pins.is_due("b-2", at(3_601)) && pins.is_due("b-2", at(3_660)));
+        assert_eq!(pins.before("b-2").as_deref(), Some("b-1"));
+        assert_eq!(pins.before("b-9"), None);
     }
 
     #[test]

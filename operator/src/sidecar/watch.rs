@@ -140,14 +140,14 @@ impl SidecarWatches {
     }
 
     /// Ends the watches of all clusters but these.
-    pub fn keep(&self, is_there: impl Fn(&str) -> bool) {
+    pub fn retain(&self, is_there: impl Fn(&str) -> bool) {
         let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
         watches.retain(|uid, _| is_there(uid));
     }
 
     /// Ends the watch of one cluster.
     pub fn end(&self, uid: &str) {
-        self.keep(|other| other != uid);
+        self.retain(|other| other != uid);
     }
 }
 

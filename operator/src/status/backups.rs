@@ -1,6 +1,7 @@
 //! `status.backupServiceStatus` and the condition `BackupHealthy`. Pure.
 
 mod change_log;
+mod health;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -12,27 +13,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
+use crate::k8s::seconds;
 use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::sidecar::watch::{SidecarReport, Unreachable};
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::backup_age;
-use crate::status::backups;
+use crate::status::backups::health::{BackupCondition, condition_of, unhealthy};
 
 /// A restarted sidecar is unreachable for seconds, which is not reported.
 const SILENCE: SignedDuration = SignedDuration::from_secs(60);
 /// One failed attempt is tried again by the sidecar itself.
 const ATTEMPTS: u32 = 2;
-
-/// What the condition says.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BackupCondition {
-    /// True, False or Unknown.
-    pub status: &'static str,
-    /// CamelCase.
-    pub reason: String,
-    /// A sentence. It names times and not ages, so that it changes only when something happens.
-    pub message: String,
-}
 
 /// This status with what is known of the backups.
 #[must_use]
@@ -44,14 +35,14 @@ pub fn with_backups(
 ) -> ClusterStatus {
     let known = before.backup_service_status.as_ref();
     let old = before.conditions.iter().find(|other| other.type_ == condition::BACKUP_HEALTHY);
-    let claim = match &seen.wanted {
+    let health = match &seen.wanted {
         DesiredBackup::Nothing => {
             after.backup_service_status = None;
             return after;
         }
-        DesiredBackup::Invalid(sentence) => {
+        DesiredBackup::Invalid(message) => {
             after.backup_service_status = known.cloned();
-            Some(unhealthy(reason::INVALID_POLICY, sentence.clone()))
+            Some(unhealthy(reason::INVALID_POLICY, message.clone()))
         }
         DesiredBackup::Valid(backup) => {
             let is_hibernated = after.phase == Some(Phase::Hibernated);
@@ -60,17 +51,17 @@ pub fn with_backups(
                 .map(|status| BackupServiceStatus { suspended, ..status });
             note_first(&mut after);
             let service = after.backup_service_status.as_ref();
-            let claim = if is_hibernated {
+            let health = if is_hibernated {
                 Some(hibernated(service))
             } else {
-                claim(backup, seen, service, old, now)
+                current(backup, seen, service, old, now)
             };
-            claim.map(|claim| with_shortage(claim, seen.shortage.as_deref()))
+            health.map(|health| with_shortage(health, seen.shortage.as_deref()))
         }
     };
     let generation = after.observed_generation;
-    after.conditions.extend(match claim {
-        Some(claim) => Some(condition_of(claim, old, generation, now)),
+    after.conditions.extend(match health {
+        Some(health) => Some(condition_of(health, old, generation, now)),
         None => old.cloned(),
     });
     after
@@ -127,11 +118,6 @@ fn last_success(status: &SidecarStatus, before: Option<&BackupServiceStatus>) ->
     Some(known.filter(|known| known.0 > last.0).unwrap_or(last))
 }
 
-/// Kubernetes keeps whole seconds; a fraction would differ from what is read back.
-pub fn seconds(at: Timestamp) -> Time {
-    Time(Timestamp::from_second(at.as_second()).unwrap_or(at))
-}
-
 /// Without members there is nothing new to back up, and the sidecar reaches none.
 fn hibernated(known: Option<&BackupServiceStatus>) -> BackupCondition {
     let last = known.and_then(|known| known.last_success.as_ref()).map(|time| time.0);
@@ -140,13 +126,13 @@ fn hibernated(known: Option<&BackupServiceStatus>) -> BackupCondition {
         reason: reason::HIBERNATED.into(),
         message: last.map_or_else(
             || "no member runs".into(),
-            |last| format!("no member runs; {}", of(last)),
+            |last| format!("no member runs; {}", last_good(last)),
         ),
     }
 }
 
 /// `None` leaves the condition as it is.
-fn claim(
+fn current(
     backup: &ValidatedBackup,
     state: &BackupState,
     known: Option<&BackupServiceStatus>,
@@ -154,7 +140,7 @@ fn claim(
     now: Timestamp,
 ) -> Option<BackupCondition> {
     if let Some(error) = state.error.as_ref().filter(|error| is_lasting(error)) {
-        return Some(unhealthy(error.reason(), error.sentence()));
+        return Some(unhealthy(error.reason(), error.message()));
     }
     let last = known.and_then(|known| known.last_success.as_ref()).map(|time| time.0);
     let behind = || {
@@ -166,7 +152,7 @@ fn claim(
     if let Some(last) = last {
         if is_old && !is_resumed(backup, before, now) {
             let why = why.map_or_else(String::new, |why| format!(": {}", why.message));
-            let message = format!("{}, which is too long ago{why}", of(last));
+            let message = format!("{}, which is too long ago{why}", last_good(last));
             return Some(unhealthy(reason::BACKUP_TOO_OLD, message));
         }
     } else if is_overdue(backup, before, now) {
@@ -174,7 +160,7 @@ fn claim(
         return Some(unhealthy(reason::BACKUP_TOO_OLD, format!("no backup was stored yet: {why}")));
     }
     if let Some(why) = why {
-        let last = last.map_or_else(|| "no backup was stored yet".into(), of);
+        let last = last.map_or_else(|| "no backup was stored yet".into(), last_good);
         return Some(BackupCondition { message: format!("{}; {last}", why.message), ..why });
     }
     match last {
@@ -183,18 +169,21 @@ fn claim(
             reason: reason::SUSPENDED.into(),
             message: format!(
                 "spec.backup.suspend is true, so no scheduled backups are taken; {}",
-                last.map_or_else(|| "no backup was stored yet".into(), of)
+                last.map_or_else(|| "no backup was stored yet".into(), last_good)
             ),
         }),
         Some(last) if is_old => Some(BackupCondition {
             status: status::UNKNOWN,
             reason: reason::NO_BACKUP_YET.into(),
-            message: format!("the first backup since the suspension is awaited; {}", of(last)),
+            message: format!(
+                "the first backup since the suspension is awaited; {}",
+                last_good(last)
+            ),
         }),
         Some(last) => Some(BackupCondition {
             status: status::TRUE,
             reason: reason::BACKED_UP.into(),
-            message: of(last),
+            message: last_good(last),
         }),
         None if state.seen.status.as_ref().is_none_or(|it| it.unlisted) && before.is_some() => None,
         None => Some(BackupCondition {
@@ -214,12 +203,12 @@ pub fn deadline(state: &BackupState, known: Option<&BackupServiceStatus>) -> Opt
 }
 
 /// A volume that cannot grow makes no backup worse, so the message only adds it.
-fn with_shortage(claim: BackupCondition, shortage: Option<&str>) -> BackupCondition {
-    let Some(shortage) = shortage else { return claim };
-    BackupCondition { message: format!("{}; {shortage}", claim.message), ..claim }
+fn with_shortage(health: BackupCondition, shortage: Option<&str>) -> BackupCondition {
+    let Some(shortage) = shortage else { return health };
+    BackupCondition { message: format!("{}; {shortage}", health.message), ..health }
 }
 
-fn of(last: Timestamp) -> String {
+fn last_good(last: Timestamp) -> String {
     format!("the last good backup is of {}", seconds(last).0)
 }
 
@@ -286,28 +275,6 @@ fn is_overdue(backup: &ValidatedBackup, before: Option<&Condition>, now: Timesta
         && backup_age::limit(&backup.policy).is_some_and(|limit| now.duration_since(since) > limit)
 }
 
-fn unhealthy(reason: &str, message: String) -> BackupCondition {
-    BackupCondition { status: status::FALSE, reason: reason.to_owned(), message }
-}
-
-fn condition_of(
-    claim: BackupCondition,
-    before: Option<&Condition>,
-    generation: Option<i64>,
-    now: Timestamp,
-) -> Condition {
-    let same = before.filter(|before| before.status == claim.status);
-    Condition {
-        type_: condition::BACKUP_HEALTHY.into(),
-        status: claim.status.into(),
-        reason: claim.reason,
-        message: claim.message,
-        observed_generation: generation,
-        last_transition_time: same
-            .map_or_else(|| seconds(now), |same| same.last_transition_time.clone()),
-    }
-}
-
 /// The Event for a change of the condition.
 pub fn event(before: &ClusterStatus, after: &ClusterStatus) -> Option<ClusterEvent> {
     let find = |status: &ClusterStatus| {
@@ -318,7 +285,7 @@ pub fn event(before: &ClusterStatus, after: &ClusterStatus) -> Option<ClusterEve
     let is_new = before.as_ref().is_none_or(|before| before.status != after.status);
     let new_event =
         |warning, reason| ClusterEvent { warning, reason, note: after.message.clone(), pod: None };
-    let is_said = |condition: &Condition| condition.message.contains(backups::WERE_LOST);
+    let is_said = |condition: &Condition| condition.message.contains(WERE_LOST);
     if is_said(&after) && !before.as_ref().is_some_and(is_said) {
         return Some(new_event(true, "BackupsLost"));
     }

@@ -158,7 +158,7 @@ fn served_without_operator(current: &ClusterState) -> Option<String> {
         format!(
             "{ready} members are ready, but they refuse the operator, which can neither heal nor \
              change anything: {}",
-            problem.sentence
+            problem.message
         )
     })
 }

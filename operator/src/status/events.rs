@@ -62,7 +62,7 @@ pub fn name_clash_event(
     after: &ClusterStatus,
     error: &Error,
 ) -> Option<ClusterEvent> {
-    let note = error.sentence();
+    let note = error.message();
     let says =
         |status: &ClusterStatus| status.message.as_ref().is_some_and(|it| it.contains(&note));
     let is_clash = matches!(error, Error::Clash { .. } | Error::KeptVolume { .. });
@@ -247,7 +247,7 @@ mod tests {
     fn only_a_name_clash_has_an_event_and_it_has_one() {
         let (before, after) = (status(Phase::Running), status(Phase::Healing));
         let taken = Error::Clash { kind: "Pod", name: "orders-0003".into() };
-        let says = |what: &str| Some(format!("{what}: {}", taken.sentence()));
+        let says = |what: &str| Some(format!("{what}: {}", taken.message()));
         let after = ClusterStatus { message: says("removing orders-0003"), ..after };
         let clash = name_clash_event(&before, &after, &taken).unwrap();
         assert!(clash.warning && clash.reason == "NameClash", "{clash:?}");

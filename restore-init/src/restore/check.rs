@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_bad_snapshot_is_told_rather_than_what_the_other_says_of_it() {
+    async fn a_bad_snapshot_is_reported_rather_than_what_the_other_says_of_it() {
         let failed = || Err(Problem::NoEtcdutl("worms".to_owned()));
         for problem in [
             both(later(Err(damaged())), ready(failed())).await,

@@ -228,7 +228,7 @@ mod tests {
 
     /// Retention may delete it if the credentials do not allow to record that the backup is read.
     #[test]
-    fn a_backup_that_is_deleted_while_it_is_read_is_told_as_such_and_another_is_offered() {
+    fn a_backup_that_is_deleted_while_it_is_read_is_reported_as_such_and_another_is_offered() {
         let vanished =
             Problem::Archive(Error::NotFound("x/data.db.gz".into())).while_reading("7-x");
         assert!(!vanished.is_retryable() && vanished.fault() == Fault::Backup);

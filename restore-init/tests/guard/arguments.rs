@@ -15,7 +15,7 @@ async fn help_lists_the_exit_codes() {
 }
 
 #[tokio::test]
-async fn a_joiner_without_anybody_to_ask_is_told_what_to_give() {
+async fn a_joiner_without_endpoints_fails_and_names_the_flag() {
     let output = Pod::joiner::<&str>(&[]).run().await;
 
     assert_eq!(output.status.code(), Some(1));

@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use testbed::{
-    PATIENCE,
+    TIMEOUT,
     member::{memory, send_signal},
 };
 
@@ -137,7 +137,7 @@ impl Pod {
     /// Runs the guard until it ends.
     pub(crate) async fn run(&self) -> Output {
         let running = self.command().output();
-        timeout(PATIENCE, running).await.expect("the guard ends").unwrap()
+        timeout(TIMEOUT, running).await.expect("the guard ends").unwrap()
     }
 
     /// Starts the guard, which is expected to wait.
@@ -158,13 +158,13 @@ pub(crate) struct Waiting {
 impl Waiting {
     /// The next line on standard error.
     pub(crate) async fn line(&mut self) -> String {
-        let line = timeout(PATIENCE, self.lines.next_line()).await;
+        let line = timeout(TIMEOUT, self.lines.next_line()).await;
         line.expect("the guard says something").unwrap().expect("the guard has not ended")
     }
 
     /// The exit code when it ends.
     pub(crate) async fn end(&mut self) -> i32 {
-        let status = timeout(PATIENCE, self.child.wait()).await.expect("the guard ends").unwrap();
+        let status = timeout(TIMEOUT, self.child.wait()).await.expect("the guard ends").unwrap();
         status.code().expect("the guard ends by itself")
     }
 

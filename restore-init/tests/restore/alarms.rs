@@ -11,7 +11,7 @@ use crate::{
 
 on_each_version!(
     an_etcd_that_was_full_takes_writes_again,
-    an_etcd_without_room_is_told_how_it_gets_some,
+    a_full_etcd_is_reported_with_how_to_make_room,
     an_etcd_that_was_frozen_has_every_write_and_takes_new_ones,
 );
 
@@ -47,7 +47,7 @@ async fn an_etcd_that_was_full_takes_writes_again(version: Version) {
     etcdctl(version, &target.place, &["put", "/fig", "leaf"]);
 }
 
-async fn an_etcd_without_room_is_told_how_it_gets_some(version: Version) {
+async fn a_full_etcd_is_reported_with_how_to_make_room(version: Version) {
     let (backup, target) = (Stored::of(&full(version).await).await, Target::new());
 
     let program = Program::new(&backup, &target, version).args(["--quota-backend-bytes", QUOTA]);

@@ -3,7 +3,7 @@
 use std::{process::Stdio, time::Duration};
 
 use serde_json::Value;
-use testbed::{PATIENCE, member::Place, on_each_version, programs::Version, until};
+use testbed::{TIMEOUT, member::Place, on_each_version, programs::Version, until};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, BufReader, Lines},
     process::{Child, ChildStdout, Command},
@@ -51,7 +51,7 @@ impl Watch {
     }
 
     async fn tells(&mut self, key: &str) {
-        assert_eq!(self.key_within(PATIENCE).await.as_deref(), Some(key));
+        assert_eq!(self.key_within(TIMEOUT).await.as_deref(), Some(key));
     }
 
     /// Waits for the end of the watch and returns the error.
@@ -61,7 +61,7 @@ impl Watch {
             self.child.stderr.take().unwrap().read_to_string(&mut words).await.unwrap();
             self.child.wait().await.unwrap();
         };
-        timeout(PATIENCE, reading).await.expect("it is not left in silence");
+        timeout(TIMEOUT, reading).await.expect("it is not left in silence");
         words
     }
 }
@@ -73,7 +73,7 @@ async fn watched(original: &Original, watch: &mut Watch) -> usize {
         let answer = watch.key_within(Duration::from_millis(500)).await;
         let Some(mut last) = answer else { continue };
         while last != leaf(number) {
-            last = watch.key_within(PATIENCE).await.expect("it tells of each");
+            last = watch.key_within(TIMEOUT).await.expect("it tells of each");
         }
         return number;
     }

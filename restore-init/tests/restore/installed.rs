@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Command};
 
-use testbed::{PATIENCE, programs::Version};
+use testbed::{TIMEOUT, programs::Version};
 
 use crate::{
     backup::Stored,
@@ -42,7 +42,7 @@ async fn the_installed_program_restores_with_the_etcdutl_on_path() {
     command.args(["run", "--from", &backup.url(), "--namespace=orchard", "--cluster=quince"]);
     command.arg("--data-dir").arg(target.data_dir());
     command.env_clear().env("PATH", etcdutl.parent().unwrap()).kill_on_drop(true);
-    let output = tokio::time::timeout(PATIENCE, command.output()).await.unwrap().unwrap();
+    let output = tokio::time::timeout(TIMEOUT, command.output()).await.unwrap().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert!(target.data_dir().join("member").exists());
 }

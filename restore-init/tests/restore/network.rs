@@ -95,7 +95,7 @@ async fn a_certificate_of_another_authority_opens_nothing() {
 }
 
 #[tokio::test]
-async fn a_server_that_the_authority_did_not_sign_is_told_nothing() {
+async fn a_server_that_the_authority_did_not_sign_gets_no_request() {
     let (backup, target) = (stored().await, Target::new());
     let [sidecar, other] = [Sidecar::start(&backup, []).await, Sidecar::start(&backup, []).await];
     std::fs::copy(other.tls.path().join("ca.crt"), sidecar.tls.path().join("ca.crt")).unwrap();
@@ -115,7 +115,7 @@ async fn what_the_sidecar_says_is_passed_on() {
 }
 
 #[tokio::test]
-async fn a_backup_that_is_deleted_while_it_is_read_is_told_as_such() {
+async fn a_backup_that_is_deleted_while_it_is_read_is_reported_as_such() {
     let (backup, target) = (stored().await, Target::new());
     let sidecar = Sidecar::start(&backup, [Answer::Refused(404, "the plum was eaten")]).await;
     let report = program(&sidecar, &target).run().await.failed(3, "BackupDeleted");

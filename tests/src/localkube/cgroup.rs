@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn both_versions_are_told_apart() {
+    fn both_versions_are_distinguished() {
         let found = hierarchies(HYBRID);
         let v1 = Hierarchy { root: "/sys/fs/cgroup/cpu,cpuacct".into(), is_v2: false };
         let v2 = Hierarchy { root: "/sys/fs/cgroup/unified".into(), is_v2: true };

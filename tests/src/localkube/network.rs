@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cut_cable_is_told_from_a_whole_one() {
+    fn a_cut_cable_is_distinguished_from_a_whole_one() {
         let whole = "5: v-eto-n1@if2: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1500 state UP";
         let cut = "5: v-eto-n1@if2: <BROADCAST,MULTICAST> mtu 1500 master br0 state DOWN";
         assert!(is_up(whole));

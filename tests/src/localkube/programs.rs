@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn kubernetes_is_told_its_version() {
+    fn kubernetes_is_built_with_its_version() {
         let flags = KUBERNETES.linker_flags("v1.36.3");
         assert!(flags.contains("version.gitVersion=v1.36.3 "), "{flags}");
         assert!(flags.contains("gitMinor=36 "), "{flags}");

@@ -2,7 +2,7 @@
 
 use archive::log::RunId;
 use etcd::WatchEnd;
-use testbed::{PATIENCE, cluster::Cluster, programs::Version};
+use testbed::{TIMEOUT, cluster::Cluster, programs::Version};
 
 use super::*;
 
@@ -38,7 +38,7 @@ async fn what_comes_again_must_be_what_the_log_has() {
     let other = go_on(Written { end: other, ..written }).await.unwrap();
     assert_eq!(other.err(), Some(RestartReason::OtherChanges));
 
-    client.compact(4, PATIENCE).await.unwrap();
+    client.compact(4, TIMEOUT).await.unwrap();
     let compacted = go_on(written).await.err().unwrap();
     assert_eq!(compacted, WatchEnd::Compacted { oldest: 4 });
 }

@@ -312,7 +312,7 @@ async fn while_the_store_cannot_be_opened_answers_say_why() {
 }
 
 #[tokio::test]
-async fn other_paths_and_methods_are_told_to_be_wrong() {
+async fn other_paths_and_methods_are_refused() {
     let site = Site::new().await;
     assert_eq!(site.get("/v2/backup").await.error(), (404, "NoRoute".into()));
     assert_eq!(site.ask(Method::POST, "/v1/backups").await.error(), (405, "Method".into()));

@@ -89,7 +89,7 @@ async fn the_status_has_the_seeds_names() {
 }
 
 #[tokio::test]
-async fn who_waits_for_the_status_is_told_of_a_change_at_once() {
+async fn a_request_that_waits_for_the_status_gets_a_change_at_once() {
     let site = Site::new().await;
     // Retention and cleaning up follow the backup and do not change the status.
     let before: SidecarStatus = site.get("/v1/status").await.json();

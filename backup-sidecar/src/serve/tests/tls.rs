@@ -85,7 +85,7 @@ async fn certificates_that_cannot_be_used_leave_the_old_ones_in_place() {
 }
 
 #[tokio::test]
-async fn at_the_start_bad_certificates_are_told_by_their_file() {
+async fn at_the_start_bad_certificates_are_reported_by_their_file() {
     let folder = tempfile::tempdir().unwrap();
     let read = async || {
         let error = Certificates::read(folder.path(), CHECK_INTERVAL).await.err().unwrap();

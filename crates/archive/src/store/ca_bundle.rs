@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_certificate_is_told_with_what_to_do() {
+    fn a_refused_certificate_is_reported_with_what_to_do() {
         let refused = |problem: &str| {
             let detail = format!("dispatch failure: io error: invalid peer certificate: {problem}");
             super::refused("https://minio:9000", &detail).unwrap().to_string()

@@ -56,8 +56,8 @@ async fn the_region_of_a_bucket_is_named_by_every_call() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_redirect_is_told_with_where_it_leads() {
-    if !is_inside("addresses::a_redirect_is_told_with_where_it_leads") {
+async fn a_redirect_is_reported_with_where_it_leads() {
+    if !is_inside("addresses::a_redirect_is_reported_with_where_it_leads") {
         return;
     }
     let location = "Location: https://minio.example/\r\n";
@@ -65,8 +65,8 @@ async fn a_redirect_is_told_with_where_it_leads() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_console_is_told_from_a_store() {
-    if !is_inside("addresses::a_console_is_told_from_a_store") {
+async fn a_console_is_distinguished_from_a_store() {
+    if !is_inside("addresses::a_console_is_distinguished_from_a_store") {
         return;
     }
     let (kind, page) = ("Content-Type: text/html\r\n", "<!doctype html><title>Console</title>");
@@ -92,8 +92,8 @@ async fn a_server_that_knows_nothing_is_no_empty_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_port_without_tls_is_told() {
-    if !is_inside("addresses::a_port_without_tls_is_told") {
+async fn a_port_without_tls_is_reported() {
+    if !is_inside("addresses::a_port_without_tls_is_reported") {
         return;
     }
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

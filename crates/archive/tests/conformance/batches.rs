@@ -47,17 +47,14 @@ fn deletions(server: &Server) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_object_has_its_own_outcome_and_one_that_is_not_told_of_is_deleted_by_itself() {
+async fn each_object_has_its_own_outcome_and_one_without_an_answer_is_deleted_alone() {
     if let Some(url) = child::inside() {
         return delete_three(&url, [Ok(()), Err("Denied"), Ok(())]).await;
     }
     let said = "<DeleteResult><Deleted><Key>a</Key></Deleted><Error><Key>b</Key>\
                 <Code>AccessDenied</Code><Message>no</Message></Error></DeleteResult>";
     let server = bucket(|| answer(200, "", said)).await;
-    run(
-        "each_object_has_its_own_outcome_and_one_that_is_not_told_of_is_deleted_by_itself",
-        &server,
-    );
+    run("each_object_has_its_own_outcome_and_one_without_an_answer_is_deleted_alone", &server);
     assert_eq!(deletions(&server), ["/plums/c"]);
 }
 

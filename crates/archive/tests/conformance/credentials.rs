@@ -208,8 +208,8 @@ async fn where_credentials_are_named_nothing_else_is_tried() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_credentials_at_all_are_told_in_a_sentence() {
-    let test = "credentials::no_credentials_at_all_are_told_in_a_sentence";
+async fn no_credentials_at_all_are_reported_in_a_sentence() {
+    let test = "credentials::no_credentials_at_all_are_reported_in_a_sentence";
     if let Some(value) = child::inside() {
         return look(&value).await;
     }

@@ -275,9 +275,9 @@ async fn a_store_without_conditions_is_looked_at_first_and_read_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_writers_to_a_store_that_ignores_conditions_the_overwritten_one_is_told() {
+async fn of_two_writers_to_a_store_that_ignores_conditions_the_overwritten_one_fails() {
     if !is_inside(
-        "faults::of_two_writers_to_a_store_that_ignores_conditions_the_overwritten_one_is_told",
+        "faults::of_two_writers_to_a_store_that_ignores_conditions_the_overwritten_one_fails",
     ) {
         return;
     }

@@ -38,7 +38,7 @@ impl Drop for Hung<'_> {
 
 /// Checks that the call ends with a timeout, and does not block the test's only thread.
 async fn times_out<T>(what: &str, call: impl Future<Output = archive::Result<T>>) {
-    let error = timeout(testbed::PATIENCE, call).await.expect(what).map(drop).unwrap_err();
+    let error = timeout(testbed::TIMEOUT, call).await.expect(what).map(drop).unwrap_err();
     assert_eq!(error.reason(), "Timeout", "{what}: {error}");
 }
 

@@ -149,8 +149,8 @@ async fn what_the_url_says_is_not_tried_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_for_another_reason_is_told_as_it_was() {
-    if !is_inside("odd::a_refusal_for_another_reason_is_told_as_it_was") {
+async fn a_refusal_for_another_reason_is_reported_as_it_was() {
+    if !is_inside("odd::a_refusal_for_another_reason_is_reported_as_it_was") {
         return;
     }
     let server = minding(9, (403, "AccessDenied"), |head| is(head, "put")).await;

@@ -34,7 +34,7 @@ async fn a_real_server_keeps_every_promise() {
 
 /// The child gets the expected reason and the store's URL.
 #[tokio::test(flavor = "multi_thread")]
-async fn wrong_credentials_and_a_missing_bucket_are_told_as_such() {
+async fn wrong_credentials_and_a_missing_bucket_are_reported_as_such() {
     if let Some(value) = child::inside() {
         let (reason, url) = value.split_once(' ').unwrap();
         return every_call_is_refused(reason, url).await;
@@ -50,7 +50,7 @@ async fn wrong_credentials_and_a_missing_bucket_are_told_as_such() {
         wrong.push((name, value));
         wrong
     };
-    let test = "s3::wrong_credentials_and_a_missing_bucket_are_told_as_such";
+    let test = "s3::wrong_credentials_and_a_missing_bucket_are_reported_as_such";
     child::run(test, &format!("Credentials {plums}"), &with("AWS_ACCESS_KEY_ID", "nobody"));
     child::run(test, &format!("Credentials {plums}"), &with("AWS_SECRET_ACCESS_KEY", "guessed"));
     child::run(test, &format!("Credentials {plums}"), &[("AWS_EC2_METADATA_DISABLED", "true")]);

@@ -28,7 +28,7 @@ pub async fn all(store: &Arc<dyn Store>, crash: Crash) {
     everything_below_a_folder_is_listed(store).await;
     many_objects_are_removed_at_once(store).await;
     any_part_of_an_object_can_be_read(store).await;
-    what_is_not_there_is_told_so(store).await;
+    a_missing_object_is_reported(store).await;
     an_upload_of_any_size_arrives_whole(store).await;
     an_upload_is_invisible_until_it_is_finished(store).await;
     an_upload_replaces_nothing(store).await;
@@ -145,7 +145,7 @@ async fn any_part_of_an_object_can_be_read(store: &Arc<dyn Store>) {
     }
 }
 
-async fn what_is_not_there_is_told_so(store: &Arc<dyn Store>) {
+async fn a_missing_object_is_reported(store: &Arc<dyn Store>) {
     let missing = key("missing/x");
     for span in [Span::ALL, Span::from(3), Span::between(0, 9)] {
         assert_eq!(store.get(&missing, span).await.unwrap_err().reason(), "NotFound", "{span:?}");

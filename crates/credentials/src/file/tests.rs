@@ -40,7 +40,7 @@ fn keys_are_read_however_people_write_them() {
 }
 
 #[test]
-fn a_profile_without_credentials_is_told_with_the_line_that_was_meant_to_have_them() {
+fn a_profile_without_credentials_is_reported_with_the_line_that_was_meant_to_have_them() {
     let refused = |text: &str| read(text).check_keys_of("default").unwrap_err().to_string();
     for (text, said) in [
         (
@@ -62,7 +62,7 @@ fn a_profile_without_credentials_is_told_with_the_line_that_was_meant_to_have_th
 }
 
 #[test]
-fn what_cannot_be_used_is_told_with_its_line_and_without_its_value() {
+fn what_cannot_be_used_is_reported_with_its_line_and_without_its_value() {
     for (text, said) in [
         ("aws_access_key_id = plum", "credentials, line 1 belongs to no profile; write [default]"),
         ("{\"accessKeyId\": \"plum\"}", "credentials, line 1 belongs to no profile"),

@@ -81,7 +81,7 @@ fn refusals_that_a_user_would_lift_are_about_authentication() {
 }
 
 #[test]
-fn what_etcd_did_not_write_is_told_by_its_code() {
+fn an_error_that_etcd_did_not_write_is_classified_by_its_code() {
     let stopping = translated(Code::Unavailable, "etcdserver: server stopped");
     assert_eq!(stopping.reason(), "Unreachable");
     let refused = translated(Code::Unavailable, "connection refused");

@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 testbed::on_each_version!(
     a_full_database_takes_writes_again_once_it_is_compacted_defragmented_and_disarmed,
     an_alarm_that_is_disarmed_too_early_is_back_with_the_next_write,
-    what_is_compacted_already_is_told_apart,
+    what_is_compacted_already_is_distinguished,
 );
 
 const QUOTA: [&str; 2] = ["--quota-backend-bytes", "4000000"];
@@ -74,7 +74,7 @@ async fn an_alarm_that_is_disarmed_too_early_is_back_with_the_next_write(version
     assert_eq!(client.alarms().await.unwrap(), alarms);
 }
 
-async fn what_is_compacted_already_is_told_apart(version: Version) {
+async fn what_is_compacted_already_is_distinguished(version: Version) {
     let cluster = Cluster::start(version, 1).await;
     let client = cluster.client(0).await;
     for value in [b"a", b"b", b"c"] {

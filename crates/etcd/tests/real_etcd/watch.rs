@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use etcd::{AuthState, Error, MAX_BEHIND, MemberClient, Revision, User, Watch, WatchEnd};
 use etcd_client::{Client, DeleteOptions, PutOptions, Txn, TxnOp};
 use prost::Message;
-use testbed::{PATIENCE, cluster::Cluster, programs::Version, until};
+use testbed::{TIMEOUT, cluster::Cluster, programs::Version, until};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -51,7 +51,7 @@ async fn raw(cluster: &Cluster) -> Client {
 }
 
 async fn next(watch: &mut Watch) -> Result<Vec<Revision>, WatchEnd> {
-    timeout(PATIENCE, watch.next()).await.expect("the watch brings something")
+    timeout(TIMEOUT, watch.next()).await.expect("the watch brings something")
 }
 
 /// Everything up to this revision.
@@ -95,7 +95,7 @@ async fn every_revision_comes_whole_in_order_and_as_it_is_stored(version: Versio
     is(2, &[(true, stored("fig", "", [0; 4]), 0), (true, stored("plum", "", [0; 4]), 0)]);
     is(3, &[(false, stored("fig", "", [5, 5, 1, 0]), 0)]);
     assert_eq!(read(&mut late, 5).await, all[2..]);
-    let moment = client.moment(PATIENCE).await.unwrap();
+    let moment = client.moment(TIMEOUT).await.unwrap();
     let status = client.status().await.unwrap();
     assert_eq!((moment.revision, moment.cluster_id), (5, status.cluster_id));
 }
@@ -106,7 +106,7 @@ async fn a_watch_from_before_the_compaction_ends_as_compacted(version: Version) 
     for value in ["a", "b", "c", "d"] {
         client.put(b"fig", value.as_bytes()).await.unwrap();
     }
-    client.compact(4, PATIENCE).await.unwrap();
+    client.compact(4, TIMEOUT).await.unwrap();
     let end = match client.watch(2).await {
         Ok(mut watch) => next(&mut watch).await.unwrap_err(),
         Err(end) => end,

@@ -16,7 +16,7 @@ const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(15);
 
 /// The order of a survivor's backup: its member and how many orders have failed.
 #[derive(Clone, Copy)]
-pub(crate) struct BackupOrder {
+pub(crate) struct SurvivorOrder {
     pub(crate) survivor: u32,
     pub(crate) order: u32,
 }
@@ -25,7 +25,7 @@ pub(crate) fn plan(
     desired: &Desired,
     observed: &Observed,
     restore: &Restore,
-    saving: BackupOrder,
+    saving: SurvivorOrder,
     now: Timestamp,
 ) -> Plan {
     let loss = QuorumLoss::of(desired, observed, restore.first);
@@ -74,20 +74,25 @@ fn survivor_is_gone(observed: &Observed, member: &str) -> Option<Plan> {
     Some(Plan::wait(Phase::Recovering, Requeue::Later, message))
 }
 
-fn order_snapshot(observed: &Observed, saving: BackupOrder, member: &str) -> Option<Plan> {
+fn order_snapshot(observed: &Observed, saving: SurvivorOrder, member: &str) -> Option<Plan> {
     let id = observed.record.order_id()?;
     let step = Step::OrderBackup { id, member: Some(saving.survivor) };
     Some(Plan::act(Phase::Recovering, step, format!("storing what {member} holds")))
 }
 
-fn again(restore: &Restore, saving: BackupOrder, why: &str) -> Plan {
+fn again(restore: &Restore, saving: SurvivorOrder, why: &str) -> Plan {
     let order = saving.order.saturating_add(1);
     let stage = RestoreStage::Saving { survivor: saving.survivor, order };
     Plan::act(Phase::Recovering, record(restore, stage), why)
 }
 
 /// Records what is restored, unless the survivor holds more by now.
-fn stored(observed: &Observed, restore: &Restore, saving: BackupOrder, saved: &BackupRef) -> Plan {
+fn stored(
+    observed: &Observed,
+    restore: &Restore,
+    saving: SurvivorOrder,
+    saved: &BackupRef,
+) -> Plan {
     if observed.leaderless.get(&saving.survivor).is_some_and(|held| !saved.contains(*held)) {
         return again(restore, saving, "the survivor holds more by now: storing that too");
     }

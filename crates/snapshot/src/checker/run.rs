@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn records_on_either_side_of_a_compaction_are_told_apart() {
+    fn records_on_either_side_of_a_compaction_are_distinguished() {
         use Change::{Birth, Death, Update};
         let run = run(&[
             (3, 0, Update),

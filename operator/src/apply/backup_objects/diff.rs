@@ -9,7 +9,8 @@ use api::v1beta1::{Backup, BackupPhase, BackupStatus};
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use crate::status::backups::{WERE_LOST, seconds};
+use crate::k8s::seconds;
+use crate::status::backups::WERE_LOST;
 use crate::status::ready;
 
 /// The changes that bring the objects in line with the store.

@@ -12,7 +12,7 @@ use api::v1beta1::{Backup, BackupSpec, BackupStatus};
 use api::{annotations, labels, objects};
 use jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
-use kube::{Client, ResourceExt};
+use kube::{Client, Resource};
 
 use crate::apply::backup_objects::diff::{
     ObjectDiff, StoreLocation, diff, lost_backups, status_in,
@@ -44,7 +44,7 @@ pub struct BackupObjects<'a> {
 impl BackupObjects<'_> {
     /// Brings the objects in line with the stored backups. Returns whether changes are left. A list
     /// of another store, from a sidecar with an earlier policy, changes nothing.
-    pub async fn keep(&self, list: &BackupList, sidecar: &SidecarClient) -> Result<bool, Error> {
+    pub async fn apply(&self, list: &BackupList, sidecar: &SidecarClient) -> Result<bool, Error> {
         if list.store != self.store {
             return Ok(false);
         }
@@ -89,7 +89,7 @@ impl BackupObjects<'_> {
         let here = self
             .caches
             .backups
-            .state_filter(|backup| backup.namespace().as_deref() == Some(namespace));
+            .state_filter(|backup| backup.meta().namespace.as_deref() == Some(namespace));
         let readable = here.iter().filter_map(|backup| backup.0.clone().ok());
         readable
             .filter(|backup| backup.spec.cluster_name == self.cluster.name.name)
@@ -155,6 +155,6 @@ pub async fn write_status(
 ) -> Result<(), Error> {
     let status = Some(ready::of_backup(backup, status, clock::now()));
     let changed = Backup { status, ..backup.clone() };
-    let backups = Objects::beside(client, backup);
+    let backups = Objects::in_namespace_of(client, backup);
     backups.replace_status(&changed, "writing a backup's status").await.map(drop)
 }

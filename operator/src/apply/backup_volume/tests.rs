@@ -1,9 +1,11 @@
+use serde_json::json;
+
 use super::*;
 use crate::clock;
 
 fn claim(phase: &str, asks: &str) -> PersistentVolumeClaim {
     serde_json::from_value(json!({
-        "metadata": {"name": "orders-pvc"},
+        "metadata": {"name": "orders-pvc", "uid": "c-1"},
         "spec": {"resources": {"requests": {"storage": asks}}},
         "status": {"phase": phase},
     }))
@@ -66,13 +68,13 @@ fn a_claim_without_a_volume_is_recreated_when_the_policy_wants_another_and_one_w
 
 #[test]
 fn a_refusal_counts_for_the_size_that_was_refused() {
-    let refusals = RefusedSizes::default();
-    let sentence = "no room".to_owned();
-    let refusal = Refusal { at: clock::now(), mebibytes: 128, sentence };
-    refusals.note("u-1", Some(refusal));
-    assert_eq!(refusals.sentence("u-1", &volume(128)).as_deref(), Some("no room"));
-    assert_eq!(refusals.sentence("u-1", &volume(64)), None, "the policy has changed");
-    assert_eq!(refusals.sentence("u-2", &volume(128)), None);
-    refusals.keep(|uid| uid != "u-1");
-    assert_eq!(refusals.sentence("u-1", &volume(128)), None);
+    let (mut refusals, small) = (RefusedSizes::default(), claim("Bound", "64Mi"));
+    refusals.note(&small, "128Mi", Some("no room".into()), clock::now());
+    assert_eq!(
+        refused_size(&small, &volume(128), &refusals).unwrap(),
+        "the backup volume stays at 64Mi, since Kubernetes refuses to make it 128Mi: no room"
+    );
+    assert_eq!(refused_size(&small, &volume(96), &refusals), None, "the policy has changed");
+    let grown = claim("Bound", "128Mi");
+    assert_eq!(refused_size(&grown, &volume(128), &refusals), None, "a user has grown it");
 }

@@ -19,7 +19,7 @@ use api::sidecar::StoredBackup;
 use api::v1beta1::{Cluster, LastRestoreStatus, PinnedBackup, RestoreCause};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::runtime::reflector::ObjectRef;
-use kube::{Api, ResourceExt};
+use kube::{Api, Resource, ResourceExt};
 use planner::{Archive, BackupRef, RestoreSource, is_all_lost};
 
 use crate::apply::restore_server::RestoreServer;
@@ -31,7 +31,7 @@ use crate::k8s::with_timeout;
 use crate::observe::state::{ClusterState, SelectedBackup};
 use crate::sidecar::client::SidecarClient;
 use crate::sidecar::pins;
-use crate::sidecar::pins::uid_in;
+use crate::sidecar::pins::{BackupPin, uid_in};
 use crate::spec::backup_defaults::BackupDefaults;
 use crate::spec::restore;
 use crate::spec::restore::{BackupQuery, BackupTarget};
@@ -74,6 +74,7 @@ fn origin(current: &ClusterState) -> Option<&LastRestoreStatus> {
 pub async fn find(
     current: &ClusterState,
     backups: &BackupContext<'_>,
+    pinned: &mut BackupPin,
 ) -> (RestoreSource, Option<SelectedBackup>) {
     let defaults = &backups.memory.defaults;
     let asks_for_another = !current.observed.has_served()
@@ -85,7 +86,7 @@ pub async fn find(
         return (RestoreSource::ToFreeze(is_frozen), None);
     }
     if current.observed.record.restore.is_some() && !asks_for_another {
-        return (keep_recorded(current, backups).await, None);
+        return (keep_recorded(current, backups, pinned).await, None);
     }
     let origin = origin(current).cloned();
     if origin.is_none() && !is_wanted(current) {
@@ -102,7 +103,8 @@ pub async fn find(
         (Ok(BackupSelection::None(problem)), Some(origin)) => {
             (RestoreSource::Missing(origin_problem(&origin, &problem)), None)
         }
-        (Ok(BackupSelection::One { backup, message, highest, revision, .. }), _) => {
+        (Ok(BackupSelection::One { backup, before, message, highest, revision, .. }), _) => {
+            pinned.pinned(&backup.id, before, clock::now());
             let message = copy::message(current, &backup).unwrap_or(message);
             let selected = SelectedBackup { message, highest, asked, revision };
             (RestoreSource::Found { backup: *backup }, Some(selected))
@@ -148,9 +150,8 @@ async fn select(
             None => choose(query, &all),
         },
     };
-    if let BackupSelection::One { backup, before, .. } = &selection {
+    if let BackupSelection::One { backup, .. } = &selection {
         pins::pin(&server, backup).await?;
-        at.memory.pins.pinned(&at.cluster.uid, &backup.id, before.clone(), clock::now());
     }
     Ok(selection)
 }
@@ -191,24 +192,28 @@ async fn again(
 }
 
 /// Pins the recorded backup again and again until it is read.
-async fn keep_recorded(current: &ClusterState, at: &BackupContext<'_>) -> RestoreSource {
+async fn keep_recorded(
+    current: &ClusterState,
+    at: &BackupContext<'_>,
+    pinned: &mut BackupPin,
+) -> RestoreSource {
     let stage = current.observed.record.restore.as_ref().map(|restore| &restore.stage);
     let Some(planner::RestoreStage::Restoring { backup, .. }) =
         stage.filter(|_| is_under_way(current))
     else {
         return RestoreSource::None;
     };
-    let (pins, uid, now) = (&at.memory.pins, &at.cluster.uid, clock::now());
-    if pins.is_due(uid, &backup.id, now) {
+    let now = clock::now();
+    if pinned.is_due(&backup.id, now) {
         match pin_recorded(backup, at).await {
-            Ok(before) => pins.pinned(uid, &backup.id, before, now),
+            Ok(before) => pinned.pinned(&backup.id, before, now),
             Err(why) => {
                 tracing::debug!(namespace = current.name.namespace, name = current.name.name, why);
-                pins.failed(uid, &backup.id, now);
+                pinned.failed(&backup.id, now);
             }
         }
     }
-    pins.before(uid, &backup.id).map_or(RestoreSource::None, RestoreSource::Before)
+    pinned.before(&backup.id).map_or(RestoreSource::None, RestoreSource::Before)
 }
 
 /// Pins the backup and returns the ID of the one before it.
@@ -256,7 +261,7 @@ fn query(current: &ClusterState, at: &BackupContext<'_>) -> Result<BackupQuery, 
         return copy::query(current);
     }
     let backups = at.caches.backups.state_filter(|backup| {
-        backup.namespace().as_deref() == Some(current.name.namespace.as_str())
+        backup.meta().namespace.as_deref() == Some(current.name.namespace.as_str())
     });
     let backup = |name: &str| {
         let mut named = backups.iter().filter_map(|backup| backup.0.as_ref().ok());
@@ -277,7 +282,8 @@ async fn missing_volume(query: &BackupQuery, at: &BackupContext<'_>) -> Option<S
     }
     let holds_backups = |other: &PersistentVolumeClaim| {
         let component = other.labels().get(labels::COMPONENT).map(String::as_str);
-        component == Some(labels::COMPONENT_BACKUP) && other.namespace().as_ref() == Some(namespace)
+        component == Some(labels::COMPONENT_BACKUP)
+            && other.metadata.namespace.as_ref() == Some(namespace)
     };
     let others = at.caches.claims.state_filter(holds_backups);
     let mut others: Vec<String> = others.iter().map(|other| other.name_any()).collect();
@@ -309,7 +315,7 @@ async fn list(
 }
 
 async fn client(at: &BackupContext<'_>) -> Result<Arc<SidecarClient>, String> {
-    let client = at.restore_server().await.map_err(|error| error.sentence())?;
+    let client = at.restore_server().await.map_err(|error| error.message())?;
     client.ok_or_else(|| "the restore server is being created".into())
 }
 

@@ -6,10 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::Timestamp;
 
-use crate::apply::backup_volume::RefusedSizes;
 use crate::certificates::sidecar_secrets::ClientCertificate;
 use crate::sidecar::client::SidecarClient;
-use crate::sidecar::pins::BackupPins;
 use crate::sidecar::watch::SidecarWatches;
 use crate::spec::backup::{Credentials, ValidatedBackup};
 use crate::spec::backup_defaults::BackupDefaults;
@@ -21,9 +19,6 @@ pub struct BackupMemory {
     pub defaults: BackupDefaults,
     /// What the sidecars report.
     pub watches: SidecarWatches,
-    /// The backups that restores keep from being pruned.
-    pub pins: BackupPins,
-    pub(crate) refusals: RefusedSizes,
     secrets: Mutex<HashMap<String, CachedSecrets>>,
 }
 
@@ -53,13 +48,7 @@ impl CachedSecrets {
 impl BackupMemory {
     /// An empty memory.
     pub fn new(defaults: BackupDefaults, watches: SidecarWatches) -> Self {
-        Self {
-            defaults,
-            watches,
-            pins: BackupPins::default(),
-            refusals: RefusedSizes::default(),
-            secrets: Mutex::default(),
-        }
+        Self { defaults, watches, secrets: Mutex::default() }
     }
 
     pub(crate) fn secrets(&self, uid: &str) -> Option<CachedSecrets> {
@@ -71,14 +60,12 @@ impl BackupMemory {
     }
 
     pub(crate) fn forget(&self, uid: &str) {
-        self.keep(|other| other != uid);
+        self.retain(|other| other != uid);
     }
 
     /// Forgets all clusters but these.
-    pub fn keep(&self, is_there: impl Fn(&str) -> bool) {
-        self.watches.keep(&is_there);
-        self.refusals.keep(&is_there);
-        self.pins.keep(&is_there);
+    pub fn retain(&self, is_there: impl Fn(&str) -> bool) {
+        self.watches.retain(&is_there);
         let mut secrets = self.secrets.lock().unwrap_or_else(PoisonError::into_inner);
         secrets.retain(|uid, _| is_there(uid));
     }

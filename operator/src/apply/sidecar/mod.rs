@@ -20,7 +20,7 @@ use kube::Client;
 use kube::runtime::reflector::ObjectRef;
 
 use crate::apply::backup_objects::BackupObjects;
-use crate::apply::backup_volume::{BackupClaim, kept_class};
+use crate::apply::backup_volume::{BackupClaim, kept_class, refused_size};
 use crate::apply::objects::apply_one;
 use crate::apply::sidecar::memory::BackupMemory;
 use crate::apply::volume_sizes::unbound;
@@ -30,6 +30,7 @@ use crate::error::Error;
 use crate::k8s::delete::remove;
 use crate::k8s::finalizer;
 use crate::k8s::watches::Caches;
+use crate::observe::refused_sizes::RefusedSizes;
 use crate::resources::sidecar::deployment::RestartTriggers;
 use crate::resources::sidecar::mode::SidecarMode;
 use crate::resources::sidecar::{config, deployment, service};
@@ -57,6 +58,7 @@ impl BackupContext<'_> {
         &self,
         object: &Arc<Cluster>,
         may_change: bool,
+        refusals: &mut RefusedSizes,
     ) -> (BackupState, Arc<Cluster>) {
         let wanted = match backup::validate(object, &self.memory.defaults) {
             None => DesiredBackup::Nothing,
@@ -74,14 +76,19 @@ impl BackupContext<'_> {
         };
         let done = match (&wanted, done) {
             (DesiredBackup::Valid(backup), Ok(())) if may_change => {
-                Box::pin(self.apply_objects(&object, backup)).await
+                Box::pin(self.apply_objects(&object, backup, refusals)).await
             }
             (_, done) => done,
         };
-        (Box::pin(self.state(wanted, done)).await, object)
+        (Box::pin(self.state(wanted, done, refusals)).await, object)
     }
 
-    async fn state(&self, wanted: DesiredBackup, done: Result<(), Error>) -> BackupState {
+    async fn state(
+        &self,
+        wanted: DesiredBackup,
+        done: Result<(), Error>,
+        refusals: &RefusedSizes,
+    ) -> BackupState {
         let (seen, watched) = match &wanted {
             DesiredBackup::Nothing => (SidecarReport::default(), Ok(())),
             _ => match self.watch().await {
@@ -93,7 +100,7 @@ impl BackupContext<'_> {
         if let DesiredBackup::Valid(backup) = &wanted {
             self.update_backup_objects(backup, &seen).await;
             let short = self.obstacle(backup, &seen).await;
-            let short = short.or_else(|| self.volume_shortage(backup.volume.as_ref()?));
+            let short = short.or_else(|| self.volume_shortage(backup.volume.as_ref()?, refusals));
             let all = [short, self.backup_objects(backup).lost()].into_iter().flatten();
             shortage = Some(all.collect::<Vec<_>>().join("; ")).filter(|all| !all.is_empty());
         }
@@ -102,14 +109,13 @@ impl BackupContext<'_> {
         BackupState { wanted, seen, error: done.and(watched).err(), shortage, refusal }
     }
 
-    fn volume_shortage(&self, volume: &BackupVolume) -> Option<String> {
-        let refused = self.memory.refusals.sentence(&self.cluster.uid, volume);
-        refused.or_else(|| {
-            let name = objects::backup_claim(&self.cluster.name.name);
-            let key = ObjectRef::new(&name).within(&self.cluster.name.namespace);
-            let claim = self.caches.claims.get(&key)?;
-            unbound(&claim, clock::now()).or_else(|| kept_class(&claim, volume))
-        })
+    fn volume_shortage(&self, volume: &BackupVolume, refusals: &RefusedSizes) -> Option<String> {
+        let name = objects::backup_claim(&self.cluster.name.name);
+        let key = ObjectRef::new(&name).within(&self.cluster.name.namespace);
+        let claim = self.caches.claims.get(&key)?;
+        refused_size(&claim, volume, refusals)
+            .or_else(|| unbound(&claim, clock::now()))
+            .or_else(|| kept_class(&claim, volume))
     }
 
     /// Makes the `Backup` objects match the stored backups. A failure does not make the backups unhealthy, since a later
@@ -119,14 +125,14 @@ impl BackupContext<'_> {
         let Some(stored) = seen.backups.as_ref().filter(|_| is_current) else { return };
         let Some(sidecar) = self.memory.watches.client(&self.cluster.uid) else { return };
         let cluster = self.cluster;
-        match self.backup_objects(backup).keep(stored, &sidecar).await {
+        match self.backup_objects(backup).apply(stored, &sidecar).await {
             Ok(false) | Err(Error::Conflict { .. }) => {}
             Ok(true) => self.memory.watches.trigger(&self.key()),
             Err(error) => {
                 tracing::warn!(
                     namespace = cluster.name.namespace,
                     name = cluster.name.name,
-                    error = error.sentence(),
+                    error = error.message(),
                     "not all Backup objects were written"
                 );
             }
@@ -150,11 +156,16 @@ impl BackupContext<'_> {
         finalizer::add(self.client, object, finalizers::FINAL_BACKUP).await.map(Some)
     }
 
-    async fn apply_objects(&self, object: &Cluster, backup: &ValidatedBackup) -> Result<(), Error> {
+    async fn apply_objects(
+        &self,
+        object: &Cluster,
+        backup: &ValidatedBackup,
+        refusals: &mut RefusedSizes,
+    ) -> Result<(), Error> {
         let backup = &self.with_access(backup).await?;
         if let Some(volume) = &backup.volume {
             let claim = BackupClaim::new(self.client, self.cluster);
-            claim.ensure(&self.caches.claims, volume, &self.memory.refusals).await?;
+            claim.ensure(&self.caches.claims, volume, refusals).await?;
         }
         let mode = SidecarMode::backup(self.cluster);
         let (map, config) = config::config_map(object, self.cluster, backup);

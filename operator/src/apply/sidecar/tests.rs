@@ -68,7 +68,7 @@ async fn apply_to(object: Value, may_change: bool, table: &FakeApiServer) -> Bac
     let validated = validate(&object);
     let backups =
         BackupContext { client: &client, caches: &caches, memory: &memory, cluster: &validated };
-    backups.apply(&object, may_change).await.0
+    backups.apply(&object, may_change, &mut RefusedSizes::default()).await.0
 }
 
 #[tokio::test]
@@ -193,7 +193,7 @@ async fn without_the_credentials_that_the_policy_names_no_sidecar_is_created() {
                       "s3": {"bucket": "backups", "credentialsSecret": "keys"}}});
     let table = FakeApiServer::default();
     let state = apply(cluster(&spec, &[]), true, &table).await;
-    let reported = state.error.unwrap().sentence();
+    let reported = state.error.unwrap().message();
     assert!(reported.starts_with("Secret keys is missing; the spec names it"), "{reported}");
     assert!(table.get(DEPLOYMENT).is_none());
 }

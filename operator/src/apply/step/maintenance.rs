@@ -46,7 +46,7 @@ impl StepRunner<'_> {
     /// Clears the alarms that came back with a backup, since etcd refuses writes while one is active. restore-init of
     /// earlier releases leaves them in the data. An alarm about the restored member itself stays. Returns whether the
     /// database was full at the time of the backup.
-    pub async fn disarm_restored(&self, number: u32) -> Result<bool, Error> {
+    pub async fn clear_restored_alarms(&self, number: u32) -> Result<bool, Error> {
         let what = "disarming alarms that came back with the data";
         let failed = |source| Error::Etcd { what, source };
         // The planner finishes a restore only with a member list.

@@ -132,7 +132,7 @@ impl StepRunner<'_> {
         cluster_id: u64,
         number: u32,
     ) -> Result<StepOutcome, Error> {
-        let was_full = self.disarm_restored(number).await?;
+        let was_full = self.clear_restored_alarms(number).await?;
         let restored = self.current.pods.get(&number).map(|pod| report_of(pod));
         let mut restored = restored.unwrap_or_default();
         restored.remarks.extend(was_full.then(|| WAS_FULL.to_owned()));

@@ -156,7 +156,7 @@ async fn what_the_flags_name_is_copied_and_follows_its_change() {
     let in_s3 = json!({"storageType": "S3", "s3": {}});
     let copy = "/api/v1/namespaces/shop/secrets/orders-backup-credentials";
     let table = FakeApiServer::default();
-    let message = ensure(&table, &in_s3, clock::now()).await.err().unwrap().sentence();
+    let message = ensure(&table, &in_s3, clock::now()).await.err().unwrap().message();
     assert!(message.starts_with("Secret aws is missing"), "{message}");
     let config = json!({"metadata": {"name": "conf"}, "data": {"config": "[default]"}});
     table.put("/api/v1/namespaces/ops/configmaps/conf", config);
@@ -206,7 +206,7 @@ async fn a_label_on_the_credentials_restarts_nothing_and_other_contents_do() {
 async fn a_secret_without_credentials_is_reported_with_its_keys() {
     let table = FakeApiServer::default();
     table.put(KEYS, keys(&json!({"user": "b25l"}), &json!({})));
-    let message = ensure(&table, &with_keys(), clock::now()).await.err().unwrap().sentence();
+    let message = ensure(&table, &with_keys(), clock::now()).await.err().unwrap().message();
     assert!(
         message.starts_with("Secret keys cannot be used: it needs AWS_ACCESS_KEY_ID"),
         "{message}"
@@ -218,14 +218,14 @@ async fn a_secret_without_credentials_is_reported_with_its_keys() {
 async fn the_store_s_authorities_are_found_and_their_change_restarts_the_sidecar() {
     let (table, map) = (FakeApiServer::default(), "/api/v1/namespaces/shop/configmaps/company");
     let backup = json!({"storageType": "S3", "s3": {"bucket": "b", "caConfigMap": "company"}});
-    let message = ensure(&table, &backup, clock::now()).await.err().unwrap().sentence();
+    let message = ensure(&table, &backup, clock::now()).await.err().unwrap().message();
     assert!(message.starts_with("ConfigMap company is missing"), "{message}");
     let put = |pem: &str| {
         let meta = json!({"name": "company", "namespace": "shop"});
         table.put(map, json!({"metadata": meta, "data": {"ca.crt": pem}}));
     };
     put("not a certificate");
-    let message = ensure(&table, &backup, clock::now()).await.err().unwrap().sentence();
+    let message = ensure(&table, &backup, clock::now()).await.err().unwrap().message();
     assert!(
         message.starts_with("ConfigMap company cannot be used: ca.crt holds no cert"),
         "{message}"

@@ -329,7 +329,7 @@ async fn a_problem_is_reported_in_one_sentence() {
     ];
     for (row, expected) in rows {
         let refused = given(Some(row), &authority, now).await.problem;
-        let sentence = refused.map(|problem| problem.sentence).unwrap_or_default();
+        let sentence = refused.map(|problem| problem.message).unwrap_or_default();
         assert!(
             sentence.contains(expected)
                 || expected == "etcd-client" && sentence.contains("operators"),
@@ -348,7 +348,7 @@ async fn an_authority_that_only_the_operator_lacks_is_a_problem_of_the_operator(
     let own = secret("operators", 0, CertificateRole::Operator, &other.certificate, &client);
     let problem = given(Some(own), &authority, now).await.problem.unwrap();
     assert!(!problem.concerns_members, "{problem:?}");
-    assert!(problem.sentence.contains("of Secret operators"), "{}", problem.sentence);
+    assert!(problem.message.contains("of Secret operators"), "{}", problem.message);
 }
 
 #[tokio::test]
@@ -357,6 +357,6 @@ async fn a_secret_that_is_not_there_is_named_with_the_namespace() {
     let (object, cluster) = cluster(&json!({"static": {"member": {"peerSecret": "peers"}}}));
     let wanted = object.spec.tls.unwrap().static_tls.unwrap();
     let given = read(&wanted, &SecretStore::new(&api, &cluster), &check_with(&cluster, &[])).await;
-    let sentence = given.unwrap().problem.unwrap().sentence;
+    let sentence = given.unwrap().problem.unwrap().message;
     assert!(sentence.contains("Secret peers") && sentence.contains("namespace shop"), "{sentence}");
 }

@@ -45,7 +45,7 @@ async fn members_may_share_one_certificate_that_is_its_own_authority() {
     };
     assert_eq!(of(self_signed(Vec::new())).await, None);
     let one_way = of(self_signed(vec![ExtendedKeyUsagePurpose::ServerAuth])).await.unwrap();
-    assert!(one_way.sentence.contains("lacks client authentication"), "{}", one_way.sentence);
+    assert!(one_way.message.contains("lacks client authentication"), "{}", one_way.message);
 }
 
 /// Members start with the same settings meanwhile.
@@ -67,7 +67,7 @@ async fn what_is_wrong_with_the_operator_s_certificate_alone_leaves_the_members_
     ] {
         let given = found(rows, tls.clone()).await;
         let problem = given.problem.unwrap();
-        assert!(problem.sentence.contains(expected), "{}", problem.sentence);
+        assert!(problem.message.contains(expected), "{}", problem.message);
         assert!(!problem.concerns_members);
         assert_eq!(given.tls.clients.domain.as_deref(), Some("home.arpa"));
         assert!(given.tls.clients.encrypted && given.tls.server.is_some());
@@ -81,7 +81,7 @@ async fn what_is_wrong_with_the_operator_s_certificate_alone_leaves_the_members_
 async fn every_secret_that_is_missing_is_named() {
     let member = json!({"peerSecret": "peers", "clientSecret": "servers"});
     let given = found(Vec::new(), json!({"member": member, "operatorSecret": "operators"})).await;
-    let [problem, also] = [given.problem, given.own_problem].map(|one| one.unwrap().sentence);
+    let [problem, also] = [given.problem, given.own_problem].map(|one| one.unwrap().message);
     for (name, message) in [("peers", &problem), ("servers", &problem), ("operators", &also)] {
         assert!(
             message.contains(&format!("Secret {name}, which spec.TLS names, is missing")),
@@ -151,9 +151,7 @@ async fn an_authority_that_ends_is_reported_and_one_that_has_ended_starts_nothin
         notice.starts_with("the authority of the certificate peer.crt in Secret peers ends on")
     );
     let problem = of(-DAY).await.problem.unwrap();
-    assert!(
-        problem.sentence.contains("its authority, in peer-ca.crt of Secret peers, has expired")
-    );
+    assert!(problem.message.contains("its authority, in peer-ca.crt of Secret peers, has expired"));
 }
 
 /// etcd knows the others by the URLs with which they were added.
@@ -178,7 +176,7 @@ async fn a_new_certificate_is_for_the_names_by_which_the_members_that_run_know_e
         match given.problem {
             None => assert!(is_good && given.tls.peers.domain.as_deref() == known_by),
             Some(problem) => {
-                assert!(!is_good && problem.sentence.contains("know each other"), "{problem:?}");
+                assert!(!is_good && problem.message.contains("know each other"), "{problem:?}");
             }
         }
     }
@@ -211,7 +209,7 @@ async fn members_that_do_not_know_the_authority_of_a_new_certificate_are_named()
         (&prepared, &new, &new.certificate, true),
     ] {
         let given = found_by(&[started(annotation)], vec![peers(by, trusted, HOST)], tls()).await;
-        let sentence = given.problem.map(|problem| problem.sentence);
+        let sentence = given.problem.map(|problem| problem.message);
         assert_eq!(sentence.is_none(), is_good, "{sentence:?}");
         assert!(
             sentence.is_none_or(|it| it.contains("orders-0001 refuse the certificate peer.crt"))

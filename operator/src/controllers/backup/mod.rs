@@ -111,7 +111,7 @@ async fn source(backup: &Backup, ctx: &Context) -> (BackupSource, Option<Arc<Sid
         _ if cluster.spec.backup.is_none() => (BackupSource::NoPolicy, None),
         Ok(Some(sidecar)) => (BackupSource::Ready { uid }, Some(sidecar)),
         Ok(None) => (BackupSource::Unreachable("the backup sidecar does not run yet".into()), None),
-        Err(error) => (BackupSource::Unreachable(error.sentence()), None),
+        Err(error) => (BackupSource::Unreachable(error.message()), None),
     }
 }
 
@@ -266,7 +266,7 @@ pub fn on_error(backup: Arc<GuardedBackup>, error: &Error, ctx: Arc<Context>) ->
     ctx.metrics.failed(error.reason());
     if !matches!(error, Error::Conflict { .. }) && !is_namespace_ending(error) {
         let (namespace, name) = (backup.namespace().unwrap_or_default(), backup.name_any());
-        tracing::warn!(namespace, name, error = error.sentence(), "a reconcile of a Backup failed");
+        tracing::warn!(namespace, name, error = error.message(), "a reconcile of a Backup failed");
     }
     Action::requeue(error.retry_after().mul_f64(1.0 + fastrand::f64() / 5.0))
 }

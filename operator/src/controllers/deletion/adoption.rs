@@ -12,7 +12,7 @@ use planner::names::ClusterName;
 use crate::apply::leave_adopted::{Left, leave};
 use crate::clock;
 use crate::controllers::context::Context;
-use crate::controllers::deletion::AGAIN;
+use crate::controllers::deletion::next_step::AGAIN;
 use crate::controllers::freeze;
 use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
@@ -107,7 +107,7 @@ async fn ask(
     let known = record::cluster_id(cluster);
     let own = EtcdState::ask(&pods, name, known, certificates.connections.as_ref());
     let own = Box::pin(own).await;
-    match &certificates.beside {
+    match &certificates.old_members {
         Some(access) => Ok(Box::pin(old_members::ask(cluster, name, own, access)).await),
         None => Ok(own),
     }

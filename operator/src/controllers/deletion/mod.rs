@@ -26,7 +26,7 @@ use crate::apply::backup_volume::BackupClaim;
 use crate::apply::sidecar::BackupContext;
 use crate::clock;
 use crate::controllers::context::Context;
-use crate::controllers::deletion::next_step::{DeletionStep, DeletionTask, SidecarAnswer};
+use crate::controllers::deletion::next_step::{AGAIN, DeletionStep, DeletionTask, SidecarAnswer};
 use crate::error::{Error, SidecarError};
 use crate::k8s::cluster_status;
 use crate::k8s::events::ClusterEvent;
@@ -41,7 +41,6 @@ use crate::spec::{ValidatedCluster, backup, store_url, validate};
 
 /// How long one reconcile waits for the sidecar. A longer wait would delay the end of the process.
 const WAIT: Duration = Duration::from_secs(5);
-const AGAIN: Duration = Duration::from_secs(2);
 const AT_ONCE: Duration = Duration::from_millis(10);
 /// Time for the watches to see an object that was just written.
 const WATCH_DELAY: Duration = Duration::from_millis(200);
@@ -207,7 +206,7 @@ impl Deletion<'_> {
         if clock::now().duration_since(self.since()) < TIMEOUT_WITHOUT_STATUS {
             return Ok(Action::requeue(AGAIN));
         }
-        let event = next_step::failure(task, &SidecarAnswer::Unreachable(error.sentence()));
+        let event = next_step::failure(task, &SidecarAnswer::Unreachable(error.message()));
         release(self.cluster, Some(event), self.ctx).await
     }
 
@@ -243,7 +242,7 @@ impl Deletion<'_> {
         let client = match backups.sidecar().await {
             Ok(Some(client)) => client,
             Ok(None) => return SidecarAnswer::Unreachable("no backup sidecar runs".into()),
-            Err(error) => return SidecarAnswer::Unreachable(error.sentence()),
+            Err(error) => return SidecarAnswer::Unreachable(error.message()),
         };
         let answer = match task {
             DeletionTask::Save => self.save(&client, known).await,
@@ -304,7 +303,7 @@ impl Deletion<'_> {
         }
         match BackupClaim::new(&self.ctx.client, self.validated).remove().await {
             Ok(()) => SidecarAnswer::Removed,
-            Err(error) => SidecarAnswer::Unreachable(error.sentence()),
+            Err(error) => SidecarAnswer::Unreachable(error.message()),
         }
     }
 
@@ -322,7 +321,7 @@ impl Deletion<'_> {
                 .await
                 .map_err(|source| Error::Sidecar { what: "listing the backups", source })?;
             loop {
-                match objects.keep(&stored, client).await {
+                match objects.apply(&stored, client).await {
                     Ok(true) => {}
                     Ok(false) => return Ok(()),
                     Err(Error::Conflict { .. }) => tokio::time::sleep(WATCH_DELAY).await,
@@ -332,7 +331,7 @@ impl Deletion<'_> {
         };
         let outcome = tokio::time::timeout(WAIT * 2, update).await;
         if let Ok(Err(error)) = outcome {
-            tracing::warn!(error = error.sentence(), "not all Backup objects were written");
+            tracing::warn!(error = error.message(), "not all Backup objects were written");
         }
     }
 }

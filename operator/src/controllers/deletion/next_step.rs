@@ -2,17 +2,22 @@
 //!
 //! No deletion waits for ever: it ends after a minute without progress.
 
+use std::time::Duration;
+
 use api::sidecar::BackupRequest;
 use api::v1beta1::FinalBackupStatus;
 use jiff::{SignedDuration, Timestamp};
 use planner::{OrderRetry, OrderStep};
 
 use crate::k8s::events::ClusterEvent;
+use crate::k8s::seconds;
 use crate::observe::backups;
-use crate::status::backups::seconds;
 
 /// After this time without progress a deletion no longer waits for the sidecar.
 pub const TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+
+/// A deletion that waits is reconciled again after this time.
+pub const AGAIN: Duration = Duration::from_secs(2);
 
 /// What is done before the cluster may go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -27,7 +27,7 @@ use crate::controllers::other_operator;
 use crate::controllers::progress::Progress;
 use crate::k8s::events::EventRecorder;
 use crate::k8s::fake_api_server::FakeApiServer;
-use crate::k8s::finalizer::is_leaving;
+use crate::k8s::finalizer::holds_deletion;
 use crate::k8s::watches::Caches;
 use crate::metrics::Metrics;
 use crate::resources::sidecar::mode::SidecarMode;
@@ -434,7 +434,7 @@ async fn without_data_or_backups_the_cluster_goes_at_once() {
 async fn a_cluster_without_the_finalizer_is_not_changed() {
     let table = FakeApiServer::with(&[(CLUSTER, deleted(&keeps(), Some(61)))]);
     let cached: GuardedCluster = serde_json::from_value(table.get(CLUSTER).unwrap()).unwrap();
-    assert!(is_leaving(&cached));
+    assert!(holds_deletion(&cached));
     let mut gone = deleted(&keeps(), Some(61));
     gone["metadata"]["finalizers"] = json!(["other/one"]);
     table.put(CLUSTER, gone);

@@ -75,7 +75,7 @@ async fn has_client_service(client: &Client, cluster: &ValidatedCluster) -> Resu
     let name = objects::client_service(&cluster.name.name);
     let services = Objects::<Service>::new(client, &cluster.name.namespace);
     let found = services.get(&name, "reading the Service for clients").await;
-    let Some(Service { metadata, .. }) = found.map_err(|error| error.sentence())? else {
+    let Some(Service { metadata, .. }) = found.map_err(|error| error.message())? else {
         return Ok(());
     };
     if is_owned(&metadata, &cluster.uid) || is_orphan(&metadata, &cluster.name.name) {

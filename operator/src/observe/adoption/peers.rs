@@ -81,11 +81,11 @@ pub(super) async fn peer_certificate(
         return Ok(None);
     };
     let secret = read_secret(client, &cluster.name.namespace, name).await;
-    let secret = secret.map_err(|error| error.sentence())?;
+    let secret = secret.map_err(|error| error.message())?;
     let secret = secret
         .ok_or_else(|| format!("Secret {name}, which spec.TLS names, is missing: create it"))?;
     let content = SecretContent::find(name, &secret, CertificateRole::Peer)?;
-    readable(&content).map(Some).map_err(|refused| refused.sentence)
+    readable(&content).map(Some).map_err(|refused| refused.message)
 }
 
 /// Checks that a new member could call this old one.

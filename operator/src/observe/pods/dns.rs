@@ -17,7 +17,7 @@ const SERVICE_NAME: &str = "kubernetes.io/service-name";
 pub fn published(caches: &Caches, name: &ClusterName) -> BTreeSet<String> {
     let service = objects::headless_service(&name.name);
     let slices = caches.slices.state_filter(|slice| {
-        slice.namespace().as_deref() == Some(name.namespace.as_str())
+        slice.metadata.namespace.as_deref() == Some(name.namespace.as_str())
             && slice.labels().get(SERVICE_NAME) == Some(&service)
     });
     slices.iter().flat_map(|slice| named(slice)).collect()

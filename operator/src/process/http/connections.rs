@@ -21,7 +21,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Limits for clients. Tests use small ones.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct ConnectionLimits {
     /// Connections at the same time, for kubelets and scrapers.
     pub places: usize,
     /// Time until the head of a request has arrived.
@@ -32,7 +32,7 @@ pub struct Limits {
     pub head_size: usize,
 }
 
-impl Default for Limits {
+impl Default for ConnectionLimits {
     fn default() -> Self {
         let [head, whole] = [5, 15].map(Duration::from_secs);
         Self { places: 64, head, whole, head_size: 16 << 10 }
@@ -40,7 +40,7 @@ impl Default for Limits {
 }
 
 /// Serves for ever.
-pub async fn serve(listener: TcpListener, routes: Router, limits: Limits) -> Infallible {
+pub async fn serve(listener: TcpListener, routes: Router, limits: ConnectionLimits) -> Infallible {
     let (mut connections, mut places) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
     loop {
         let accepted = tokio::select! {
@@ -68,7 +68,7 @@ pub async fn serve(listener: TcpListener, routes: Router, limits: Limits) -> Inf
 }
 
 /// One request and its answer.
-async fn serve_one(stream: TcpStream, routes: Router, limits: Limits) {
+async fn serve_one(stream: TcpStream, routes: Router, limits: ConnectionLimits) {
     let answered = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.head)
@@ -91,7 +91,7 @@ mod tests {
 
     use super::*;
 
-    const LIMITS: Limits = Limits {
+    const LIMITS: ConnectionLimits = ConnectionLimits {
         places: 3,
         head: Duration::from_millis(300),
         whole: Duration::from_millis(600),
@@ -100,7 +100,7 @@ mod tests {
     /// More than the socket buffers of both sides hold.
     const LARGE: usize = 64 << 20;
 
-    async fn started(limits: Limits) -> SocketAddr {
+    async fn started(limits: ConnectionLimits) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let routes = Router::new()
@@ -133,7 +133,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_probe_is_answered_and_its_connection_closed() {
-        let answer = ask(started(Limits::default()).await, PROBE).await;
+        let answer = ask(started(ConnectionLimits::default()).await, PROBE).await;
         assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("ok\n"), "{answer}");
     }
 
@@ -162,7 +162,7 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_opens_many_connections_blocks_no_probe() {
         let long = Duration::from_mins(1);
-        let address = started(Limits { head: long, whole: long, ..LIMITS }).await;
+        let address = started(ConnectionLimits { head: long, whole: long, ..LIMITS }).await;
         let mut idle = Vec::new();
         for _ in 0..20 {
             idle.push(connect(address).await);
@@ -174,7 +174,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_with_an_endless_head_is_refused() {
-        let address = started(Limits { head_size: LIMITS.head_size, ..Limits::default() }).await;
+        let address = started(ConnectionLimits {
+            head_size: LIMITS.head_size,
+            ..ConnectionLimits::default()
+        })
+        .await;
         let long = "x".repeat(1 << 20);
         for request in [
             format!("GET /{long} HTTP/1.1\r\n\r\n"),

@@ -16,7 +16,7 @@ use axum::routing::get;
 use telemetry::Metrics;
 use tokio::net::TcpListener;
 
-use crate::process::http::connections::Limits;
+use crate::process::http::connections::ConnectionLimits;
 
 /// Whether this replica is ready: the API server answers, the `CustomResourceDefinitions` exist, and the caches of
 /// the leader are filled.
@@ -70,7 +70,7 @@ pub async fn serve(
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
         .with_state(HttpState { ready, registry });
-    match connections::serve(listener, routes, Limits::default()).await {}
+    match connections::serve(listener, routes, ConnectionLimits::default()).await {}
 }
 
 async fn readyz(State(shared): State<HttpState>) -> impl IntoResponse {

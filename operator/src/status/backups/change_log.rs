@@ -5,7 +5,8 @@ use api::sidecar::{ChangeLogReport, LogHole};
 use api::v1beta1::{ChangeLog, ChangeLogStatus, LogHoleStatus};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::status::backups::{BackupCondition, seconds, unhealthy};
+use crate::k8s::seconds;
+use crate::status::backups::health::{BackupCondition, unhealthy};
 
 /// The beginning moves on as old changes are deleted. The status follows in steps, so that it is not written all the time.
 const STEP: SignedDuration = SignedDuration::from_mins(10);

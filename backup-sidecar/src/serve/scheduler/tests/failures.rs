@@ -44,7 +44,7 @@ async fn the_attempt_after_the_store_is_back_succeeds_and_ends_the_row_of_failur
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_store_that_cannot_be_opened_is_told_and_opened_later() {
+async fn a_store_that_cannot_be_opened_is_reported_and_opened_later() {
     let mut world = World::new();
     world.closed.store(4, Ordering::SeqCst);
     world.start();
@@ -105,7 +105,7 @@ async fn an_order_that_can_never_succeed_is_given_up_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_store_that_can_no_longer_be_listed_is_told_though_no_backup_is_due() {
+async fn a_store_that_can_no_longer_be_listed_is_reported_though_no_backup_is_due() {
     let mut world = World::new().cron("0 10 * * *");
     world.start();
     world.minutes(5).await;

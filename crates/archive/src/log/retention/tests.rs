@@ -206,7 +206,7 @@ fn a_log_begins_anew_with_the_backup_that_closes_a_hole_and_with_that_of_each_ru
 }
 
 #[test]
-fn a_hole_is_told_unless_a_backup_closes_it() {
+fn a_hole_is_reported_unless_a_backup_closes_it() {
     let runs = [run(1, 0..30, None), run(2, 60..90, None)];
     let whole = holes(&runs, &[base(10, 0), base(60, 40)]);
     assert_eq!((whole.since, whole.holes.len()), (Some(at(10)), 0));

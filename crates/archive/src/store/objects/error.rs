@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_object_is_told_from_a_missing_container() {
+    fn a_missing_object_is_distinguished_from_a_missing_container() {
         let missing = |text: &str| Foreign::NotFound { path: "x".into(), source: text.into() };
         assert_eq!(reason(missing("<Error><Code>BlobNotFound</Code></Error>")), "NotFound");
         assert_eq!(reason(missing("<Error><Code>ContainerNotFound</Code></Error>")), "NoBucket");

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_that_stays_is_told_and_nothing_is_learnt() {
+    async fn a_refusal_that_stays_is_reported_and_nothing_is_learnt() {
         let features = Features::default();
         let (done, asked) = store(&features, |_| true).await;
         assert_eq!((done.unwrap_err().reason(), asked.len()), ("Unsupported", 4));

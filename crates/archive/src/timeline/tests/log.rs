@@ -249,7 +249,7 @@ async fn a_log_with_another_chain_than_the_manifest_names_leads_nowhere() {
 }
 
 #[tokio::test]
-async fn it_is_told_that_etcd_asked_for_passwords_and_does_not_any_more() {
+async fn it_is_reported_that_etcd_asked_for_passwords_and_does_not_any_more() {
     let store: Arc<dyn Store> = Arc::new(Objects::memory());
     let (archive, run) = (fixture::archive(), RunId::new(at("10:00:00"), 7));
     let mut writer = written(run);

@@ -91,7 +91,7 @@ async fn what_is_put_back_before_it_started_again_may_run_already() {
 }
 
 #[tokio::test]
-async fn a_pod_that_was_told_before_is_not_told_again() {
+async fn a_pod_that_has_the_image_is_not_patched_again() {
     let (outcome, calls) =
         Box::pin(act_with(running("r.test/etcd:v3.6.15"), set("3.6.15"), &[])).await;
     assert_eq!(outcome.unwrap(), StepOutcome::Done);

@@ -6,7 +6,7 @@ fn translated(detail: &str) -> Error {
 }
 
 #[test]
-fn what_never_reached_the_store_is_told_apart() {
+fn what_never_reached_the_store_is_distinguished() {
     for (detail, reason, words) in [
         ("dispatch failure: other: no credentials", "Credentials", "no credentials"),
         ("dispatch failure: io error", "Unavailable", "(https://minio:9000: dispatch"),

@@ -50,14 +50,14 @@ fn answers_without_a_code_are_read_by_their_status() {
 }
 
 #[test]
-fn a_lock_is_told_from_a_missing_permission() {
+fn a_lock_is_distinguished_from_a_missing_permission() {
     let lock = "Access Denied because object protected by object lock.";
     assert_eq!(reason(403, "AccessDenied", lock), "Locked");
     assert_eq!(reason(403, "AccessDenied", "Access Denied"), "Denied");
 }
 
 #[test]
-fn a_full_store_is_told_from_one_that_fails() {
+fn a_full_store_is_distinguished_from_one_that_fails() {
     assert_eq!(reason(500, "InternalError", "no space left on device"), "Full");
     assert_eq!(reason(500, "InternalError", "oops"), "Unavailable");
 }
@@ -78,7 +78,7 @@ fn the_missing_right_is_named_unless_the_store_does_it() {
 }
 
 #[test]
-fn another_region_is_named_however_it_is_told() {
+fn another_region_is_named_however_the_store_reports_it() {
     for (status, code) in [
         (301, "PermanentRedirect"),
         (307, "TemporaryRedirect"),
@@ -97,7 +97,7 @@ fn another_region_is_named_however_it_is_told() {
 }
 
 #[test]
-fn what_is_no_store_is_told_with_its_address() {
+fn what_is_no_store_is_reported_with_its_address() {
     let check = |said: Response<'_>, hint: &str| {
         let error = to_error(&said, Call::LIST);
         let sentence = error.to_string();
@@ -119,7 +119,7 @@ fn what_is_no_store_is_told_with_its_address() {
 }
 
 #[test]
-fn a_bucket_in_the_endpoint_is_told() {
+fn a_bucket_in_the_endpoint_is_reported() {
     let check = |endpoint: &str, code| {
         let endpoint = Endpoint::new("plums", Some(endpoint.to_owned()), "us-east-1");
         let said = Response { status: 404, code, ..Response::default() };
