@@ -66,7 +66,7 @@ fn waits_for_positions(desired: &Desired, observed: &Observed, loss: &QuorumLoss
     )
 }
 
-/// The members that must report how far their data goes, and what a person can do if one does not.
+/// The members that must report their revision, and what a person can do if one does not.
 pub(crate) fn until_all_tell(
     desired: &Desired,
     observed: &Observed,
@@ -75,7 +75,7 @@ pub(crate) fn until_all_tell(
 ) -> String {
     let own = (!unreachable.is_empty()).then(|| {
         format!(
-            "these tell how far their data goes: {}; {}",
+            "these members report their revision: {}; {}",
             states(desired, observed, unreachable.iter().copied()),
             authentication::advice(desired, observed, unreachable)
         )

@@ -94,8 +94,8 @@ fn is_no_longer_requested(desired: &Desired, restore: &Restore) -> bool {
 
 fn with_warning(plan: Plan) -> Plan {
     let message = format!(
-        "{}; spec.restore is gone: what was begun goes on from the restore server that is there; should that \
-         fail, put spec.restore back, for nothing starts empty",
+        "{}; spec.restore is gone, and the restore continues from the running restore server; if that server \
+         fails, put spec.restore back, since nothing starts empty",
         plan.message
     );
     Plan { message, ..plan }

@@ -145,7 +145,7 @@ impl SidecarClient {
         }
     }
 
-    /// What leads exactly to a revision or a time. None if it cannot be had, or the sidecar is of an earlier release.
+    /// The backup that leads exactly to a revision or a time. `None` if there is none, or the sidecar is of an earlier release.
     pub async fn restore_point(
         &self,
         to: &str,

@@ -1,8 +1,8 @@
-//! Checks that the tests and the rules of the model exist that docs/architecture.md names.
+//! Checks that the tests and the rules of the model exist that tests/safety-rules.md names.
 
 use std::path::{Path, PathBuf};
 
-const ARCHITECTURE: &str = include_str!("../../../docs/architecture.md");
+const RULES: &str = include_str!("../../../tests/safety-rules.md");
 /// Folders with source code.
 const SOURCES: [&str; 6] =
     ["crates", "operator", "backup-sidecar", "restore-init", "tests", "xtask"];
@@ -35,12 +35,12 @@ fn is_test(name: &str) -> bool {
 }
 
 #[test]
-fn every_test_in_the_architecture_document_exists() {
+fn every_test_of_a_safety_rule_exists() {
     let mut all = String::new();
     for folder in SOURCES {
         source(&root().join(folder), &mut all);
     }
-    let named: Vec<&str> = between(ARCHITECTURE, '`').filter(|name| is_test(name)).collect();
+    let named: Vec<&str> = between(RULES, '`').filter(|name| is_test(name)).collect();
     assert!(named.len() > 40, "only {} are found", named.len());
     let function = |name: &str| format!("fn {}(", name.rsplit("::").next().unwrap());
     let missing: Vec<&&str> = named.iter().filter(|name| !all.contains(&function(name))).collect();
@@ -48,10 +48,10 @@ fn every_test_in_the_architecture_document_exists() {
 }
 
 #[test]
-fn every_rule_of_the_model_in_the_architecture_document_exists() {
+fn every_rule_of_the_model_that_a_safety_rule_names_exists() {
     let mut model = String::new();
     source(&root().join("crates/planner/tests/model"), &mut model);
-    let lines = ARCHITECTURE.lines().filter_map(|line| line.split_once("model: "));
+    let lines = RULES.lines().filter_map(|line| line.split_once("model: "));
     let named: Vec<&str> = lines.flat_map(|(_, rules)| between(rules, '"')).collect();
     assert!(named.len() > 5, "only {} are found", named.len());
     let missing: Vec<&&str> =

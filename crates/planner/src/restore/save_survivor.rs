@@ -68,8 +68,8 @@ fn survivor_is_gone(observed: &Observed, member: &str) -> Option<Plan> {
         return None;
     };
     let message = format!(
-        "recovering: {member} is gone by now; nothing is restored until it is known whether what was \
-         read of it is stored"
+        "recovering: {member} is gone; nothing is restored until it is known whether its snapshot \
+         is stored"
     );
     Some(Plan::wait(Phase::Recovering, Requeue::Later, message))
 }

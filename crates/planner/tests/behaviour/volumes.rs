@@ -254,11 +254,7 @@ fn a_survivor_returns_on_its_volume_before_a_backup_is_restored() {
     assert_eq!(lost.observed.membership, Membership::Unknown);
     assert_eq!(lost.step(), Some(returns(THIRD)));
     let unreachable = lost.pod_of_returned(THIRD);
-    assert!(
-        unreachable.waits().contains("tell how far their data goes"),
-        "{}",
-        unreachable.waits()
-    );
+    assert!(unreachable.waits().contains("report their revision"), "{}", unreachable.waits());
 }
 
 #[test]

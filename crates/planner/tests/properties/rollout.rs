@@ -257,9 +257,9 @@ proptest! {
         prop_assert!(pods.into_iter().all(runs));
     }
 
-    /// The member loses no data with its pod, and all others are healthy.
+    /// The member loses no data with its pod, and all others are healthy. A pod that ends anyway needs only a quorum.
     #[test]
-    fn a_running_pod_is_recreated_only_on_its_volume_and_while_all_are_healthy(input in input()) {
+    fn a_running_pod_is_recreated_only_on_its_volume_and_while_all_are_healthy_or_it_ends(input in input()) {
         let Some(Step::RecreatePod { number, .. }) = input.step() else { return Ok(()) };
         let Some(revision) = input.observed.revisions.get(&number) else { return Ok(()) };
         prop_assert!(input.observed.volumes.contains_key(&number));

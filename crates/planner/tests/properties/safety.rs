@@ -34,9 +34,9 @@ proptest! {
         }
     }
 
-    /// Rule 2, for removals.
+    /// Rule 2, for removals. A member whose pod ends is lost anyway, so it needs only a quorum without it.
     #[test]
-    fn no_healthy_voter_is_removed_while_another_is_unhealthy(input in input()) {
+    fn a_healthy_voter_is_removed_only_while_all_are_healthy_or_its_pod_ends(input in input()) {
         let Some(Step::RemoveMember { id, .. }) = input.step() else { return Ok(()) };
         let leaving = input.member(id).expect("a member is removed");
         if input.is_leaving(leaving) {

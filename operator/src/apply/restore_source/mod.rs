@@ -156,8 +156,8 @@ async fn select(
     Ok(selection)
 }
 
-/// What leads to just the revision or the time that is asked for. None if it cannot be had: then the last backup before it
-/// is taken.
+/// The backup that leads exactly to the wanted revision or time. `None` if there is none: then the last backup before
+/// that moment is taken.
 async fn exactly(
     query: &BackupQuery,
     server: &SidecarClient,

@@ -49,8 +49,8 @@ pub(super) fn behind(
     if let Some(conflict) = &report.conflict {
         return Some(unhealthy(reason::LOG_CONFLICT, conflict.clone()));
     }
-    let slow =
-        (report.waiting > 0).then(|| "the store takes less than etcd's clients write".to_owned());
+    let slow = (report.waiting > 0)
+        .then(|| "clients write faster than the store accepts changes".to_owned());
     let problem = report.problem.clone().or(slow)?;
     let max_loss = policy.max_loss.map_or(DEFAULT_MAX_LOSS, api::duration::Duration::get);
     let allowed = max_loss.saturating_mul(10).max(LEAST_DELAY);
