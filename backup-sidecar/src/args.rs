@@ -67,7 +67,7 @@ pub(crate) enum Command {
     Serve(ServeArgs),
     /// Takes one backup now and prints its ID
     Once(OnceArgs),
-    /// Lists backups, newest first, and before them the time of which a change log has every revision
+    /// Lists the time ranges that change logs cover, then the backups, newest first
     List(ListArgs),
     /// Shows the details of one backup, or the changes around a revision or a time
     Show(ShowArgs),
@@ -81,9 +81,9 @@ pub(crate) enum Command {
     Keys(KeysArgs),
     /// Prints a key's value as it was at a revision or a time
     Get(GetArgs),
-    /// Lists what changed between two revisions or times, in order: so one finds the revision before a mistake
+    /// Lists the changes between two revisions or times, in order. Use it to find the revision before a mistake
     Diff(DiffArgs),
-    /// Compares the keys of a running etcd with those of a revision or a time, and with --yes makes them the same
+    /// Compares the keys of a running etcd with those at a revision or a time. With --yes, restores the earlier keys
     PutBack(PutBackArgs),
     /// Writes every change of an etcd into the store, until it is stopped
     Follow(FollowArgs),
@@ -115,7 +115,7 @@ pub(crate) struct ScopeArgs {
     pub uid: Option<String>,
 }
 
-/// The same names as in etcdctl.
+/// The connection to etcd. The flags have the same names as in etcdctl.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct EtcdArgs {
     /// Client URLs of members, separated by commas; the others are found by the member list. Absent: the etcd
@@ -152,7 +152,7 @@ pub(crate) struct OwnerArgs {
           default_value = archive::layout::OUTSIDE_KUBERNETES)]
     pub namespace: String,
 
-    /// The UID of the Cluster object. Absent: made of etcd's cluster ID
+    /// The UID of the Cluster object. Absent: derived from etcd's cluster ID
     #[arg(long, value_name = "UID", env = "ETCD_BACKUP_UID", value_parser = credentials::argument)]
     pub uid: Option<String>,
 }
@@ -180,7 +180,7 @@ pub(crate) struct OnceArgs {
     pub rate: u32,
 }
 
-/// The same names as in manifests.
+/// The reason for a backup. The names are the same as in manifests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ReasonArg {
     Scheduled,
@@ -251,11 +251,11 @@ pub(crate) struct PruneArgs {
     #[command(flatten)]
     pub keep: KeepArgs,
 
-    /// Keep this backup for good, whatever the rules of this and later calls say. May be repeated
+    /// Keep this backup permanently, regardless of the rules of this and later calls. May be repeated
     #[arg(long = "keep", value_name = "ID")]
     pub keep_ids: Vec<String>,
 
-    /// End that. May be repeated
+    /// Undo --keep for this backup. May be repeated
     #[arg(long = "unkeep", value_name = "ID")]
     pub unkeep_ids: Vec<String>,
 
@@ -290,7 +290,7 @@ pub(crate) struct KeepArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FetchArgs {
-    /// The backup, as `list` shows it, or `latest`. With --revision or --time it is found
+    /// The backup, as `list` shows it, or `latest`. Optional with --revision or --time
     #[arg(required_unless_present_any = ["revision", "time"])]
     pub id: Option<String>,
 
@@ -303,8 +303,8 @@ pub(crate) struct FetchArgs {
     #[arg(long, value_name = "TIME", conflicts_with = "id")]
     pub time: Option<Timestamp>,
 
-    /// Keep the whole history that leads to the revision. Otherwise what the change log supersedes is left out, as by a
-    /// compaction, since together it may be larger than etcd's quota
+    /// Keep the whole history up to the revision. By default, values that the change log overwrites are dropped as in a
+    /// compaction, because the whole history may exceed etcd's quota
     #[arg(long)]
     pub keep_revisions: bool,
 

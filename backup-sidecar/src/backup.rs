@@ -247,7 +247,8 @@ impl EtcdBackup {
             spec: self.cluster_info.read().await.spec,
         });
         manifest.log = manifest::place(&*store, archive, &manifest).await;
-        // Before the manifest, so that an earlier release never lists the first backup of a log without its note.
+        // Write the hold before the manifest, so that an earlier release never lists the log's first backup without its
+        // hold.
         if job.request.as_deref().is_some_and(Snapshots::is_order) {
             keep::begin_hold(&*store, archive, manifest.id, now()).await?;
         }

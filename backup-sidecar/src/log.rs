@@ -52,29 +52,29 @@ pub(crate) use queue::Limits;
 pub(crate) use snapshots::Snapshots;
 pub(crate) use state::{LogStatus, State};
 
-/// Answers of etcd that wait to be packed. Each may have 32 MiB, but hardly ever has.
+/// Capacity of the channel to the packer. One response of etcd can have 32 MiB, but that is rare.
 const EVENTS: usize = 8;
-/// How long the last piece may take when the process ends.
+/// Timeout for storing the last piece when the process stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What is written, how fast, and for how long it is kept.
+/// The settings of the change log.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     /// Where etcd is.
     pub(crate) members: Members,
     pub(crate) cluster_info: ClusterInfoSource,
     pub(crate) archive: ArchivePath,
-    /// The seconds of changes that may be lost with etcd.
+    /// The longest span of changes that may be lost if etcd is lost.
     pub(crate) max_loss: Duration,
-    /// How far back every revision can be had.
+    /// How far back every revision stays restorable.
     pub(crate) keep: SignedDuration,
-    /// For how long the store locks what is written.
+    /// How long the store locks the written objects.
     pub(crate) lock: Option<SignedDuration>,
-    /// How much may wait for the store.
+    /// Size limits of the queue for the store.
     pub(crate) limits: Limits,
 }
 
-/// Reaches the writer of the log. Clones reach the same one.
+/// A handle to the writer of the log. Clones share one writer.
 #[derive(Clone, Debug)]
 pub(crate) struct ChangeLog {
     events: mpsc::Sender<Event>,
@@ -82,7 +82,7 @@ pub(crate) struct ChangeLog {
 }
 
 impl ChangeLog {
-    /// The log, and the work of writing it, which ends only if it crashes.
+    /// Creates the handle and the [`Work`] that writes the log.
     pub(crate) fn new(metrics: LogMetrics) -> (Self, Work) {
         let (events, received) = mpsc::channel(EVENTS);
         let state = State::new(metrics);
@@ -90,7 +90,7 @@ impl ChangeLog {
         (log.clone(), Work { log, events: received })
     }
 
-    /// Stores what has come so far. Gives the last revision in the store; nothing if that takes longer.
+    /// Stores the changes received so far. Returns the last stored revision, or `None` after `limit`.
     pub(crate) async fn flush(&self, limit: Duration) -> Option<u64> {
         let (reply, answer) = oneshot::channel();
         let flushed = async {
@@ -100,9 +100,9 @@ impl ChangeLog {
         timeout(limit, flushed).await.ok().flatten()
     }
 
-    /// To be called before the process ends.
+    /// Stores the last changes. Call this before the process exits.
     pub(crate) async fn stop(&self) {
-        // It has ended with the archive.
+        // The writer has already stopped, together with the archive.
         if self.events.is_closed() {
             return;
         }
@@ -120,8 +120,7 @@ pub(crate) struct Work {
 }
 
 impl Work {
-    /// Runs all stages until `stop` is cancelled, or until one of them ends, which none does by itself. Nothing is written
-    /// any more when this returns.
+    /// Runs all stages until `stop` is cancelled or a stage crashes. Nothing is written after this returns.
     pub(crate) async fn run(
         self,
         settings: Settings,
@@ -197,8 +196,8 @@ impl Work {
     }
 }
 
-/// An empty folder for pieces that wait, which only this user can read; nothing if there is no place for files. Its name has
-/// the ID of the process: in a container that is always the same, so that what a killed one has left goes.
+/// Creates an empty folder for queued pieces that only this user can read. Returns `None` if that fails. The name
+/// contains the process ID, which is constant in a container, so the files of a killed process are removed.
 async fn folder(archive: &ArchivePath) -> Option<PathBuf> {
     let name = format!("etcd-backup-log-{}-{}", archive.uid(), std::process::id());
     let folder = std::env::temp_dir().join(name);
@@ -208,7 +207,7 @@ async fn folder(archive: &ArchivePath) -> Option<PathBuf> {
         Err(error) => {
             let folder = folder.display();
             tracing::info!(
-                "the change log waits in memory alone, for {folder} cannot be made: {error}"
+                "the change log is queued only in memory, because {folder} cannot be created: {error}"
             );
             None
         }

@@ -43,7 +43,7 @@ pub struct Metrics {
     connections: Gauge,
     handshake_failures: Counter,
     requests: Family<StatusLabel, Counter>,
-    /// Of the change log, registered where one is written.
+    /// The metrics of the change log, registered only if a log is written.
     pub log: LogMetrics,
 }
 
@@ -174,7 +174,7 @@ impl Metrics {
         self.end(Outcome::Unchanged);
     }
 
-    /// To be called when what had failed works again.
+    /// Resets the count of consecutive failures.
     pub fn recovered(&self) {
         self.consecutive_failures.set(0);
     }

@@ -82,8 +82,8 @@ pub async fn run(
     args: ServeArgs,
     runner: impl FnOnce(&SidecarConfig) -> anyhow::Result<Arc<dyn BackupRunner>>,
 ) -> Result<(), ServeError> {
-    // First of all: the kernel drops signals for which process 1 of a container has no handler, and the pod would
-    // stay until its grace period is over.
+    // Install the handlers first. The kernel drops signals for which process 1 of a container has no handler, and the
+    // pod would stay until its grace period is over.
     let stop = telemetry::stop_on_signal().context("SIGTERM and SIGINT cannot be handled")?;
     let settings = Settings::load(&args.config, args.read_only).map_err(ServeError::Usage)?;
     let runner = if args.read_only { None } else { Some(runner(&settings.config)?) };

@@ -80,7 +80,7 @@ pub(crate) fn unreadable(store_url: &str, listed: &Listed, error: &Error) -> Sto
     }
 }
 
-/// Adds what the list shows: whether the data is there and kept for good, and the result of the last verification.
+/// Adds facts from the listing: whether the data exists, the keep mark, and the result of the last verification.
 pub(crate) fn with_findings(known: StoredBackup, listed: &Listed) -> StoredBackup {
     let flaw = listed.flaw(Some(known.stored_size));
     StoredBackup {

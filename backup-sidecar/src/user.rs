@@ -8,12 +8,12 @@ use crate::config::Usage;
 /// With a client certificate these are not needed: its common name is the user.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct UserArgs {
-    /// A user of etcd's, NAME or NAME:PASSWORD, if its authentication is on; only root may take
-    /// snapshots. Without quorum a password is not enough: use a client certificate of root's
+    /// An etcd user, NAME or NAME:PASSWORD, if authentication is on; only root may take snapshots. Without quorum a
+    /// password is not enough: use a client certificate for root
     #[arg(long, value_name = "NAME[:PASSWORD]", env = "ETCDCTL_USER", hide_env_values = true)]
     pub user: Option<Secret<String>>,
 
-    /// The user's password; in the environment it is in no list of processes
+    /// The user's password. Prefer the environment variable, which process lists do not show
     #[arg(long, value_name = "PASSWORD", env = "ETCDCTL_PASSWORD", hide_env_values = true)]
     pub password: Option<Secret<String>>,
 }

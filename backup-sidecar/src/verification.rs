@@ -230,7 +230,7 @@ async fn record(
 }
 
 impl From<archive::Error> for Finding {
-    /// Missing or damaged data says something about the backup; other errors of the store do not.
+    /// Missing or damaged data means a damaged backup. Other store errors leave the result unknown.
     fn from(error: archive::Error) -> Self {
         match error {
             archive::Error::Damaged { .. } | archive::Error::NotFound(_) => {
@@ -249,7 +249,7 @@ mod tests {
     use super::*;
     use crate::serve::world::{manifest, put};
 
-    /// As retention does while `verify --all` reads for hours.
+    /// Retention can delete a backup while `verify --all` reads for hours.
     #[tokio::test]
     async fn one_that_was_deleted_since_it_was_listed_is_not_called_damaged() {
         let store: Arc<dyn Store> = Arc::new(Objects::memory());

@@ -35,7 +35,7 @@ pub(crate) fn run(args: &InstallArgs) -> anyhow::Result<()> {
     copy(&args.to, &args.certificates)
 }
 
-/// The same with the CA bundle of our image.
+/// Like [`run`], with the CA bundle of our image.
 pub(crate) fn into(folder: &Path) -> anyhow::Result<()> {
     copy(folder, Path::new(BUNDLE))
 }

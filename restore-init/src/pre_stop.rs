@@ -4,8 +4,9 @@
 //! program reads the counters ([`api::leaving`]). Without an operator the member would not be replaced, so the hook
 //! does not wait.
 //!
-//! A member of a deleted cluster ends at once. By itself etcd takes seven seconds while a client watches, and as many if
-//! it leads and its followers end at the same time (`stopServers` and `TryTransferLeadershipOnShutdown` of etcd 3.6).
+//! A member of a deleted cluster ends at once. A normal shutdown of etcd takes seven seconds while a client watches. It
+//! also takes seven seconds if a leader and its followers stop together (`stopServers` and
+//! `TryTransferLeadershipOnShutdown` of etcd 3.6).
 
 use std::{process::Stdio, time::Duration};
 
@@ -32,10 +33,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The timeout for reading the metrics. An etcd that hangs does not extend the wait for the operator.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// etcd has counted the health checks of one moment within this time.
+/// The time that etcd needs to count health checks that were sent together.
 const ONE_MOMENT: Duration = Duration::from_millis(50);
 
-/// The hook has ended by then. A hook that ends together with its container counts as failed.
+/// The delay before etcd is ended, so that the hook exits first. A hook that ends with its container counts as failed.
 const HOOK_ENDS: Duration = Duration::from_millis(300);
 
 /// The metrics of etcd have about 200 KiB.
@@ -118,8 +119,8 @@ fn end_soon(etcd: i32) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// SIGHUP ends a Go program that does not handle it, also as process 1, which SIGKILL from within its container does not.
-/// The writes that etcd has acknowledged are on disk by then.
+/// Ends etcd with SIGHUP, which ends a Go program without a handler even as process 1. SIGKILL from inside the
+/// container does not end process 1. Acknowledged writes are already on disk.
 pub(crate) async fn end_etcd(args: &EndEtcdArgs) -> anyhow::Result<()> {
     sleep(HOOK_ENDS).await;
     let process = Pid::from_raw(args.process).context("0 is no process")?;

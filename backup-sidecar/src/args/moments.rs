@@ -46,7 +46,7 @@ pub(crate) struct DiffArgs {
     #[arg(long, value_name = "REVISION|TIME", value_parser = moment)]
     pub from: Moment,
 
-    /// A later one, or `latest`
+    /// A later revision or time, or `latest`
     #[arg(long, value_name = "REVISION|TIME", default_value = LATEST, value_parser = moment)]
     pub to: Moment,
 
@@ -70,7 +70,7 @@ pub(crate) struct PutBackArgs {
     #[arg(long, value_name = "TEXT")]
     pub prefix: String,
 
-    /// Write and delete. Otherwise it is only printed what would be
+    /// Write the changes. Without --yes, only print them
     #[arg(long)]
     pub yes: bool,
 

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::{pipeline::Streamed, serve::BackupJob, source::ReachableMember};
 
-/// For a list and one piece.
+/// Timeout for listing the change log and reading one piece.
 const PLACE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Parts<'a> {
@@ -74,7 +74,7 @@ pub(super) fn build(parts: Parts<'_>) -> Manifest {
     }
 }
 
-/// The place of the backup in the change log. A backup is good without it.
+/// The position of the backup in the change log. The backup is valid without a position.
 pub(super) async fn place(
     store: &dyn Store,
     archive: &ArchivePath,

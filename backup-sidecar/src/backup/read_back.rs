@@ -35,7 +35,7 @@ pub(super) async fn run(
     };
     let listed = find().await?.ok_or_else(gone)?;
     match verification::verify(store, &listed, &|_, _| progress.next_stage(), None, now).await {
-        // The same time as in every later list.
+        // Take the time from the listing, so that later listings show the same time.
         Finding::Good { .. } => find().await?.and_then(|it| it.verified).ok_or_else(gone),
         Finding::Damaged(problem) => Err(Problem::new(
             "Damaged",

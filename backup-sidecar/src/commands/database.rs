@@ -24,7 +24,7 @@ use tokio::{
 use super::{OpenStore, moment::Found, once::interrupted};
 use crate::{backup::now, progress, verification::Counts};
 
-/// The change log itself is at fault, and neither store nor disk.
+/// An error in the change log itself, not in the store or the disk.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct BadLog(pub String);
@@ -32,7 +32,7 @@ pub(super) struct BadLog(pub String);
 /// The database in the file.
 pub(super) struct Written {
     pub size: u64,
-    /// Leases of keys of which only the ID is known.
+    /// The number of leases that keys use but whose TTL is unknown.
     pub unknown_leases: u64,
     /// The cluster that was backed up.
     pub etcd_cluster: EtcdId,
@@ -54,7 +54,7 @@ pub(super) async fn write(
     write_rows(opened, found, path, options, is_quiet).await
 }
 
-/// The same, but the backup may be pruned meanwhile.
+/// Like [`write()`], but does not protect the backup from pruning.
 pub(super) async fn write_rows(
     opened: &OpenStore,
     found: &Found,
@@ -79,7 +79,7 @@ pub(super) async fn write_rows(
         let beside = path.parent().filter(|folder| !folder.as_os_str().is_empty());
         let folder =
             private_folder(beside.unwrap_or(Path::new("."))).with_context(|| unwritten(path))?;
-        // First, since the sidecar merges pieces with others meanwhile.
+        // Download the pieces before the backup, because the sidecar may merge them in the meantime.
         let log = StoredLog { store: opened.store.clone(), archive: listed.archive.clone() };
         let pieces =
             Pieces::download(&log, found.pieces.clone(), folder.path(), etcd_cluster).await?;
@@ -100,7 +100,7 @@ pub(super) async fn write_rows(
 
 async fn fetch(mut download: Download, path: &Path, is_quiet: bool) -> anyhow::Result<()> {
     let failed = || unwritten(path);
-    // A database holds all Secrets.
+    // Only the owner may read the file: a database can hold all Kubernetes Secrets.
     let mut new = File::options();
     new.write(true).create_new(true).mode(0o600);
     let mut file = new.open(path).await.with_context(failed)?;

@@ -19,7 +19,7 @@ pub(super) async fn run(args: DiffArgs) -> anyhow::Result<()> {
         let state = State::fetch(&args.store, &args.scope, at).await?;
         anyhow::Ok((state.found.revision, state.keys(&args.prefix).await?))
     };
-    // One after the other: each needs room for a database.
+    // Fetch sequentially, because each fetch needs disk space for a database.
     let ((from, before), (to, after)) = (fetch(args.from).await?, fetch(args.to).await?);
     ensure!(from <= to, "--from is revision {from} and --to is revision {to}; exchange them");
     let mut changes = changes(&before, &after);
@@ -35,7 +35,7 @@ pub(super) async fn run(args: DiffArgs) -> anyhow::Result<()> {
     output::table(["REVISION", "CHANGE", "KEY"], &changes.iter().map(row).collect::<Vec<_>>())
 }
 
-/// Of each key the last change.
+/// Returns the last change of each key.
 fn changes<'a>(before: &'a Keys, after: &'a Keys) -> Vec<Change<'a>> {
     let is_live = |row: &&Record| !row.is_deletion;
     let changed = after.iter().filter_map(|(key, row)| {

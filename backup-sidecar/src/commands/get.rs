@@ -21,7 +21,7 @@ pub(super) async fn run(args: GetArgs) -> anyhow::Result<()> {
             "value": String::from_utf8(row.value).ok()
         }));
     }
-    // Exactly the bytes, so that `etcdctl put` can take them.
+    // Print the exact bytes, so that they can be piped into `etcdctl put`.
     let mut out = io::stdout().lock();
     out.write_all(&row.value)?;
     Ok(out.flush()?)

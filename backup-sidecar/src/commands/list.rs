@@ -35,11 +35,11 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     )
 }
 
-/// Any revision and any second of them can be had.
+/// Prints the ranges in which every revision and every second is restorable.
 fn print_stretches(logs: &[(ArchivePath, Reach)]) -> anyhow::Result<()> {
     let mut rows = Vec::new();
     for (archive, reach) in logs {
-        // Newest first, as the backups.
+        // Newest first, like the backups.
         rows.extend(reach.stretches.iter().rev().map(|it| {
             let revisions = format!("{} to {}", it.first, it.last);
             [archive.to_string(), output::time(it.from), output::time(it.to), revisions]

@@ -1,4 +1,4 @@
-//! Finds what leads to a revision or a time.
+//! Finds the backup and the log pieces that restore a revision or a time.
 
 use anyhow::Context;
 use archive::{
@@ -10,19 +10,19 @@ use archive::{
 use super::{OpenStore, refuse_several_clusters};
 use crate::args::ScopeArgs;
 
-/// What leads to a moment.
+/// The backup and the log pieces that restore a moment.
 pub(super) struct Found {
     /// The backup.
     pub listed: Listed,
-    /// What follows on it in the change log.
+    /// The pieces of the change log to apply to the backup.
     pub pieces: Vec<Step>,
-    /// What these pieces must pass through.
+    /// A log position that the pieces must pass through.
     pub joint: Option<Position>,
     /// The last revision that is wanted.
     pub revision: u64,
 }
 
-/// Of the backups only the one that is named by its ID counts, damaged or not.
+/// Chooses the backup and the pieces. If `id` is given, uses only that backup, even if it is damaged.
 pub(super) async fn find(
     opened: &OpenStore,
     scope: &ScopeArgs,
@@ -46,7 +46,7 @@ pub(super) async fn find(
     Ok(Found { listed: found.clone(), pieces, joint, revision })
 }
 
-/// What differs from the backup.
+/// Describes how the rebuilt database differs from the backup.
 pub(super) fn remark(revision: u64, unknown_leases: u64) -> String {
     let leases = match unknown_leases {
         0 => String::new(),

@@ -66,8 +66,7 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
     }
 }
 
-/// Waits until the interrupted backup has removed what it stored, or is complete after all. A second signal ends the
-/// wait.
+/// Waits until the interrupted backup has removed its objects or has completed. A second signal ends the wait.
 async fn finish_interrupted(
     backup: impl Future<Output = Result<BackupOutcome, Problem>>,
 ) -> anyhow::Result<BackupOutcome> {

@@ -42,7 +42,7 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     let (candidates, bases): (Vec<_>, Vec<_>) = read.map(facts).unzip().await;
     let candidates = found.iter().map(|one| &one.archive).zip(candidates).collect();
     let logs = reach::find(&opened, bases).await?;
-    // The exact way writes an object to read the store's clock; a dry run writes nothing and uses the local clock.
+    // Reading the store's clock writes an object. A dry run must not write, so it uses the local clock.
     let pinned = if args.dry_run {
         retention::pinned(&found, now)
     } else {
@@ -69,7 +69,7 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     print_summary(&pruned, removed)
 }
 
-/// The backups that change logs begin with. The pieces of a log are deleted by who writes it, and knows how long to keep it.
+/// The backups that change logs start from. Only the writer of a log deletes pieces, because it knows their retention.
 fn begins(logs: &[(ArchivePath, Reach)]) -> BTreeSet<(&ArchivePath, BackupId)> {
     let mut begins = BTreeSet::new();
     for (archive, reach) in logs {
@@ -79,7 +79,7 @@ fn begins(logs: &[(ArchivePath, Reach)]) -> BTreeSet<(&ArchivePath, BackupId)> {
     begins
 }
 
-/// Begins and ends to keep backups for good. A dry run only judges as if it had.
+/// Sets or clears the keep mark. A dry run changes only the list in memory.
 async fn set_kept(
     opened: &OpenStore,
     found: &mut [Listed],
@@ -89,7 +89,7 @@ async fn set_kept(
     for (id, is_kept) in keep.chain(args.unkeep_ids.iter().map(|id| (id, false))) {
         let Listed { id, archive, .. } = opened.find(id, &args.scope).await?;
         if args.dry_run {
-            // Only judged below.
+            // The store stays unchanged.
         } else if is_kept {
             keep::begin(&*opened.store, &archive, id).await?;
         } else {
@@ -102,8 +102,8 @@ async fn set_kept(
     Ok(())
 }
 
-/// The archives that were written by turns with another one: several clusters have this name. That is recorded in the
-/// store, since the backups that remain after a prune may not show it any more.
+/// Finds the archives whose backups alternate with another archive's, which means that several clusters share this
+/// name. Records the finding in the store, because the backups left after a prune may no longer show it.
 async fn concurrent<'a>(
     opened: &OpenStore,
     found: &'a [Listed],

@@ -1,4 +1,4 @@
-//! `put-back`: makes the keys of a running etcd what they were at a moment.
+//! `put-back`: resets the keys of a running etcd to their values at a moment.
 
 use anyhow::{anyhow, bail, ensure};
 use etcd::MemberClient;
@@ -23,7 +23,7 @@ use writing::Done;
 pub(super) async fn run(args: PutBackArgs) -> anyhow::Result<()> {
     let PutBackArgs { at, prefix, yes, etcd, store, scope } = args;
     let members = Members::try_from(etcd)?;
-    // Before the download, so that a wrong address shows at once.
+    // Connect before the download, so that a wrong address fails at once.
     find(&members).await?;
     let state = State::fetch(&store, &scope, at).await?;
     let done = tokio::select! {
@@ -38,7 +38,7 @@ pub(super) async fn run(args: PutBackArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Without `is_meant` it is only printed what would change.
+/// Prints the differences, and writes them only if `is_meant` is set.
 async fn put_back(
     members: &Members,
     state: &State,
@@ -46,7 +46,7 @@ async fn put_back(
     is_meant: bool,
     is_json: bool,
 ) -> anyhow::Result<Done> {
-    // A new login, since a member forgets a user's token after some minutes.
+    // Log in again, because etcd expires an unused auth token after a few minutes.
     let client = choose(&find(members).await?, state)?;
     let (differences, revision) =
         (difference::find(state, &client, prefix).await?, state.found.revision);

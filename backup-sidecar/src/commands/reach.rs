@@ -1,4 +1,4 @@
-//! What can be had through the change logs.
+//! Finds the revisions that the change logs can restore.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What the keys were at a moment.
+//! Reads the keys as they were at a moment.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,7 +18,7 @@ use crate::args::{ScopeArgs, StoreArgs};
 
 const NAME: &str = "kv.db";
 
-/// The database of a moment, in a folder that is removed with this.
+/// The database at a moment, in a temporary folder that is removed on drop.
 pub(super) struct State {
     pub found: Found,
     pub etcd_cluster: EtcdId,
@@ -26,8 +26,8 @@ pub(super) struct State {
     size: u64,
 }
 
-/// The last row of each key, without its value. A key that was deleted has the row that did it, unless etcd has compacted
-/// that.
+/// The last row of each key, without its value. A deleted key has its tombstone, unless etcd has compacted the
+/// tombstone.
 pub(super) type Keys = BTreeMap<Vec<u8>, Record>;
 
 impl State {
@@ -39,7 +39,7 @@ impl State {
         let opened = OpenStore::new(store).await?;
         let found = moment::find(&opened, scope, None, at).await?;
         let folder = database::temporary_folder()?;
-        // With all revisions, so that it is known when keys were deleted.
+        // Keep all revisions, because they show when keys were deleted.
         let options = Options { keep_revisions: true };
         let path = folder.path().join(NAME);
         let written = database::write(&opened, &found, &path, options, store.json).await?;
@@ -69,7 +69,7 @@ impl State {
         Ok(last.await?.filter(|record| !record.is_deletion))
     }
 
-    /// Shows `note` every row in the order of revisions.
+    /// Calls `note` for every row, in revision order.
     pub(super) async fn fold<T: Send + 'static>(
         &self,
         mut found: T,
@@ -85,7 +85,7 @@ impl State {
     }
 }
 
-/// A key as text, with escapes where it is none.
+/// Formats a key as text. Escapes a key that is not printable UTF-8.
 pub(super) fn text(key: &[u8]) -> String {
     match std::str::from_utf8(key) {
         Ok(text) if !text.contains(char::is_control) => text.to_owned(),

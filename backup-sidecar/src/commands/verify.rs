@@ -31,7 +31,7 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         if args.change_log && matches!(finding, Finding::Good { .. }) {
             let compare = || Box::pin(change_log::compare(&opened, &all, listed, args.store.json));
             let compared = match compare().await {
-                // Pieces were merged, or a backup was pruned, meanwhile.
+                // Retry once: pieces were merged or a backup was pruned during the comparison.
                 Err(error) if matches!(error.downcast_ref(), Some(archive::Error::NotFound(_))) => {
                     compare().await
                 }

@@ -1,12 +1,12 @@
-//! How the log goes on, at the start and whenever a watch has ended: a pure function.
+//! Decides how the log continues, at the start and after a watch has ended. The decision is a pure function.
 
 use archive::log::Position;
 use etcd::{MAX_BEHIND, WatchEnd};
 
-/// The end of what was written, and what it was written from.
+/// The end of the written log, and the etcd cluster that the log came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Written {
-    /// A place before the end. The watch begins after it, so that what comes again can be compared.
+    /// A position before the end. The watch starts after this position, so that the resent changes can be compared.
     pub(super) before: Position,
     pub(super) end: Position,
     /// The ID that etcd has for the cluster.
@@ -23,7 +23,7 @@ pub(super) struct Present {
     pub(super) raft_index: u64,
 }
 
-/// Why a run cannot go on from what was written. It begins with the present, and a backup closes the gap.
+/// Why a run cannot continue the written log. The run starts at the current revision, and a backup closes the gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum RestartReason {
     #[error("there is no change log yet")]
@@ -59,12 +59,12 @@ impl RestartReason {
         }
     }
 
-    /// Whether etcd may write faster than a watch can follow. Then the log restarts from time to time only.
+    /// Whether etcd may be writing faster than a watch can follow. Such restarts are rate-limited.
     pub(super) fn is_overload(self) -> bool {
         matches!(self, Self::TooFar | Self::TooLarge)
     }
 
-    /// `None` if another watch may go on from the same place.
+    /// The reason to restart after a watch has ended. `None` if a new watch can continue at the same position.
     pub(super) fn after(end: &WatchEnd) -> Option<Self> {
         match end {
             WatchEnd::Compacted { .. } => Some(Self::Compacted),
@@ -76,7 +76,7 @@ impl RestartReason {
     }
 }
 
-/// Whether a watch may go on from what was written. What comes again must still be compared.
+/// Checks whether a watch can continue the written log. The caller must still compare the resent changes.
 pub(super) fn begin(
     written: Option<&Written>,
     present: &Present,

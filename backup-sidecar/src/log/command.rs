@@ -36,20 +36,20 @@ pub(crate) struct FollowArgs {
     #[command(flatten)]
     pub owner: OwnerArgs,
 
-    /// What may be lost at most when nothing is left but the store
+    /// The longest span of changes that may be lost if only the store survives
     #[arg(long, value_name = "TIME", default_value = "2s")]
     pub max_loss: Duration,
 
-    /// How far back every revision can be had
+    /// How far back every revision stays restorable
     #[arg(long, value_name = "TIME", default_value = "24h")]
     pub keep: Duration,
 
-    /// The most MB per second to read from etcd for a backup, which the log begins with; 0: no limit
+    /// The most MB per second to read from etcd for a backup that the log starts from; 0: no limit
     #[arg(long, value_name = "MB", env = "ETCD_BACKUP_RATE", default_value_t = 0)]
     pub rate: u32,
 }
 
-/// Runs until it is stopped, and stores what has come by then.
+/// Runs until a stop signal, then stores the changes received so far.
 pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
     let owner = Owner::try_from(args.owner)?;
     let members = Members::try_from(args.etcd)?;
@@ -107,7 +107,7 @@ async fn archive_of(owner: &Owner, members: &Members) -> anyhow::Result<ArchiveP
     Ok(owner.archive(first.status.cluster_id)?)
 }
 
-/// Takes the backups that the log asks for. Returns if one can never be taken.
+/// Takes the backups that the log requests. Returns only after a permanent failure.
 async fn take_backups(
     backup: &EtcdBackup,
     store: &Arc<dyn Store>,

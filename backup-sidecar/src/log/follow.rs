@@ -1,4 +1,4 @@
-//! Follows one member: hands on what its watch brings, and marks the time twice a second.
+//! Follows one member: forwards the changes from its watch, and records a time mark twice a second.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -19,32 +19,32 @@ use crate::backup::now;
 
 /// How often the time is marked.
 const MARK_INTERVAL: Duration = Duration::from_millis(500);
-/// A member that does not answer a mark for so long is left.
+/// Timeout for the read behind a mark. After a timeout the watcher looks for another member.
 pub(super) const MARK_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long the watch may lack a revision that a read has seen.
+/// How long the watch may take to deliver a revision that a read has seen.
 const LATE: Duration = Duration::from_secs(5);
-/// How long it may take until everything came again that is compared.
+/// Timeout for etcd to resend the changes that are compared.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a member is not followed any more, or at least another one is looked for.
+/// Why following a member has stopped or paused.
 #[derive(Debug)]
 pub(super) enum End {
-    /// It does not answer a mark; its watch is still open.
+    /// The member did not answer the read for a mark. The watch is still open.
     Unreachable(Error),
-    /// Its watch has ended or brings nothing.
+    /// The watch has ended or stalled.
     Watch(WatchEnd),
     /// The packer has ended.
     Closed,
 }
 
-/// A watch that brings the changes after [`Written::end`].
+/// A watch that delivers the changes after [`Written::end`].
 pub(super) struct Follower {
     client: MemberClient,
     watch: Watch,
-    /// What came while the watch was compared.
+    /// New revisions that arrived during the comparison.
     ahead: Vec<Revision>,
     pub(super) written: Written,
-    /// Marks of revisions that are still to come, and when they came.
+    /// Marks whose revisions the watch has not delivered yet, each with its arrival time.
     marks: VecDeque<(Mark, Instant)>,
     /// When the member last answered.
     pub(super) answered: Instant,
@@ -53,13 +53,13 @@ pub(super) struct Follower {
 }
 
 impl Follower {
-    /// Watches from the end on, without a comparison.
+    /// Watches from the end of the log, without a comparison.
     pub(super) async fn begin(client: MemberClient, written: Written) -> Result<Self, WatchEnd> {
         let watch = client.watch(written.end.revision.saturating_add(1)).await?;
         Ok(Self::new(client, watch, Vec::new(), written))
     }
 
-    /// Watches from a place before the end. What comes again must be the same, or it is another history.
+    /// Watches from a position before the end. If the resent changes differ from the log, etcd has another history.
     pub(super) async fn go_on(
         client: MemberClient,
         written: Written,
@@ -94,7 +94,7 @@ impl Follower {
         Self { client, watch, ahead, written, marks, answered, asking, interval }
     }
 
-    /// Follows until the member does not answer or the watch ends. After [`End::Unreachable`] it may be called again.
+    /// Follows until the member does not answer or the watch ends. May be called again after [`End::Unreachable`].
     pub(super) async fn run(&mut self, events: &mpsc::Sender<Event>, leases: &mut Leases) -> End {
         let Err(end) = self.follow(events, leases).await;
         end
@@ -137,7 +137,7 @@ impl Follower {
             revision.changes.iter().for_each(|change| leases.see(&self.client, change.lease));
             let change = change(&revision);
             written.before = written.end;
-            // The watch has counted them.
+            // The watch has already checked that the revisions are consecutive.
             written.end = written.end.after(&change).unwrap_or(written.end);
             changes.push(change);
         }
@@ -149,7 +149,8 @@ impl Follower {
         Ok(())
     }
 
-    /// A mark stands behind the changes up to its revision. If these do not come, the watch has lost them.
+    /// Forwards each mark after the changes up to its revision. If these changes do not arrive, the watch has lost
+    /// them.
     async fn forward_marks(&mut self, events: &mpsc::Sender<Event>) -> Result<(), End> {
         while let Some((mark, came)) = self.marks.front().copied() {
             if mark.revision > self.written.end.revision {
@@ -163,7 +164,7 @@ impl Follower {
     }
 }
 
-/// Waits for the answer; for ever while nothing is asked.
+/// Waits for the pending request. Never returns if there is none.
 async fn answer<T>(asking: &mut Option<BoxFuture<'static, T>>) -> T {
     match asking {
         Some(asking) => asking.await,
@@ -177,14 +178,14 @@ async fn mark(client: MemberClient) -> Result<Mark, Error> {
     Ok(Mark { asked, answered: now(), revision: moment.revision })
 }
 
-/// The bytes are those that came, without a copy.
+/// Converts a revision without copying its values.
 fn change(revision: &Revision) -> Change {
     let rows = revision.changes.iter();
     let rows = rows.map(|change| Row { deletes: change.deletes, value: change.stored.clone() });
     Change { revision: revision.revision, rows: rows.collect(), more: false }
 }
 
-/// The place after the last whole revision of a new run.
+/// The initial state of a new run that starts after the complete revision at `end`.
 pub(super) fn begin_at(end: Position, cluster: u64, raft_index: u64) -> Written {
     Written { before: end, end, cluster, raft_index }
 }

@@ -1,4 +1,4 @@
-//! Notes how long leases were granted for. An event has only the ID of its lease.
+//! Records the granted TTL of each lease. A watch event has only the ID of its lease.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use tokio::time::sleep;
 
 use super::pack::Event;
 
-/// At most a hundred questions a second.
+/// Limits the TTL requests to a hundred per second.
 const PAUSE: Duration = Duration::from_millis(10);
-/// Leases that may wait for their question. One that finds no room is asked for when it comes by again.
+/// Capacity of the request queue. A lease that does not fit is requested when a change uses the lease again.
 const WAITING: usize = 1024;
-/// Leases that are remembered, one megabyte or two of them. After that all are asked for again.
+/// The most lease IDs to remember (1 to 2 MB). At this limit the set is cleared, and leases are requested again.
 const KNOWN: usize = 100_000;
 
-/// The number of questions without an answer.
+/// The number of pending TTL requests.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Asked(Arc<AtomicUsize>);
 
@@ -29,7 +29,7 @@ impl Asked {
     }
 }
 
-/// The leases that have come by.
+/// The leases that the watch has seen.
 #[derive(Debug)]
 pub(super) struct Leases {
     known: HashSet<i64>,
@@ -38,7 +38,7 @@ pub(super) struct Leases {
 }
 
 impl Leases {
-    /// The leases, and a task that asks for them and ends with them.
+    /// Creates the set and the task that requests the TTLs. The task ends when the set is dropped.
     pub(super) fn new(events: mpsc::Sender<Event>) -> (Self, impl Future<Output = ()> + Send) {
         let (ask, questions) = mpsc::channel(WAITING);
         let asked = Asked::default();
@@ -50,7 +50,7 @@ impl Leases {
         self.asked.clone()
     }
 
-    /// A key with this lease has come by.
+    /// Requests the TTL of this lease, unless the lease is known.
     pub(super) fn see(&mut self, client: &MemberClient, lease: i64) {
         if lease == 0 || self.known.contains(&lease) {
             return;
@@ -73,7 +73,7 @@ async fn answer(
     while let Some((client, id)) = questions.recv().await {
         match client.granted_ttl(id).await {
             Ok(Some(ttl)) => drop(events.send(Event::Lease(Lease { id, ttl })).await),
-            // It came and went within a moment.
+            // The lease has already expired or been revoked.
             Ok(None) => {}
             Err(error) => tracing::debug!("the time of lease {id:x} cannot be read: {error}"),
         }

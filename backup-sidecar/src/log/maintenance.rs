@@ -1,4 +1,4 @@
-//! Merges small pieces, deletes old ones, and finds out since when every revision can be had.
+//! Merges small pieces, deletes old ones, and computes since when every revision is restorable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,17 +19,17 @@ use tokio::time::{sleep, timeout};
 use super::{merge, snapshots::Snapshots, state::State};
 use crate::backup::now;
 
-/// How often all this is done.
+/// How often maintenance runs.
 const INTERVAL: Duration = Duration::from_mins(10);
-/// The pause after a failure, and until a backup is there.
+/// The pause after a failure, or while the log has no backup to start from.
 const RETRY: Duration = Duration::from_secs(30);
-/// Thousands of pieces take minutes.
+/// Timeout for one round. Thousands of pieces take minutes.
 const TIMEOUT: Duration = Duration::from_mins(10);
-/// A restore shall not have to read more of a log, in compressed bytes: about 4 GiB.
+/// The most compressed bytes of log that a restore should read. That is about 4 GiB uncompressed.
 const LARGEST: u64 = 1 << 30;
-/// The pieces of another writer are merged when it has written none for so long.
+/// The pieces of another writer are merged after that writer has been idle for this long.
 const ENDED: SignedDuration = SignedDuration::from_mins(10);
-/// The longest time that the pod before this one may go on writing.
+/// How long the previous pod may keep writing after its replacement has started.
 const REPLACED: SignedDuration = SignedDuration::from_mins(5);
 
 /// Merges and deletes the stored pieces.
@@ -42,7 +42,7 @@ pub(super) struct Maintenance {
     pub(super) keep: SignedDuration,
     /// For how long the store locks merged pieces.
     pub(super) lock: Option<SignedDuration>,
-    /// What the manifest of each known backup says: manifests never change.
+    /// A cache of the backups' manifests. Manifests never change.
     pub(super) manifests: BTreeMap<BackupId, Base>,
 }
 
@@ -51,14 +51,14 @@ impl Maintenance {
         loop {
             let done = timeout(TIMEOUT, self.maintain()).await;
             let done =
-                done.unwrap_or_else(|_| Err(Error::Timeout("the care of the log".into()).into()));
+                done.unwrap_or_else(|_| Err(Error::Timeout("maintaining the log".into()).into()));
             if let Err(error) = &done {
                 tracing::warn!(
                     reason = error.reason(),
                     "the change log cannot be tidied up: {error}"
                 );
             }
-            // Soon, if the backup was not there yet from which every revision can be had.
+            // Retry soon after a failure, or if the backup that the log starts from does not exist yet.
             if done.is_ok() && self.state.status().since.is_some() {
                 tokio::select! {
                     () = sleep(INTERVAL) => continue,
@@ -73,7 +73,7 @@ impl Maintenance {
         let listed = self.backups().await?;
         let runs = log::list(&*self.store, &self.archive).await?;
         let before = now();
-        // A store that takes no writes still shows what can be had.
+        // Reading the store's clock needs a write. If the write fails, still report the restorable revisions.
         let present = log::now(&*self.store, &self.archive, before).await;
         let base = |one| self.base(one, present.clone().unwrap_or(before));
         let bases: Vec<_> = listed.iter().map(base).collect();
@@ -101,7 +101,8 @@ impl Maintenance {
         }
     }
 
-    /// Keeps earlier releases from deleting these backups, and the newest one, with which the log may begin later.
+    /// Stops earlier releases from deleting the `staying` backups and the newest one, which the log may start from
+    /// later.
     async fn hold(
         &self,
         listed: &[Listed],
@@ -133,7 +134,7 @@ impl Maintenance {
         Ok(listed)
     }
 
-    /// One whose manifest cannot be read counts as damaged.
+    /// Describes a backup as a base of the log. A backup with an unreadable manifest counts as damaged.
     fn base(&self, listed: &Listed, present: Timestamp) -> Base {
         let known = self.manifests.get(&listed.id);
         Base {
@@ -144,12 +145,13 @@ impl Maintenance {
             is_sound: known.is_some() && listed.flaw(None).is_none(),
             auth_enabled: known.is_some_and(|known| known.auth_enabled),
             users_changed: known.and_then(|known| known.users_changed),
-            // A restore that has begun with it may need the log after it.
+            // A running restore of this backup may need the log that follows the backup.
             is_read: listed.is_read(present),
         }
     }
 
-    /// Orders a backup if none leads to the end of the log, or if a restore would have to read very much since the last.
+    /// Orders a backup if the log does not connect the newest backup to its end, or has grown too long since that
+    /// backup.
     fn order_backup(&self, runs: &[Run], bases: &[Base]) {
         let newest = bases.iter().filter(|base| base.is_sound).max_by_key(|base| base.start);
         let Some(run) = runs.last() else { return };
@@ -157,7 +159,7 @@ impl Maintenance {
         let leads =
             |base: &Base| end <= base.revision || log::path(runs, base.revision, end).is_ok();
         let Some(newest) = newest.filter(|base| leads(base)) else {
-            // A failed order stays failed, so every ten minutes it is another one.
+            // A failed order is not retried under the same ID, so the ID changes every ten minutes.
             return self.snapshots.order(format!("log-{}-{:x}", run.id, now().as_second() / 600));
         };
         let later = || run.pieces.iter().filter(|piece| piece.name.last > newest.revision);
@@ -168,7 +170,7 @@ impl Maintenance {
         }
     }
 
-    /// While a pod is replaced two may write for a moment.
+    /// Warns of a second writer. A short overlap is normal while a pod is replaced.
     fn warn_of_other_writer(&self, other: &Run, runs: &[Run]) {
         let own = runs.iter().find(|run| Some(run.id) == self.state.status().run);
         let last = |run: &Run| run.pieces.iter().map(|piece| piece.modified).max();
@@ -194,7 +196,7 @@ impl Maintenance {
             let run = merge::delete_merged(&*self.store, &self.archive, run).await?;
             for group in merge::plan(&run) {
                 let merging = merge::merge(&*self.store, &self.archive, run.id, &group, lock_until);
-                // One damaged piece must not keep all others small.
+                // One damaged piece must not stop the other groups from merging.
                 match merging.await {
                     Err(error) if !matches!(&error, log::Error::Store(it) if it.is_retryable()) => {
                         tracing::warn!(run = %run.id, "pieces of the change log are not merged: {error}");

@@ -15,9 +15,9 @@ use crate::{
     source::{self, ConnectOptions, ReachableMember},
 };
 
-/// How often the connections to members are used that are not watched.
+/// How often the connections to unwatched members are used, to keep their auth tokens valid.
 const SIGN_IN_INTERVAL: Duration = Duration::from_mins(1);
-/// How long the first read may take.
+/// Timeout for the first read.
 const PRESENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// All members that answer.
@@ -38,7 +38,7 @@ pub(super) async fn find(
     Ok(source::find_members(&members.endpoints, &options, expected).await?)
 }
 
-/// Uses the connections to all members from time to time: a member forgets a user's token after five minutes.
+/// Sends a read to every member periodically, because etcd expires an unused auth token after five minutes.
 pub(super) async fn keep_signed_in(members: &[ReachableMember]) -> Infallible {
     loop {
         sleep(SIGN_IN_INTERVAL).await;
@@ -64,7 +64,7 @@ pub(super) async fn first_to_answer<'a>(
     None
 }
 
-/// The read comes first: after it the member has applied all that was committed before.
+/// Reads the current state of etcd. The linearizable read comes first, so the member has applied all earlier commits.
 pub(super) async fn present(client: &MemberClient) -> Result<Present, Error> {
     let moment = client.moment(PRESENT_TIMEOUT).await?;
     let raft_index = client.status().await?.raft_index;

@@ -1,7 +1,8 @@
-//! Makes one piece of many small ones, so that a restore reads few objects.
+//! Merges many small pieces into one, so that a restore reads few objects.
 //!
-//! Each byte is read back once. A kill between the large piece and the deletion of the small ones leaves both, which does no
-//! harm: where pieces overlap, the one that reaches furthest is taken. The next merge deletes the small ones.
+//! Each byte is read back once. A kill after the merged piece is written can leave the small pieces behind. That is
+//! harmless: among overlapping pieces, readers take the one that reaches furthest. The next merge deletes the small
+//! ones.
 
 use std::cmp::Reverse;
 
@@ -14,10 +15,10 @@ use archive::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-/// A piece that reaches over so much time, or is so large in the store, was merged already.
+/// A piece that spans this much time, or has this stored size, counts as already merged.
 const MERGED_TIME: SignedDuration = SignedDuration::from_mins(5);
 const MERGED_SIZE: u64 = 1 << 20;
-/// A merged piece is closed when it has so many bytes, before compression: they are in memory.
+/// A merged piece is closed at this uncompressed size, because the piece is built in memory.
 const LARGEST: usize = 16 << 20;
 /// The largest piece that is read: one revision may have 32 MiB.
 const LARGEST_READ: u64 = 40 << 20;
@@ -27,7 +28,7 @@ pub(super) fn plan(run: &Run) -> Vec<Vec<Listed>> {
     let (mut groups, mut group) = (Vec::new(), Vec::<Listed>::new());
     let (mut time, mut end) = (run.id.start(), 0);
     for listed in &run.pieces {
-        // A kill has left it beside the merged one.
+        // Skip a piece that an interrupted merge has left beside the merged piece.
         if listed.name.last < end || listed.name.last == end && !listed.name.is_empty() {
             continue;
         }
@@ -48,7 +49,7 @@ pub(super) fn plan(run: &Run) -> Vec<Vec<Listed>> {
     groups
 }
 
-/// Deletes the pieces that a kill has left beside the merged one, and gives the run without them.
+/// Deletes the pieces that an interrupted merge has left behind. Returns the run without them.
 pub(super) async fn delete_merged(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -71,7 +72,7 @@ pub(super) async fn delete_merged(
     Ok(Run { pieces: left, ..run.clone() })
 }
 
-/// Merges one group. Gives the number of pieces that are gone.
+/// Merges one group. Returns the number of deleted pieces.
 pub(super) async fn merge(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -109,7 +110,7 @@ struct Merging {
 impl Merging {
     fn new(run: RunId, first: &PieceReader<&[u8]>, listed: &Listed) -> Self {
         let from: Position = first.position();
-        // The time of a piece without marks of its own.
+        // This time is used if the merged piece has no marks.
         let time = listed.name.time;
         Self { writer: Writer::new(run, first.etcd_cluster(), from, time), parts: Vec::new() }
     }
@@ -129,7 +130,8 @@ async fn finish(
     let piece = writer.finish()?;
     let key = run.piece(archive, &piece.name)?;
     if parts.contains(&key) {
-        // All others have no changes. The first and the last of such pieces stay: they show that nothing changed in between.
+        // The merged piece equals one part, so the other parts have no changes. Keep the first and the last empty
+        // piece: they prove that nothing changed between them.
         parts.retain(|part| *part != key);
         parts.truncate(parts.len().saturating_sub(usize::from(!piece.name.is_empty())));
         parts = parts.into_iter().skip(1).collect();

@@ -1,4 +1,4 @@
-//! Makes pieces of what the watch brings.
+//! Packs the events of the watch into pieces.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +13,14 @@ use super::{
     queue::{Queue, QueuedPiece, Run},
 };
 
-/// A piece is closed when it has so many bytes, before compression.
+/// A piece is closed at this uncompressed size.
 const LARGEST: usize = 8 << 20;
 /// How often a piece is written while nothing changes.
 const IDLE: Duration = Duration::from_mins(1);
-/// How long a piece waits for what etcd says about its leases.
+/// How much longer a piece stays open while TTL requests for leases are pending.
 const LEASES: Duration = Duration::from_millis(100);
 
-/// What the watch brings, in order.
+/// The input of the packer, in order.
 #[derive(Debug)]
 pub(super) enum Event {
     /// The next changes are the first of this run.
@@ -32,7 +32,7 @@ pub(super) enum Event {
     Mark(Mark),
     Lease(Lease),
     Auth(Auth),
-    /// Store what has come, and answer with the last revision in the store.
+    /// Store all events so far, and reply with the last stored revision.
     Flush(oneshot::Sender<u64>),
 }
 
@@ -46,9 +46,9 @@ struct Open {
     time: Timestamp,
     /// The revision of its last mark.
     marked: Option<u64>,
-    /// How long it is open if nothing changes.
+    /// How long the piece stays open if nothing changes.
     idle: Duration,
-    /// The time of the piece before, in whole seconds, which a piece without changes must exceed.
+    /// The time of the previous piece. A piece without changes is written only if its time is in a later second.
     last: Timestamp,
 }
 
@@ -78,12 +78,12 @@ impl Open {
         self.writer.add(entry)
     }
 
-    /// When the piece is closed, if it does not become full before.
+    /// The time at which the piece is closed, unless the piece fills up earlier.
     fn due(&self, pace: Duration) -> Instant {
         self.changed.map_or_else(|| self.begun + self.idle, |changed| changed + pace)
     }
 
-    /// Whether it says more than the piece before.
+    /// Whether the piece has changes, or a later time than the previous piece.
     fn has_news(&self) -> bool {
         self.writer.has_changes() || self.time.as_second() > self.last.as_second()
     }
@@ -174,7 +174,7 @@ impl Packer {
         }
         let Open { run, writer, time, marked, .. } = closed;
         let piece = writer.finish()?;
-        // Until a mark of the last change is stored, no time leads to it.
+        // Close the next piece soon if the last change has no mark yet: a restore by time needs that mark.
         let idle = if marked == Some(piece.end.revision) { IDLE } else { IDLE.min(self.pace) };
         *open = Some(Open::new(run.clone(), piece.end, time, idle));
         let bytes = compress(piece.raw).await?;

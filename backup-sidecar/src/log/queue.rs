@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::state::State;
 
-/// How much may wait, in bytes.
+/// Size limits of the queue, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) memory: u64,
@@ -24,7 +24,7 @@ impl Default for Limits {
     }
 }
 
-/// A run, and whether the store has what is known about it. No piece is written before.
+/// A run, and whether its `RunInfo` is in the store. No piece is written before the `RunInfo`.
 #[derive(Debug)]
 pub(super) struct Run {
     pub(super) info: RunInfo,
@@ -48,30 +48,30 @@ pub(super) enum Item {
     Piece(QueuedPiece),
     /// A piece whose bytes are in this file.
     Spilled(QueuedPiece, PathBuf),
-    /// Answers with the last revision in the store once all before it is there.
+    /// Replies with the last stored revision once all earlier items are stored.
     Flush(oneshot::Sender<u64>),
 }
 
-/// Bytes that wait.
+/// The number of queued bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Waiting {
     memory: u64,
     disk: u64,
 }
 
-/// The end at which pieces come in. Clones are the same queue.
+/// The sending end of the queue. Clones share one queue.
 #[derive(Clone, Debug)]
 pub(super) struct Queue {
     items: mpsc::UnboundedSender<Item>,
     waiting: Arc<watch::Sender<Waiting>>,
     limits: Limits,
-    /// Absent: nothing is put on disk.
+    /// The folder for pieces that do not fit in memory. `None`: the disk is not used.
     folder: Option<PathBuf>,
     state: State,
 }
 
 impl Queue {
-    /// The queue, and the end at which items come out.
+    /// Creates the queue and its receiving end.
     pub(super) fn new(
         limits: Limits,
         folder: Option<PathBuf>,
@@ -81,7 +81,7 @@ impl Queue {
         (Self { items, waiting: Arc::default(), limits, folder, state }, out)
     }
 
-    /// Takes a piece, also if the queue is full. The watch is closed when [`Self::full`] returns.
+    /// Adds a piece, even if the queue is full. The watcher closes the watch when [`Self::full`] returns.
     pub(super) async fn push(&self, piece: QueuedPiece) {
         let length = length(&piece.bytes);
         let is_over = self.waiting.borrow().memory.saturating_add(length) > self.limits.memory;
@@ -96,11 +96,11 @@ impl Queue {
             self.count(|waiting| waiting.memory = waiting.memory.saturating_add(length));
             Item::Piece(piece)
         };
-        // It fails only when the process ends.
+        // Sending fails only when the process is stopping.
         drop(self.items.send(item));
     }
 
-    /// Writes the bytes into a file. It need not be durable: after a crash the next run begins where the store's log ends.
+    /// Writes the piece to a file. No sync is needed: after a crash the next run starts at the end of the stored log.
     async fn spill(&self, folder: PathBuf, piece: &QueuedPiece) -> Option<PathBuf> {
         let file = folder.join(format!("{}-{}", piece.run.info.run, piece.name));
         match tokio::fs::write(&file, &piece.bytes).await {
@@ -123,7 +123,7 @@ impl Queue {
         drop(self.items.send(Item::Flush(reply)));
     }
 
-    /// The piece is in the store.
+    /// Frees the queue space of a piece that is now stored.
     pub(super) fn release(&self, length: u64, is_on_disk: bool) {
         self.count(|waiting| {
             let bytes = if is_on_disk { &mut waiting.disk } else { &mut waiting.memory };
@@ -137,19 +137,19 @@ impl Queue {
         self.state.set_waiting(memory.saturating_add(disk));
     }
 
-    /// Returns when no more may wait.
+    /// Waits until the queue exceeds a limit.
     pub(super) async fn full(&self) {
         let limits = self.limits;
         self.wait(|waiting| waiting.memory > limits.memory || waiting.disk > limits.disk).await;
     }
 
-    /// Returns when the store has everything.
+    /// Waits until all queued pieces are stored.
     pub(super) async fn empty(&self) {
         self.wait(|waiting| *waiting == Waiting::default()).await;
     }
 
     async fn wait(&self, is_meant: impl FnMut(&Waiting) -> bool) {
-        // It cannot fail: the sender is in `self`.
+        // The wait cannot fail, because `self` holds the sender.
         drop(self.waiting.subscribe().wait_for(is_meant).await);
     }
 }

@@ -1,4 +1,4 @@
-//! Writes pieces into the store, a few at a time, and repeats that until it succeeds.
+//! Uploads pieces to the store, a few at a time, and retries each upload until it succeeds.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use super::{
 
 /// Pieces that are written concurrently.
 const PUTS: usize = 4;
-/// After so long another request is sent beside the first.
+/// If a request takes this long, a second one is sent in parallel.
 const HANGS: Duration = Duration::from_secs(2);
 /// The pauses between attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
@@ -75,7 +75,7 @@ impl Shipper {
         }
     }
 
-    /// Repeats each call until the store takes it.
+    /// Uploads one item, and retries until the store accepts it.
     async fn ship(self, item: Item) -> Shipped {
         let mut pause = FIRST_PAUSE;
         let bytes = loop {
@@ -94,7 +94,7 @@ impl Shipper {
             Item::Flush(reply) => return Shipped::Flush(reply),
             Item::Piece(piece) => (piece, false),
             Item::Spilled(piece, file) => {
-                // A file that stays takes room only.
+                // Ignore errors: a leftover file only wastes space.
                 drop(tokio::fs::remove_file(file).await);
                 (piece, true)
             }
@@ -102,8 +102,8 @@ impl Shipper {
         Shipped::Piece { run: run.info.run, revision: name.last, until, bytes, is_on_disk }
     }
 
-    /// One request may hang until the store's timeout, or be repeated at ever longer pauses. So a second one is sent beside
-    /// it after a while: the same bytes under the same name do no harm.
+    /// Sends the item, and sends it again in parallel after [`HANGS`]. A single request can hang until the store's
+    /// timeout, or be retried with growing pauses. Writing the same bytes to the same key twice is harmless.
     async fn attempt(&self, item: &Item) -> archive::Result<u64> {
         match select(self.send(item).boxed(), sleep(HANGS).boxed()).await {
             Either::Left((done, _)) => done,
@@ -122,7 +122,7 @@ impl Shipper {
         }
     }
 
-    /// Writes what is known about the run, if it is not there yet.
+    /// Writes the `RunInfo`, unless it is already stored.
     async fn begin(&self, run: &Run) -> archive::Result<()> {
         if !run.is_stored.load(Ordering::Relaxed) {
             run.info.write(&*self.store, &self.archive).await?;
@@ -131,7 +131,7 @@ impl Shipper {
         Ok(())
     }
 
-    /// Gives the number of bytes.
+    /// Uploads a piece and returns its size in bytes.
     async fn put(&self, piece: &QueuedPiece, file: Option<&PathBuf>) -> archive::Result<u64> {
         let QueuedPiece { run, name, bytes, .. } = piece;
         self.begin(run).await?;
@@ -145,7 +145,7 @@ impl Shipper {
         let key = run.info.run.piece(&self.archive, name)?;
         let length = length(&bytes);
         if self.store.put_if_absent(&key, bytes, None).await? == Put::AlreadyThere {
-            // No other writer has this run's name, so it can only be a piece of the same changes.
+            // No other writer uses this run ID, so the existing piece has the same changes.
             tracing::warn!(%key, "the piece is in the store already, with other bytes");
         }
         Ok(length)

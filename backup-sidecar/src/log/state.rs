@@ -1,4 +1,4 @@
-//! What the log has reached, for the status, the metrics and its own stages.
+//! The progress of the log, shared with the status, the metrics and the log's stages.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 use crate::metrics::LogMetrics;
 
-/// The newest holes that the status names.
+/// The most holes that the status lists, newest first.
 const HOLES: usize = 3;
 /// A smaller difference of clocks, in seconds, is not reported.
 const TOLERABLE: u64 = 5;
@@ -18,10 +18,10 @@ const TOLERABLE: u64 = 5;
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct LogStatus {
-    /// Since then every revision can be had. Absent: there is no backup from which the log goes on.
+    /// Every revision since this time is restorable. Absent: the log has no backup to start from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) since: Option<Timestamp>,
-    /// Everything that was acknowledged before is in the store.
+    /// Every write that etcd acknowledged before this time is in the store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) until: Option<Timestamp>,
     /// The last revision in the store.
@@ -30,23 +30,23 @@ pub(crate) struct LogStatus {
     /// The run that is being written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) run: Option<RunId>,
-    /// Revisions that cannot be had, the newest first.
+    /// Ranges of revisions that cannot be restored, newest first.
     pub(crate) holes: Vec<HoleStatus>,
     /// Bytes that are not in the store yet.
     pub(crate) waiting: u64,
-    /// What fails at present, and what to do.
+    /// The current failure and its remedy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) problem: Option<String>,
     /// Two writers have stored different changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) conflict: Option<String>,
-    /// The seconds by which the sidecar's clock, and with it all times of the log, is ahead of the store's. Absent: hardly
-    /// any.
+    /// How many seconds the sidecar's clock is ahead of the store's. All times in the log have the same offset. Absent:
+    /// the difference is negligible.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) clock_ahead: Option<i64>,
 }
 
-/// Revisions that cannot be had.
+/// A range of revisions that cannot be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct HoleStatus {
     first: u64,
@@ -65,7 +65,7 @@ impl From<&Hole> for HoleStatus {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct State {
     status: Arc<Mutex<LogStatus>>,
-    /// A run has begun that goes on from nothing.
+    /// Signals a new run that does not continue an earlier run.
     restart: Arc<Notify>,
     metrics: LogMetrics,
 }
@@ -83,7 +83,7 @@ impl State {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A piece is in the store, and all before it.
+    /// Records that a piece and all earlier pieces are stored.
     pub(super) fn stored(&self, run: RunId, revision: u64, until: Timestamp, bytes: u64) {
         let mut status = self.lock();
         (status.run, status.revision, status.until) = (Some(run), Some(revision), Some(until));
@@ -114,7 +114,7 @@ impl State {
         self.lock().clock_ahead = Some(seconds).filter(|by| by.unsigned_abs() > TOLERABLE);
     }
 
-    /// A backup is being taken from which a new run goes on.
+    /// Signals that a new run has started and waits for its backup.
     pub(super) fn restart(&self) {
         self.restart.notify_one();
     }
@@ -123,7 +123,7 @@ impl State {
         self.restart.notified().await;
     }
 
-    /// A run could not go on, or a watch had to be opened elsewhere.
+    /// Counts an interruption: a run could not continue, or the watch had to be reopened.
     pub(super) fn broke(&self, reason: &'static str) {
         self.metrics.broke(reason);
     }
@@ -132,7 +132,7 @@ impl State {
         self.lock().problem = Some(problem);
     }
 
-    /// The watch works again.
+    /// Clears the problem when the watch works again.
     pub(super) fn works(&self) {
         self.lock().problem = None;
     }

@@ -1,4 +1,4 @@
-//! Reads where the stored log ends, so that a new process goes on from there.
+//! Reads where the stored log ends, so that a new process can continue there.
 
 use std::collections::VecDeque;
 
@@ -10,12 +10,12 @@ use archive::{
 
 use super::begin::Written;
 
-/// Revisions that are compared when a watch goes on from the log.
+/// The most revisions that are compared when a watch continues the log.
 const COMPARED: usize = 1000;
-/// The largest piece that is read. Those that were not merged are far smaller.
+/// The largest piece that is read. Unmerged pieces are far smaller.
 const LARGEST: u64 = 64 << 20;
 
-/// The last place of the log, and its run; nothing if there is no log.
+/// Returns the last run and the end of the log, or `None` if there is no log.
 pub(super) async fn read(
     store: &dyn Store,
     archive: &ArchivePath,

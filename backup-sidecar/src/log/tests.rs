@@ -1,4 +1,4 @@
-//! The stages behind the watch, with changes by hand.
+//! Tests the stages after the watch with handmade changes.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ impl Stages {
         self.events.send(event).await.unwrap();
     }
 
-    /// The next revision, with a value of so many random bytes.
+    /// Sends the next revision, with a value of `length` random bytes.
     async fn change(&mut self, length: usize) {
         self.revision += 1;
         let value = (0..length).map(|_| fastrand::u8(..)).collect::<Vec<_>>().into();
@@ -78,7 +78,7 @@ impl Stages {
         self.send(Event::Mark(mark)).await;
     }
 
-    /// Orders that all is stored, without waiting for it.
+    /// Requests a flush without waiting for the reply.
     async fn flush(&self) -> oneshot::Receiver<u64> {
         let (reply, answer) = oneshot::channel();
         self.send(Event::Flush(reply)).await;
@@ -108,7 +108,7 @@ async fn a_piece_is_closed_a_while_after_its_first_change() {
         })
         .await;
     };
-    // The first one soon, so that the status has a time.
+    // The first piece is written early, so that the status has a time.
     stages.mark(1).await;
     count(&stages, 1).await;
     let start = Instant::now();
@@ -188,7 +188,7 @@ async fn what_the_store_does_not_take_waits_in_memory_and_then_on_disk_until_it_
     assert_eq!((files(), stages.state.status().problem), (0, None));
 }
 
-/// Etcd must not wait for the store, and the memory of this process has an end.
+/// etcd must not wait for the store, and the memory of this process is limited.
 #[tokio::test]
 async fn when_too_much_waits_the_watch_is_closed_until_the_store_is_back() {
     let cluster = Box::pin(cluster::Cluster::start(Version::V3_6, 1)).await;
@@ -230,7 +230,7 @@ async fn when_too_much_waits_the_watch_is_closed_until_the_store_is_back() {
     until("the watch is closed", async || {
         last = client.put(b"fig", &fastrand::u128(..).to_be_bytes()).await.unwrap();
         let problem = log.state.status().problem.unwrap_or_default();
-        problem.contains("too much waits").then_some(())
+        problem.contains("the queue for the store is full").then_some(())
     })
     .await;
     std::fs::rename(&away, &backups).unwrap();

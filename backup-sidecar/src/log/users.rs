@@ -1,7 +1,7 @@
-//! Notices what no watch brings: whether etcd's users or the layout of its database were changed. Only backups hold these,
-//! so one is taken then.
+//! Detects changes to etcd's users and to its storage version, and orders a backup then. A watch does not report these
+//! changes; only a backup contains them.
 //!
-//! etcd's metrics would not do: `auth enable` changes none of them (`AuthEnable` in `server/auth/store.go`).
+//! etcd's metrics are not enough: `auth enable` changes none of them (`AuthEnable` in `server/auth/store.go`).
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,10 +20,11 @@ use crate::backup::now;
 
 /// How often the member is asked.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// At most one backup in this time, unless authentication is switched on: until that backup a restore has no passwords.
+/// The shortest time between two backups. Enabling authentication bypasses this limit, because a restore has no
+/// passwords until the next backup.
 const BACKUP_INTERVAL: Duration = Duration::from_mins(5);
 
-/// Asks for the users for as long as the log is written.
+/// Polls the auth state while the log is written.
 pub(super) struct Users {
     pub(super) store: Arc<dyn Store>,
     pub(super) archive: ArchivePath,
@@ -33,11 +34,11 @@ pub(super) struct Users {
     pub(super) snapshots: Snapshots,
 }
 
-/// What a member has answered.
+/// The result of one poll.
 struct Observed {
     auth: Auth,
     revision: u64,
-    /// The member's applied index if the call for `auth` was the last entry of its log.
+    /// The applied index that the member has if no Raft entry follows the request for `auth`.
     idle_index: u64,
     storage_version: String,
 }
@@ -49,7 +50,8 @@ impl Users {
             let Some(client) = self.watched.borrow().clone() else { continue };
             match observe(&client, last.as_ref()).await {
                 Ok(observed) => {
-                    // Each time, since a rebuild reads no piece without changes. It fails only when the log ends.
+                    // Send after every poll, because a rebuild skips pieces without changes. Sending fails only when
+                    // the log ends.
                     drop(self.events.send(Event::Auth(observed.auth)).await);
                     due = match &last {
                         Some(last) => one_order(due, observed.order(last)),
@@ -71,7 +73,7 @@ impl Users {
         }
     }
 
-    /// The ID of an order, if authentication was switched on after the newest backup while no log was written.
+    /// Returns an order ID if the newest backup lacks authentication, which was then enabled while no log was written.
     async fn order_at_start(&self) -> Option<String> {
         let listed = catalogue::list(&*self.store, &self.archive).await.ok()?;
         let id = catalogue::newest(&listed)?.id;
@@ -80,13 +82,13 @@ impl Users {
     }
 }
 
-/// One backup serves both orders. It gets the first ID that says from which revision other users count.
+/// Combines two orders into one. Prefers the first ID that names the revision at which the users changed.
 fn one_order(earlier: Option<String>, later: Option<String>) -> Option<String> {
     earlier.into_iter().chain(later).min_by_key(|order| UsersChanged::of_order(order).is_none())
 }
 
-/// The call for the users writes an entry into etcd's log. So it is made only after other entries: a cluster at rest stays
-/// as its newest backup has it.
+/// Polls the member. The auth request adds a Raft entry, so it is sent only after other entries. An idle cluster thus
+/// stays identical to its newest backup.
 async fn observe(client: &MemberClient, last: Option<&Observed>) -> Result<Observed, etcd::Error> {
     let status = client.status().await?;
     let index = status.raft_applied_index;
@@ -105,10 +107,11 @@ impl Observed {
         self.auth.enabled && !before.auth.enabled
     }
 
-    /// The ID of an order for a backup, if something differs that only a backup holds.
+    /// Returns an order ID if the auth state or the storage version has changed.
     fn order(&self, before: &Self) -> Option<String> {
         if self.auth != before.auth {
-            // A revision in between is rather restored with passwords too early than without them.
+            // The exact revision is unknown. If authentication was enabled, use the earlier one, so that a restore
+            // never drops passwords.
             let revision =
                 if self.is_closed_since(before) { before.revision } else { self.revision };
             return Some(UsersChanged { revision }.order(now()));

@@ -1,4 +1,5 @@
-//! Keeps one member watched: chooses it, goes on where the log ended, and takes another one when it is unreachable.
+//! Keeps a watch on one member. Chooses the member, continues at the end of the log, and switches to another member if
+//! the watched one is unreachable.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -37,9 +38,9 @@ use crate::{
 /// The pauses between attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
-/// After so long without an answer all members are looked for again.
+/// After this long without an answer, the watcher discovers the members again.
 const SILENCE: Duration = Duration::from_secs(2);
-/// How long an etcd that writes faster than a watch can follow is left alone: each new beginning costs it a backup.
+/// The shortest time between restarts when etcd writes faster than a watch can follow. Each restart costs a backup.
 const OVERLOAD_PAUSE: Duration = Duration::from_mins(10);
 
 /// Follows one cluster for as long as the process runs.
@@ -63,7 +64,7 @@ pub(super) struct Watcher {
     pub(super) overload: Option<Instant>,
 }
 
-/// Of the 32 bits in the name of a run. The others hold a thousand milliseconds.
+/// The random bits among the 32 bits in a run ID. The other bits hold the millisecond.
 const RANDOM_BITS: u32 = 22;
 
 /// Why there is no watch now.
@@ -77,7 +78,7 @@ enum Interruption {
     Watch(#[from] WatchEnd),
     #[error(transparent)]
     Log(#[from] archive::log::Error),
-    #[error("too much waits for the store, so the watch is closed until it is there")]
+    #[error("the queue for the store is full; the watch is closed until the queue has room")]
     Full,
     #[error("the change log ends")]
     Closed,
@@ -131,7 +132,7 @@ impl Watcher {
         }
     }
 
-    /// Follows a member until another one must be watched, and gives that one.
+    /// Follows a member until the watch must move. Returns the member to watch next.
     async fn follow(
         &mut self,
         follower: &mut Follower,
@@ -163,7 +164,8 @@ impl Watcher {
                 );
                 return Ok(other.clone());
             }
-            // As a rule nothing is acknowledged while no member answers. But the members may be others by now.
+            // Waiting is usually safe: etcd acknowledges no writes while no member answers. But the membership may have
+            // changed.
             let has_expired = matches!(why, WatchEnd::Failed(Error::AuthRequired(_)));
             if !is_unreachable || has_expired || follower.answered.elapsed() > SILENCE {
                 return Err(why.into());
@@ -171,7 +173,7 @@ impl Watcher {
         }
     }
 
-    /// Opens a watch that goes on from the end of the log, or restarts.
+    /// Opens a watch that continues at the end of the log, or restarts the log.
     async fn open(&mut self, client: &MemberClient) -> Result<Follower, Interruption> {
         let present = present(client).await?;
         let begun = begin(self.end.as_ref().map(|(_, written)| written), &present);
@@ -186,7 +188,7 @@ impl Watcher {
         self.restart(client, restart).await
     }
 
-    /// A new process writes a new run, which goes on from the earlier one.
+    /// Continues the log. A new process starts a new run that links to the earlier run.
     async fn go_on(
         &mut self,
         follower: Follower,
@@ -249,7 +251,7 @@ impl Watcher {
     }
 }
 
-/// The newest run is the last by its name, which has whole seconds. So the random digits begin with the millisecond.
+/// Creates a run ID. IDs must sort by age, but their time has whole seconds, so the suffix starts with the millisecond.
 fn new_run(start: Timestamp) -> RunId {
     let millisecond = start.subsec_millisecond().unsigned_abs();
     RunId::new(start, millisecond << RANDOM_BITS | fastrand::u32(..1 << RANDOM_BITS))

@@ -1,4 +1,4 @@
-//! The metrics of the change log. They exist only where one is written.
+//! The metrics of the change log. They are registered only if a log is written.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -43,7 +43,7 @@ impl LogMetrics {
         registry.register("log_breaks", help, self.breaks.clone());
     }
 
-    /// A piece is in the store.
+    /// Records a stored piece.
     pub fn stored(&self, revision: u64, until: Timestamp, bytes: u64) {
         *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
         self.revision.set(whole(revision));
@@ -54,13 +54,13 @@ impl LogMetrics {
         self.waiting.set(whole(bytes));
     }
 
-    /// `None`: no revision can be had.
+    /// `None`: no revision is restorable.
     pub fn set_since(&self, since: Option<Timestamp>) {
         let time = since.map(|since| since.duration_since(Timestamp::UNIX_EPOCH).as_secs_f64());
         self.since.set(time.unwrap_or(0.0));
     }
 
-    /// Counts that the watch did not go on at the same member.
+    /// Counts a switch to another member, or a restart of the log.
     pub fn broke(&self, reason: &'static str) {
         self.breaks.get_or_create(&Reason { reason }).inc();
     }

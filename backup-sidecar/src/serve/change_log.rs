@@ -1,7 +1,7 @@
-//! The change log beside the scheduler, if the policy has one.
+//! Runs the change log beside the scheduler, if the policy has one.
 //!
-//! The scheduler takes the backups that the log asks for, keeps those that the log goes on from, and ends the log before the
-//! archive is deleted.
+//! The scheduler takes the backups that the log requests, keeps the backups that the log starts from, and stops the log
+//! before the archive is deleted.
 
 use std::future::pending;
 use std::time::Duration;
@@ -20,10 +20,10 @@ use crate::cluster_info::ClusterInfoSource;
 use crate::config::Members;
 use crate::log::{ChangeLog, Limits, Settings, Snapshots, Work};
 
-/// How often it is looked whether the scheduler has opened the store.
+/// How often to check whether the scheduler has opened the store.
 const STORE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The log as the scheduler and the API know it.
+/// The handle to the log that the scheduler and the API share.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SharedLog {
     writer: Option<(ChangeLog, SignedDuration)>,
@@ -41,12 +41,12 @@ impl SharedLog {
         self.writer.as_ref().map(|(log, _)| log)
     }
 
-    /// How far back every revision can be had.
+    /// How far back every revision stays restorable.
     pub(crate) fn keep(&self) -> Option<SignedDuration> {
         self.writer.as_ref().map(|(_, keep)| *keep)
     }
 
-    /// Ends the log for good. Returns when nothing of it is written any more.
+    /// Stops the log permanently. Returns after its last write.
     pub(crate) async fn end(&self) {
         self.stop.cancel();
         if self.writer.is_some() {
@@ -55,7 +55,7 @@ impl SharedLog {
     }
 }
 
-/// What the log needs to know of the configuration.
+/// Builds the settings of the log from the configuration.
 pub(super) fn settings(
     args: &ServeArgs,
     config: &SidecarConfig,
@@ -76,7 +76,7 @@ pub(super) fn settings(
     })
 }
 
-/// Writes the log from when the store is open. Ends only if the log crashes.
+/// Waits until the store is open, then writes the log. Returns only if the log crashes.
 pub(super) async fn run(
     work: Work,
     settings: Settings,

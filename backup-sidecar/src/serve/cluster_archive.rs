@@ -85,7 +85,7 @@ impl ClusterArchive {
         Self { store, path, url, identity, known, pins, pages }
     }
 
-    /// Tells one store from another, see [`store_identity`].
+    /// Identifies the store, see [`store_identity`].
     pub(crate) fn identity(&self) -> &str {
         &self.identity
     }
@@ -230,7 +230,7 @@ impl ClusterArchive {
         self.store.get(&key, span).await
     }
 
-    /// Keeps a backup for good, or leaves it to retention again.
+    /// Keeps a backup permanently, or leaves it to retention again.
     pub(crate) async fn set_kept(
         &self,
         id: BackupId,

@@ -129,7 +129,7 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// A problem that may pass.
+    /// A problem that a retry may solve.
     #[allow(clippy::needless_pass_by_value, reason = "callers have a text or an error at hand")]
     pub fn new(reason: &'static str, message: impl ToString) -> Self {
         Self { reason, message: message.to_string(), is_final: false }

@@ -49,7 +49,7 @@ pub(crate) use commands::{Command, Refusal};
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// A backup without progress for this long is aborted. All timeouts within a backup are shorter.
 const STALL_TIMEOUT: Duration = Duration::from_mins(5);
-/// The same after a signal to stop.
+/// The stall timeout after a stop signal.
 const STALL_TIMEOUT_AT_STOP: Duration = Duration::from_mins(1);
 /// How often abandoned uploads are removed and the backups are listed again.
 const CLEANUP_INTERVAL: Duration = Duration::from_hours(1);
@@ -196,7 +196,7 @@ impl Scheduler {
         }
     }
 
-    /// Handles what only the passing of time changes.
+    /// Handles clock changes, stalled backups, and orders that have expired or become due.
     fn check_times(&mut self) {
         let now = self.context.clock.now();
         if let Some(timer) = self.timer {

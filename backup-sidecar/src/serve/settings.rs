@@ -17,7 +17,7 @@ use crate::{cluster_info, store_timeouts};
 
 /// The search for credentials may take a few calls.
 const OPEN_TIMEOUT: Duration = Duration::from_mins(1);
-/// What a policy with an empty `changeLog` means.
+/// The defaults for an empty `changeLog` in the policy.
 const MAX_LOSS: Duration = Duration::from_secs(2);
 const KEEP: SignedDuration = SignedDuration::from_hours(24);
 

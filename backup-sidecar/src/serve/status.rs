@@ -83,7 +83,7 @@ impl PublishedStatus {
     pub(crate) async fn wait_for_order(&self, id: &str, wait: Duration) -> Option<BackupRequest> {
         let before = self.progress();
         let request = self.finished_or_current(id, wait).await?;
-        // With a message the order itself has failed and waits for its retry.
+        // A pending order with a message has failed and waits for its retry.
         let is_new = request.state == RequestState::Pending && request.message.is_none();
         let is_behind = is_new && before.is_some() && self.progress() != before;
         Some(BackupRequest { is_behind, ..request })

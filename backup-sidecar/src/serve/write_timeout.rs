@@ -1,8 +1,8 @@
 //! Closes a connection whose client reads an answer too slowly, or not at all.
 //!
 //! hyper limits how long a request may take to arrive, but not how long a client may take to read the answer. Without
-//! this limit a client that has stopped reading would hold a stream for ever. Only the time counts in which a write
-//! waits: hyper closes idle connections.
+//! this limit a client that has stopped reading would hold a stream for ever. Only the time of blocked writes counts,
+//! because hyper closes idle connections itself.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

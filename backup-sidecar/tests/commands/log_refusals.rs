@@ -1,4 +1,4 @@
-//! What a change log does not have is refused with the nearest revisions, which can be had.
+//! A revision that the change log lacks is refused, and the error names the nearest restorable revisions.
 
 use testbed::{TIMEOUT, programs::Version, s3::Server};
 

@@ -15,7 +15,7 @@ use tokio::{
 use super::tls::Connector;
 use crate::http::{self, HttpError};
 
-/// From the connection to the last byte.
+/// Timeout from connecting to the last byte.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The list of seven members has less than 3 KiB.

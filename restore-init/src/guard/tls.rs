@@ -13,7 +13,7 @@ pub(crate) struct PeerTls {
     pub authorities: PathBuf,
     pub chain: PathBuf,
     pub key: PathBuf,
-    /// The host of this member: the certificate of every member is for the names of all members.
+    /// The host of this member. Every member's certificate is valid for the names of all members.
     pub server_name: ServerName<'static>,
 }
 

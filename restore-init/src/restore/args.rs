@@ -38,8 +38,8 @@ pub(crate) struct RunArgs {
     pub backup: String,
 
     /// Restore the data as it was after this revision of etcd, such as 812345, or at this time, such as
-    /// 2026-11-24T03:00:00Z. Refused if that cannot be had exactly. Where no change log was written, a time means the last
-    /// backup before it. With --backup only that one is looked at. latest: as far as the change log reaches
+    /// 2026-11-24T03:00:00Z. Refused if that exact state cannot be restored. Where no change log was written, a time
+    /// means the last backup before it. With --backup, only that backup is used. latest: the end of the change log
     #[arg(long, value_name = "REVISION|TIME")]
     pub to: Option<String>,
 
@@ -91,8 +91,8 @@ pub(crate) struct RunArgs {
     #[arg(long, conflicts_with = "bump_revision")]
     pub keep_revisions: bool,
 
-    /// Restore also if the change log shows that etcd asked for passwords and the backup has none. Anybody can read the
-    /// restored data then
+    /// Restore even if the change log shows that etcd required passwords and the backup has none. Anybody can then read
+    /// the restored data
     #[arg(long)]
     pub without_passwords: bool,
 

@@ -47,7 +47,7 @@ async fn both(
         }
         ended = &mut other => ended,
     };
-    // No wait for the check if the disk does not answer, or after a signal.
+    // Do not wait for the check after a disk stall or a signal.
     if !matches!(ended, Err(Problem::Stalled(_) | Problem::Signal(_))) {
         checking.await?;
     }

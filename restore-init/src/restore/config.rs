@@ -42,7 +42,7 @@ pub(crate) enum From {
 }
 
 impl Config {
-    /// Whether no other revision will do.
+    /// Whether the user asked for an exact revision or time.
     pub(crate) fn is_exact(&self) -> bool {
         self.to.is_some_and(|to| to != Moment::Latest)
     }

@@ -19,7 +19,7 @@ use crate::child_process;
 
 /// The path in the images of etcd.
 const DEFAULT_PATH: &str = "/usr/local/bin/etcdutl";
-/// For `version` and `--help`.
+/// Timeout for `version` and `--help`.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The remark for an etcdutl without `--bump-revision`.

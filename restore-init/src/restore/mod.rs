@@ -12,8 +12,8 @@
 //!  remove outdated alarms ─> marker, fsync ─> rename to <data dir> ─> remove <data dir>.restoring
 //! ```
 //!
-//! For another revision than the backup's last, the snapshot is rebuilt while it is checked, from what it has and from the
-//! change log.
+//! To restore another revision than the backup's last, the snapshot is rebuilt from its own history and the change log.
+//! The snapshot is checked during the rebuild.
 //!
 //! etcdutl reads the end of the snapshot first, so it cannot begin before the download ends. The check runs beside the
 //! download.
@@ -84,8 +84,8 @@ async fn restore(config: &Config, report: &mut Report) -> Result<(), Problem> {
     let workspace = Workspace::create(&config.data_dir)?;
     let (made, backup) =
         make_or_less(config, &workspace, &etcdutl, backup, report, &mut signals).await;
-    // Also after a failure, to free the space of a full disk. If the disk does not answer, or after a second
-    // signal, the next run removes the folder.
+    // Remove the folder after a failure too, to free a full disk. If the disk hangs or a second signal arrives, the
+    // next run removes the folder.
     let removed = tokio::select! {
         removed = with_stall_timeout(spawn_blocking(move || workspace.remove())) => removed,
         problem = signals.next() => Err(problem),
@@ -116,8 +116,8 @@ async fn prepare(
     Ok((etcdutl, backup))
 }
 
-/// Restores the backup with what follows on it. If that cannot be used to its end, and nobody has asked for just that,
-/// the end comes before the damage, and then the backup alone.
+/// Restores the backup and its change log. If the log is damaged and no exact revision was asked for, restores up to
+/// the damage, or the backup alone.
 async fn make_or_less(
     config: &Config,
     workspace: &Workspace,
@@ -191,7 +191,7 @@ async fn snapshot(
         backup.check_passwords().await?;
         let is_other = backup.revision != manifest.revision;
         let log = if is_other { Some(workspace.log()?) } else { None };
-        // Not after the snapshot, since the sidecar merges pieces with others meanwhile.
+        // Download the pieces now, not after the snapshot: the sidecar may merge them in the meantime.
         let pieces = async {
             OptionFuture::from(log.as_ref().map(|log| backup.pieces(log))).await.transpose()
         };

@@ -28,7 +28,7 @@ pub(crate) enum Problem {
     /// The snapshot is valid but does not match its manifest.
     #[error("backup {backup} is not what its manifest says: {problem}")]
     Contradiction { backup: String, problem: String },
-    /// The revision cannot be made of the backup and the change log.
+    /// The revision cannot be rebuilt from the backup and the change log.
     #[error(
         "backup {backup} does not lead to revision {revision}: {source}. The nearest is {nearest}. A later backup may \
          have it, too; name that by --backup"
@@ -46,7 +46,7 @@ pub(crate) enum Problem {
          delete this pod"
     )]
     WithoutPasswords(String),
-    /// An earlier run has found it damaged, see [`super::refused`].
+    /// An earlier run has found the backup damaged, see [`super::refused`].
     #[error("{said} (this was found at {last}; the backup is read again after {again})")]
     Known { said: String, last: jiff::Timestamp, again: jiff::Timestamp },
     #[error("{0}")]
@@ -84,7 +84,7 @@ impl Problem {
         move |source| Self::Disk { doing: doing.into(), source }
     }
 
-    /// An error of reading the change log, unless it is damage: nothing else allows to restore less of the log.
+    /// Returns `Ok` if the error means a damaged change log. Only damage justifies restoring less of the log.
     pub(crate) fn unless_damage(error: &archive::Error) -> Result<(), Self> {
         match error.clone() {
             archive::Error::NotFound(piece) => Err(Self::Other(anyhow::anyhow!(
@@ -179,7 +179,7 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
 }
 
 /// An error about one object is a fault of the backup. All others are faults of the store: a missing bucket or wrong
-/// credentials say nothing about the backup.
+/// credentials do not mean that the backup is bad.
 fn fault_of(error: &archive::Error) -> Fault {
     use archive::Error;
     match error {

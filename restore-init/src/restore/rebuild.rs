@@ -22,10 +22,10 @@ use super::{
     workspace::Workspace,
 };
 
-/// What was made.
+/// The result of a rebuild.
 pub(crate) struct Made {
     pub(crate) database: Rebuilt,
-    /// For users.
+    /// Remarks for the user.
     pub(crate) remarks: Vec<String>,
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn run(
     check::run_with(making, &backup.manifest, snapshot.clone(), written).await?;
     let made = made.ok_or_else(|| Problem::Other(anyhow::anyhow!("nothing was made of {id}")))?;
     let (database, other_users) = match made {
-        // Not `NoWay`, after which less of the log is tried: that would be as open, with less data.
+        // Not `NoWay`: that error retries with less of the log, which would also lack passwords and have less data.
         Ok((_, Some(OtherUsers::Opened))) if !backup.may_be_open => {
             return Err(Problem::WithoutPasswords(id.to_string()));
         }
@@ -69,7 +69,7 @@ pub(crate) async fn run(
     Ok(Made { database, remarks })
 }
 
-/// Fails by itself only for the disk: whether the snapshot is damaged is said by its check.
+/// Rebuilds the database. The outer error is for disk failures. The snapshot check reports a damaged snapshot.
 async fn make(
     from: &Path,
     to: &Path,
@@ -96,8 +96,7 @@ async fn make(
     }
 }
 
-/// Returns only when for the time of a disk that does not answer nothing was read of the snapshot, and no processor was
-/// used for the change log.
+/// Returns when the rebuild has neither read the snapshot nor used CPU time for the length of the stall timeout.
 async fn until_stalled(reads: &AtomicU64) -> Problem {
     let limit = stall_timeout::limit();
     let mut seen = None;
@@ -111,7 +110,7 @@ async fn until_stalled(reads: &AtomicU64) -> Problem {
     }
 }
 
-/// `utime` of `proc_pid_stat(5)`, which counts hundredths.
+/// The user CPU time in seconds. `utime` in `proc_pid_stat(5)` counts hundredths of a second.
 fn processor_seconds() -> u64 {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let after_name = stat.rsplit(") ").next().unwrap_or_default();
@@ -119,7 +118,7 @@ fn processor_seconds() -> u64 {
     used.unwrap_or_default() / 100
 }
 
-/// What the leases of keys have lost.
+/// A remark about the leases whose TTL is unknown, if there are any.
 fn leases(made: &Rebuilt) -> Vec<String> {
     let number = made.unknown_leases;
     let words = format!(

@@ -57,7 +57,7 @@ impl Report {
         Ok(())
     }
 
-    /// Takes the same backup with less of the change log.
+    /// Updates the report for a retry with the same backup and a shorter change log.
     pub(crate) fn with_less(&mut self, backup: &SelectedBackup) -> Result<(), Problem> {
         let bump = Bump { by: self.bump, remark: None };
         self.backup_selected(backup, bump)

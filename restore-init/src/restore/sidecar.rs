@@ -36,9 +36,9 @@ mod log;
 pub(crate) use log::SidecarLog;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// For the head of an answer.
+/// Timeout for the headers of a response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// For the next bytes of a body.
+/// Timeout for the next bytes of a body.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 /// The largest list or manifest. A backup in a list has about 500 bytes.
 const MAX_BODY_SIZE: usize = 8 << 20;
@@ -114,7 +114,7 @@ impl Sidecar {
         }
     }
 
-    /// The backup that leads to this moment.
+    /// Finds the backup from which this moment can be restored.
     pub(crate) async fn at(&self, to: Moment, uid: Option<&str>) -> Result<BackupId, Problem> {
         let mut query = uid.map_or(PAGE.to_owned(), |_| format!("{PAGE}&all=true"));
         let mut timeline = Timeline::default();
@@ -204,7 +204,7 @@ impl Sidecar {
     }
 }
 
-/// What the choice of a moment needs. `None` if the sidecar cannot read the manifest.
+/// Converts a listed backup for the timeline. `None` if the sidecar cannot read the manifest.
 fn snapshot(backup: &StoredBackup) -> Option<Snapshot> {
     Some(Snapshot {
         id: backup.id.parse().ok()?,
@@ -256,7 +256,7 @@ fn print_skipped(damaged: &[StoredBackup]) {
     }
 }
 
-/// The first byte of an answer and the size of the whole.
+/// Returns the offset of the response's first byte, and the size of the whole object.
 fn extent(answer: &Response<Incoming>) -> Option<(u64, u64)> {
     let header = |name| answer.headers().get(name)?.to_str().ok();
     if answer.status() != StatusCode::PARTIAL_CONTENT {
@@ -286,7 +286,7 @@ async fn read_body(url: &Url, answer: Response<Incoming>) -> Result<Bytes, Error
     body.map(Collected::to_bytes).map_err(|error| unavailable(url, &*error))
 }
 
-/// Translates an error of the API into one of a store.
+/// Converts an error response of the API into a store error.
 async fn translate_error(url: &Url, answer: Response<Incoming>) -> Error {
     let status = answer.status();
     let said = match read_body(url, answer).await {

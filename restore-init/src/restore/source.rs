@@ -28,12 +28,12 @@ pub(crate) struct SelectedBackup {
     pub manifest: Manifest,
     /// SHA-256 of the manifest's bytes.
     pub digest: Digest,
-    /// The last revision that is restored. What the backup has after it is left out.
+    /// The last revision that is restored. Later revisions in the backup are dropped.
     pub revision: u64,
     pub log: SelectedLog,
-    /// Whether the data may come back without the passwords that it had.
+    /// Whether the data may be restored without the passwords that protected it.
     pub may_be_open: bool,
-    /// Whether no other revision will do.
+    /// Whether the user asked for exactly this revision.
     pub is_exact: bool,
     /// Whether the history that leads to the revision is restored, too.
     pub keep_revisions: bool,
@@ -41,11 +41,11 @@ pub(crate) struct SelectedBackup {
     how: &'static str,
 }
 
-/// What follows on the backup in the change log.
+/// The part of the change log that is applied to the backup.
 #[derive(Debug, Default)]
 pub(crate) struct SelectedLog {
     pieces: Vec<Step>,
-    /// What the pieces must pass through.
+    /// A log position that the pieces must pass through.
     joint: Option<Position>,
     /// All pieces that were written since the backup, if the newest data is restored.
     since_backup: Vec<Step>,
@@ -83,7 +83,7 @@ impl SelectedBackup {
         store.head(&key).await.ok().map(|entry| entry.modified)
     }
 
-    /// Downloads what follows on the backup into a folder.
+    /// Downloads the selected pieces of the change log into a folder.
     pub(crate) async fn pieces(&self, folder: &Path) -> Result<Pieces, Problem> {
         let (steps, etcd) = (self.log.pieces.clone(), self.manifest.cluster.etcd_cluster_id);
         let log = self.source.log();
@@ -96,7 +96,8 @@ impl SelectedBackup {
         }
     }
 
-    /// Refuses a backup without passwords if the log shows them after the restored revision, where no rebuild reads it.
+    /// Refuses a backup without passwords if the log shows authentication enabled after the restored revision. A
+    /// rebuild does not read that part of the log.
     pub(crate) async fn check_passwords(&self) -> Result<(), Problem> {
         if self.may_be_open || self.manifest.auth_enabled {
             return Ok(());
@@ -111,13 +112,13 @@ impl SelectedBackup {
         }
     }
 
-    /// The problem that the revision cannot be made of the backup and the change log, which is sound up to `sound`.
+    /// The error for a revision that the backup and the change log cannot rebuild. The log is intact up to `sound`.
     pub(crate) fn leads_nowhere(&self, source: build::Error, sound: u64) -> Problem {
         let (backup, revision) = (self.manifest.id.to_string(), self.revision);
         Problem::NoWay { backup, revision, source, nearest: sound.max(self.manifest.revision) }
     }
 
-    /// The same backup with what follows on it up to this revision, or without the change log if that ends before.
+    /// Cuts the change log at `revision`. Drops the whole log if the backup already contains that revision.
     pub(crate) fn up_to(mut self, revision: u64, problem: &Problem) -> Self {
         let last = self.manifest.revision;
         self.log.pieces.retain(|step| revision > last && step.piece.first <= revision);
@@ -197,7 +198,7 @@ pub(crate) async fn select(config: &Config) -> Result<SelectedBackup, Problem> {
     })
 }
 
-/// What follows on the backup, and the last revision that is restored.
+/// Selects the log pieces to apply to the backup, and the last revision to restore.
 async fn follow(
     config: &Config,
     source: &Source,
@@ -276,7 +277,7 @@ async fn find_in_list(
     Ok((found.archive, found.id))
 }
 
-/// The backup that leads to this moment.
+/// Finds the backup from which this moment can be restored.
 async fn at(store: &Arc<dyn Store>, backups: &[Listed], to: Moment) -> Result<Listed, Problem> {
     let timeline = timeline::read(store, backups.to_vec(), to).await?;
     let choice = timeline.choose(to);

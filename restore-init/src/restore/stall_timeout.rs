@@ -12,7 +12,7 @@ pub(crate) async fn with_stall_timeout<T>(work: impl Future<Output = T>) -> Resu
     timeout(limit, work).await.map_err(|_| Problem::DiskStalled(limit.as_secs()))
 }
 
-/// A process that neither computes nor reads nor writes for this long waits for a disk that does not answer.
+/// A process without CPU use or I/O for this long is assumed to wait for a hung disk.
 const LIMIT: Duration = Duration::from_mins(5);
 
 /// Tests set a shorter time.

@@ -126,7 +126,7 @@ impl Workspace {
         Err(Problem::NoRoom { at, needed: needed.div_ceil(1_000_000), free: free / 1_000_000 })
     }
 
-    /// Removes what is in it.
+    /// Removes the content of the folder.
     pub(crate) fn empty(&self) -> Result<(), Problem> {
         let removing = || Problem::disk(format!("emptying {}", self.folder.display()));
         for file in [self.snapshot(), self.rebuilt()] {

@@ -221,7 +221,7 @@ async fn data_that_had_passwords_comes_back_without_them_only_on_request() {
     assert!(report.message.contains("ask for passwords"), "{}", report.message);
 }
 
-/// Nothing is rebuilt here: the backup is all that can be had.
+/// Nothing is rebuilt here: only the backup itself can be restored.
 #[tokio::test]
 async fn passwords_behind_a_hole_or_after_the_last_change_count_too() {
     let closed = Entry::Auth(Auth { revision: 9, enabled: true });

@@ -1,4 +1,4 @@
-//! What differs between a running etcd and a moment. Of values only digests are in memory.
+//! Compares a running etcd with the keys at a moment. Only digests of the values are kept in memory.
 
 use std::collections::BTreeMap;
 
@@ -7,17 +7,17 @@ use etcd::MemberClient;
 
 use super::super::state::State;
 
-/// A key that is not what it was.
+/// A key that differs from its state at the moment.
 pub(super) struct Difference {
     pub key: Vec<u8>,
-    /// The revision that changed it last; 0 if it does not exist.
+    /// The key's current mod revision; 0 if the key does not exist.
     pub present: i64,
-    /// What it was; `None` if it did not exist.
+    /// The key's earlier state; `None` if the key did not exist.
     pub then: Option<Then>,
 }
 
 pub(super) struct Then {
-    /// The revision that had written it.
+    /// The key's mod revision at the moment.
     pub revision: u64,
     lease: i64,
     value: Digest,
@@ -33,7 +33,7 @@ impl Difference {
     }
 }
 
-/// The differences by key. A key that was written again with the same value is none.
+/// Returns the differences, sorted by key. A key that was rewritten with the same value does not count.
 pub(super) async fn find(
     state: &State,
     client: &MemberClient,

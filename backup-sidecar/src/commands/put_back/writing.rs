@@ -1,4 +1,4 @@
-//! Writes and deletes keys in transactions that leave alone what was changed since it was compared.
+//! Writes and deletes keys in transactions. Skips keys that have changed since the comparison.
 
 use std::collections::HashMap;
 
@@ -8,18 +8,18 @@ use tokio::sync::mpsc;
 
 use super::{super::state::State, difference::Difference};
 
-/// By default etcd takes 128 operations in a transaction, and 1.5 MiB.
+/// By default etcd limits a transaction to 128 operations and 1.5 MiB.
 const MOST: usize = 100;
 const LARGEST: usize = 1 << 20;
 /// Values that are read ahead. Each has 1.5 MiB at most, unless `--max-request-bytes` of etcd is higher.
 const AHEAD: usize = 8;
 
-/// What was done.
+/// The result of the writes and deletions.
 #[derive(Default)]
 pub(super) struct Done {
     pub written: usize,
     pub deleted: usize,
-    /// The keys that were changed since they were compared. They are as they were.
+    /// The keys that were skipped because they have changed since the comparison.
     pub changed: Vec<Vec<u8>>,
 }
 
@@ -27,18 +27,19 @@ struct Edit {
     key: Vec<u8>,
     /// `None` deletes the key.
     value: Option<Vec<u8>>,
-    /// The revision that had changed it when it was compared.
+    /// The key's mod revision at the time of the comparison.
     seen: i64,
 }
 
 impl Edit {
-    /// A transaction has the key three times: to compare it, to change it, and to tell whether it was changed.
+    /// A transaction contains the key three times: in the comparison, in the write, and in the read that detects a
+    /// change.
     fn size(&self) -> usize {
         3 * self.key.len() + self.value.as_ref().map_or(0, Vec::len)
     }
 }
 
-/// First writes, then deletes.
+/// Applies the differences: first the writes, then the deletions.
 pub(super) async fn write(
     state: &State,
     client: &MemberClient,
@@ -48,7 +49,9 @@ pub(super) async fn write(
     let written = writer.write_all(state, differences).await;
     written.with_context(|| {
         let Done { written, deleted, .. } = &writer.done;
-        format!("after {written} keys were written and {deleted} deleted it broke off; run it again for the others")
+        format!(
+            "put-back stopped after writing {written} keys and deleting {deleted}; run it again"
+        )
     })?;
     Ok(writer.done)
 }
@@ -96,7 +99,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// A transaction that fails is made again without the keys that were changed.
+    /// Commits the batch. If keys have changed since the comparison, retries without those keys.
     async fn commit(&mut self) -> anyhow::Result<()> {
         while !self.batch.is_empty() {
             let mut transaction = self.client.transaction();

@@ -25,14 +25,14 @@ use crate::{
 
 /// The largest piece that is read.
 const LARGEST: u64 = 64 << 20;
-/// The keys that are shown of one revision, which may delete a million.
+/// The most keys shown per revision. One revision can delete a million keys.
 const KEYS: usize = 10;
 
 /// What is shown of one revision.
 #[derive(Default, Serialize)]
 struct Shown {
     revision: u64,
-    /// The first mark that has it, or else the last one before it.
+    /// The time of the first mark at or after this revision, or else of the last mark before the revision.
     time: Timestamp,
     changes: Vec<Change>,
     /// The number of changes that are left out.

@@ -1,6 +1,6 @@
 //! `verify --change-log`: rebuilds a backup from the one before it and the change log, and compares the two row by row.
 //!
-//! Only this shows that a watch has lost the last change of a key within a revision.
+//! Only this check detects that a watch has lost the last change of a key within a revision.
 
 use std::fs::File;
 
@@ -15,7 +15,8 @@ use tokio::task::spawn_blocking;
 
 use crate::commands::{OpenStore, database, moment::Found};
 
-/// Gives the backup from which the log leads to the same rows; `None` if no log leads there. `all` are newest first.
+/// Returns the earlier backup from which the log rebuilds the same rows, or `None` if no log connects the two backups.
+/// `all` is sorted newest first.
 pub(super) async fn compare(
     opened: &OpenStore,
     all: &[Listed],

@@ -1,4 +1,4 @@
-//! A watch goes on only where it brings what the log has.
+//! A watch continues only if etcd resends the changes that the log has.
 
 use archive::log::RunId;
 use etcd::WatchEnd;
@@ -10,7 +10,7 @@ fn begin() -> Position {
     Position::begin(RunId::new("2026-11-22T16:49:06Z".parse().unwrap(), 7), 1)
 }
 
-/// The place after revision 4 of this member.
+/// The position after revision 4 of this member.
 async fn written(client: &MemberClient) -> Written {
     let (mut end, mut watch) = (begin(), client.watch(2).await.unwrap());
     while end.revision < 4 {

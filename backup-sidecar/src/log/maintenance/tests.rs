@@ -1,4 +1,4 @@
-//! What is old goes from the store, and what is small is merged.
+//! Old pieces are deleted, and small pieces are merged.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -23,7 +23,7 @@ async fn write(store: &dyn Store, revisions: i64) -> RunId {
     write_from(store, None, revisions).await.run
 }
 
-/// The same after a place of another run. Gives the place in the middle.
+/// Like `write`, but can continue another run. Returns the position in the middle of the new run.
 async fn write_from(store: &dyn Store, continues: Option<Place>, revisions: i64) -> Place {
     let time = |revision| now() - SignedDuration::from_secs(revisions - revision);
     let run = RunId::new(time(0), fastrand::u32(..));
@@ -47,7 +47,7 @@ async fn write_from(store: &dyn Store, continues: Option<Place>, revisions: i64)
     places.remove(places.len() / 2)
 }
 
-/// A backup that was begun so many seconds ago.
+/// Stores a backup that started `age` seconds ago.
 async fn back_up(store: &dyn Store, revision: u64, age: i64) {
     let start = now() - SignedDuration::from_secs(age);
     let manifest = world::manifest(&archive(), revision, start, start);

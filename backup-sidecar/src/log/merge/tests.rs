@@ -20,7 +20,7 @@ fn archive() -> ArchivePath {
     ArchivePath::new("shop", "kv", "u1").unwrap()
 }
 
-/// Writes a piece with so many revisions after this place.
+/// Writes a piece with `revisions` revisions after the position `from`.
 async fn piece(
     store: &dyn Store,
     run: RunId,

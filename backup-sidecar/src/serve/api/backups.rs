@@ -144,7 +144,7 @@ pub(super) async fn manifest(
     answer(StatusCode::OK, headers, Body::from(bytes))
 }
 
-/// Keeps a backup for good (PUT), or leaves it to retention again (DELETE).
+/// Keeps a backup permanently (PUT), or leaves it to retention again (DELETE).
 pub(super) async fn keep(
     State(api): State<Api>,
     method: Method,

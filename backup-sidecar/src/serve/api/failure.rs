@@ -82,7 +82,7 @@ impl From<Refusal> for Failure {
             Refusal::Failed(problem) if problem.reason == "Locked" => {
                 Self::new(StatusCode::LOCKED, problem.reason, problem)
             }
-            // As in the API of 2017.
+            // The API of the 2017 operator answered with the same status.
             Refusal::Failed(problem) => {
                 Self::new(StatusCode::INTERNAL_SERVER_ERROR, problem.reason, problem)
             }

@@ -1,4 +1,5 @@
-//! The two paths of the API of 2017: `/v1/backupnow`, and `/v1/backup` with the newest backup as a plain database.
+//! The two paths of the 2017 operator's API: `/v1/backupnow`, and `/v1/backup` with the newest backup as a plain
+//! database.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +14,10 @@ use super::{Api, Failure, Parameters, answer, stream};
 use crate::serve::cluster_archive::{ClusterArchive, KnownBackup};
 use crate::serve::scheduler::Command;
 
-/// The same as in 2017.
+/// The timeout of the 2017 operator.
 const BACKUP_NOW_TIMEOUT: Duration = Duration::from_mins(10);
 
-/// Takes a backup and answers when it is stored. Accepts every HTTP method, as in 2017.
+/// Takes a backup and answers when it is stored. Accepts every HTTP method, like the 2017 operator.
 pub(super) async fn backup_now(State(api): State<Api>) -> Result<String, Failure> {
     let id = api.send(BACKUP_NOW_TIMEOUT, |reply| Command::BackupNow { reply }).await?;
     Ok(format!("stored as {id}\n"))

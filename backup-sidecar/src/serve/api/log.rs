@@ -1,4 +1,4 @@
-//! The change log: its place in the status, its runs and pieces.
+//! The API of the change log: its status, runs and pieces.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use serde::Serialize;
 use super::{Api, Failure, Parameters, answer, json, stream};
 use crate::log::LogStatus;
 
-/// How long the store may take for what waits.
+/// Timeout for storing the queued changes.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The status with that of the log.
+/// The sidecar's status, extended by the status of the log.
 #[derive(Serialize)]
 pub(super) struct WithLog {
     #[serde(flatten)]
@@ -86,7 +86,7 @@ pub(super) async fn piece(
     answer(StatusCode::OK, headers, stream::stored(reading, api.permit()?))
 }
 
-/// Stores what has come, and answers with the last revision in the store.
+/// Stores the changes received so far, and answers with the last stored revision.
 pub(super) async fn flush(State(api): State<Api>) -> Result<Response, Failure> {
     api.check_may_write()?;
     let log = api.shared.log.writer().ok_or_else(|| {

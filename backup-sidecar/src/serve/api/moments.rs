@@ -1,4 +1,4 @@
-//! What leads to a revision or a time.
+//! Finds the restore point for a revision or a time.
 
 use archive::timeline::Moment;
 use axum::extract::{Path, RawQuery, State};
@@ -18,7 +18,7 @@ pub(super) async fn get(
     let moment: Moment = moment.parse()?;
     let uid = Parameters::of(query.as_deref()).text("uid").map(str::to_owned);
     let archive = api.archive()?.clone();
-    // Calls that are tried again borrow what they call, which the compiler cannot prove to be `Send`.
+    // The retried calls hold borrows that the compiler cannot prove to be `Send`, so they run on a blocking thread.
     let reading = spawn_blocking(move || {
         Handle::current().block_on(archive.restore_point(moment, uid.as_deref()))
     });

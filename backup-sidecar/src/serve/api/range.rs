@@ -6,7 +6,7 @@ use archive::store::Span;
 pub(super) enum Range {
     /// No range, or one that cannot be read.
     Whole,
-    /// From the first byte up to and without the second number.
+    /// The start offset (inclusive) and the end offset (exclusive).
     Part(u64, u64),
     NotSatisfiable,
 }

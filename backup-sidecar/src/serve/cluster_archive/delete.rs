@@ -43,7 +43,7 @@ impl ClusterArchive {
         .await
     }
 
-    /// Deletes the backups that no rule of the policy keeps, and that no change log of this time goes on from.
+    /// Deletes the backups that neither the policy keeps nor the change log needs. `log` is the retention of the log.
     pub(crate) async fn prune(
         &self,
         policy: &retention::Policy,

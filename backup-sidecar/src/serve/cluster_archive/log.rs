@@ -29,7 +29,7 @@ impl ClusterArchive {
         self.store.get(&run.piece(&self.archive_of(uid)?, piece)?, Span::ALL).await
     }
 
-    /// The backups without which the log would not lead to every revision of this time, or to all that it leads to now.
+    /// The backups that the log needs to keep its revisions restorable for the period `keep`.
     pub(super) async fn needed_by_log(
         &self,
         listed: &[Listed],
@@ -41,7 +41,7 @@ impl ClusterArchive {
         Ok(log::staying(&runs, &self.bases(listed, now), now, keep))
     }
 
-    /// Deletes a log that the policy does not have any more, when its time is over.
+    /// Deletes a change log that was removed from the policy, once its retention has expired.
     pub(super) async fn delete_discontinued_log(
         &self,
         listed: &[Listed],

@@ -1,4 +1,4 @@
-//! What leads to a moment: a backup of this cluster, or of an earlier one with the same name, and its change log.
+//! Finds the backup and the change log that restore a moment, in this cluster or an earlier one with the same name.
 
 use api::sidecar::RestorePoint;
 use archive::{
@@ -9,7 +9,8 @@ use archive::{
 use super::{ClusterArchive, KnownBackup, LIST_TIMEOUT, with_timeout};
 
 impl ClusterArchive {
-    /// If the moment cannot be had, the last one before it. Fails if there is none, or no change log of that time.
+    /// Falls back to the last restorable moment before `moment`. Fails if there is none, or no change log covers that
+    /// time.
     pub(crate) async fn restore_point(
         &self,
         moment: Moment,

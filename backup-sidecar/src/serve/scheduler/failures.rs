@@ -1,5 +1,5 @@
-//! What fails at present, by kind of work. Only a success of the same kind removes a failure: a stored backup does
-//! not hide that old backups cannot be deleted.
+//! The current failures, by kind of work. Only a success of the same kind removes a failure: a stored backup does not
+//! hide that old backups cannot be deleted.
 
 use std::collections::BTreeMap;
 

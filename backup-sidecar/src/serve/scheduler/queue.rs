@@ -16,7 +16,7 @@ const ORDER_TIMEOUT: Duration = Duration::from_mins(10);
 /// Orders that may wait at the same time.
 pub(super) const MAX_ORDERS: usize = 64;
 
-/// What has asked for a backup.
+/// The origin of a request for a backup.
 #[derive(Debug)]
 pub(super) enum Origin {
     Schedule,

@@ -1,4 +1,4 @@
-//! What follows from the result of a piece of work.
+//! Handles the result of a piece of work.
 
 mod backup;
 mod publish;

@@ -1,4 +1,4 @@
-//! The change log as a backup sidecar gives it.
+//! Reads the change log from a backup sidecar.
 
 use archive::{
     Error,
@@ -55,7 +55,7 @@ impl Source for SidecarLog {
     async fn runs(&self) -> Result<Vec<Run>, Error> {
         let url = self.url("/v1/log");
         let answer = match self.sidecar.request(Method::GET, &url, None).await {
-            // An earlier version of the sidecar.
+            // An earlier version of the sidecar has no such endpoint.
             Err(Error::NotFound(_)) => return Ok(Vec::new()),
             answer => answer?,
         };

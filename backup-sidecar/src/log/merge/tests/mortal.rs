@@ -1,4 +1,4 @@
-//! A store that hears nothing more of a process after so many changes.
+//! A store that simulates a killed process: all writes fail after a set number.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,4 +1,4 @@
-//! What follows from an attempt to take a backup.
+//! Handles the result of an attempt to take a backup.
 
 use api::sidecar::{BackupRequest, RequestState};
 use schedule::Last;

@@ -7,7 +7,7 @@ use api::sidecar::RecentBackup;
 use super::super::Scheduler;
 use crate::serve::cluster_archive::KnownBackup;
 
-/// The unit of sizes in the API since 2017: 10⁶ bytes.
+/// The unit of sizes in the API, as in the 2017 operator: 10⁶ bytes.
 const MEGABYTE: f64 = 1e6;
 
 impl Scheduler {
