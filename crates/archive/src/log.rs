@@ -1,14 +1,14 @@
 //! The change log: every change of an etcd cluster, in the order in which etcd made them.
 //!
 //! ```text
-//! <prefix>/v1/<namespace>/<cluster>/<uid>/log/<UTC start>-<8 hex digits by chance>/
-//!     run.json                                               written first: whose run it is, what it goes on from
+//! <prefix>/v1/<namespace>/<cluster>/<uid>/log/<UTC start>-<8 random hex digits>/
+//!     run.json                                               written first: cluster, writer, preceding run
 //!     000000000001e241-000000000001e2b0-20261122T164911Z.gz  first and last revision, time of the last mark
 //! ```
 //!
-//! A *run* is what one writer writes from its start to its end, a *piece* is one object of it, and a *mark* is a time
-//! with the revision that belongs to it. Each object is written once. A piece without changes has
-//! `first = last + 1` and only moves the time on. Where pieces overlap, the one that reaches furthest is taken.
+//! A *run* is everything that one writer writes from its start to its end. A *piece* is one object of a run. A *mark*
+//! is a time and etcd's revision at that time. Each object is written once. A piece without changes has `first = last +
+//! 1` and only advances the time. Where pieces overlap, the reader takes the one that reaches furthest.
 //!
 //! A piece is gzip of one protobuf message, which `gunzip -c PIECE | protoc --decode_raw` shows:
 //!
@@ -24,16 +24,16 @@
 //! message Tail   { uint64 last = 1; uint64 rows = 2; bytes chain = 3; }
 //! ```
 //!
-//! - The fields of `Piece` stand in this order. `sha256` is of all bytes before its own tag, and nothing follows it.
+//! - The fields of `Piece` are in this order. `sha256` covers all bytes before its own tag, and nothing follows it.
 //! - Revisions are dense, because every revision of etcd has a change. A large revision has several `Change`s in a row;
 //!   all but the last have `more`. A revision is never cut between two pieces.
-//! - A `value` is that of etcd's database, byte by byte; of a deletion it is a `KeyValue` with the key alone.
-//! - A mark stands behind the changes up to its revision.
-//! - `chain(r) = SHA-256(chain(r-1), r, rows of r)`, where `r` has 8 bytes, and each row is a byte (1 if it deletes), the
-//!   length of the value in 8 bytes, and the value; numbers are big-endian. It begins with the SHA-256 of the run's
-//!   name, or with the chain of the place from which the run goes on. `Head` has the chain before the first change,
-//!   `Tail` that after the last.
-//! - Unknown fields are passed over, an unknown `format` is refused.
+//! - A `value` is the exact value from etcd's database. For a deletion, the value is a `KeyValue` with only the key.
+//! - A mark comes after the changes up to its revision.
+//! - `chain(r) = SHA-256(chain(r-1), r, rows of r)`, where `r` has 8 bytes. Each row is a byte (1 for a deletion), the
+//!   length of the value in 8 bytes, and the value. Numbers are big-endian. The chain starts with the SHA-256 of the
+//!   run's name, or with the chain at the place that the run continues from. `Head` has the chain before the first
+//!   change, and `Tail` has the chain after the last.
+//! - The reader skips unknown fields and rejects an unknown `format`.
 
 mod chain;
 mod delete;

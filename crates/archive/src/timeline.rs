@@ -1,14 +1,15 @@
-//! Which backup, and which part of the change log, lead to a revision or a time.
+//! Chooses the backup and the part of the change log that restore a revision or a time.
 //!
-//! For a revision that is, in this order:
+//! The candidates for a revision are, in this order:
 //!
-//! 1. the newest backup at or before it, with pieces of the log that lead from there to it;
-//! 2. the next backup after it that was compacted at or before it: etcd keeps the revisions since its last compaction, so a
-//!    backup has them, too, and what is later is left out.
+//! 1. the newest backup at or before the revision, plus the log pieces from that backup to the revision;
+//! 2. the next later backup that was compacted at or before the revision. etcd keeps all revisions since its last
+//!    compaction, so the backup has them too. The restore leaves out the later revisions.
 //!
-//! The second comes first if etcd's users were changed between the earlier backup and the revision.
+//! The second candidate is preferred if etcd's users changed between the earlier backup and the revision.
 //!
-//! A time means the last mark in the log before it. Where there is no log yet, it means the last backup before it.
+//! A time resolves to the last mark in the log before that time. If there was no log yet, it resolves to the last
+//! backup before that time.
 
 use std::collections::BTreeMap;
 
@@ -38,10 +39,10 @@ pub use refusal::Refusal;
 pub use source::{Source, StoredLog};
 pub use users::{OtherUsers, last_auth};
 
-/// A log that is written has a mark each minute at least, also while no client writes into etcd.
+/// An active log gets a mark at least once a minute, even while no client writes to etcd.
 const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
 
-/// Everything that may lead to a moment.
+/// The backups and change logs that a restore can choose from.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
     /// The backups; the newest comes first, as in every list.
@@ -50,14 +51,14 @@ pub struct Timeline {
     pub logs: Vec<Log>,
 }
 
-/// A backup, as far as the choice depends on it.
+/// The facts about a backup that the choice depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
     /// Its ID, with its last revision.
     pub id: BackupId,
     /// The UID of its archive.
     pub uid: String,
-    /// The ID that etcd has for the cluster. Revisions can only be compared within one.
+    /// The etcd cluster ID. Revisions are comparable only within one etcd cluster.
     pub etcd_cluster: Option<EtcdId>,
     /// The revision up to which etcd had compacted.
     pub compact_revision: u64,
@@ -65,11 +66,11 @@ pub struct Snapshot {
     pub run: Option<RunId>,
     /// The position in that run that its manifest names.
     pub position: Option<Position>,
-    /// The change for which it was taken.
+    /// The change of users that triggered the backup.
     pub users_changed: Option<UsersChanged>,
-    /// Whether etcd's authentication is on in it.
+    /// Whether etcd's authentication is enabled in the backup.
     pub auth_enabled: bool,
-    /// Whether nothing bad is known of it.
+    /// Whether the backup has no known damage.
     pub is_sound: bool,
 }
 
@@ -80,20 +81,20 @@ pub struct Log {
     pub uid: String,
     /// Its runs.
     pub runs: Vec<Run>,
-    /// The last mark that was answered by the time that is asked for, and the etcd cluster that it is of.
+    /// The last mark that was answered by the requested time, and the ID of its etcd cluster.
     pub mark: Option<(EtcdId, Mark)>,
 }
 
-/// What leads to a moment.
+/// The backup and the pieces that restore a moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Choice<'a> {
     /// The backup.
     pub snapshot: &'a Snapshot,
-    /// The pieces of the change log that follow on it.
+    /// The pieces of the change log that follow the backup.
     pub pieces: Vec<Step>,
-    /// The position that the pieces must pass through to be of the backup's history, where that is known.
+    /// The position that the pieces must pass through to belong to the backup's history, if known.
     pub joint: Option<Position>,
-    /// The last revision of the restored data. What the backup has after it is left out.
+    /// The last revision of the restored data. Later revisions in the backup are left out.
     pub revision: u64,
 }
 
@@ -104,7 +105,7 @@ struct History<'a> {
 }
 
 impl Timeline {
-    /// Chooses what leads to the moment exactly.
+    /// Chooses the backup and the pieces that restore exactly this moment.
     pub fn choose(&self, moment: Moment) -> Result<Choice<'_>, Refusal> {
         match moment {
             Moment::Revision(revision) => self.at_revision(revision),
@@ -124,13 +125,15 @@ impl Timeline {
         history.lead(end).ok_or(Refusal::Nothing)
     }
 
-    /// The last revision that the log has behind a hole at the end of this choice. `None` if the choice has all.
+    /// The log's last revision, if a hole separates it from the end of this choice. `None` if the choice has the whole
+    /// log.
     pub fn behind_hole(&self, choice: &Choice<'_>) -> Option<u64> {
         let ends = self.since(choice.snapshot).into_iter().map(|step| step.piece.last);
         ends.max().filter(|last| *last > choice.revision)
     }
 
-    /// The pieces of a backup's history that were written since it was begun, also those without changes or behind a hole.
+    /// The pieces of a backup's history that were written since the backup started. Includes empty pieces and pieces
+    /// after a hole.
     pub fn since(&self, snapshot: &Snapshot) -> Vec<Step> {
         let runs = snapshot.going_on(&self.runs(snapshot));
         let steps = runs.iter().flat_map(|run| {
@@ -152,7 +155,7 @@ impl Timeline {
         self.by_mark(oldest, time).ok().flatten().ok_or(too_early)
     }
 
-    /// What leads to the mark of this time in the archive of a backup. `None` if no log was written then.
+    /// The choice for the mark at `time` in the backup's archive. `None` if no log was being written at that time.
     fn by_mark(&self, snapshot: &Snapshot, time: Timestamp) -> Result<Option<Choice<'_>>, Refusal> {
         let log = self.logs.iter().find(|log| log.uid == snapshot.uid);
         let is_marked = |mark: &Mark| time.duration_since(mark.answered) < LONGEST_PAUSE;
@@ -203,8 +206,8 @@ impl Timeline {
 }
 
 impl Snapshot {
-    /// The runs without those of another origin that ended before its own began: what they have after its revision was
-    /// undone by a restore.
+    /// The runs that may continue this backup. Drops runs of another origin that ended before the backup's origin
+    /// started, because a restore undid their changes after the backup's revision.
     fn going_on(&self, runs: &[Run]) -> Vec<Run> {
         let Some(own) = self.run.map(|run| log::origin(runs, run)) else { return runs.to_vec() };
         let is_later = |run: &Run| {
@@ -250,22 +253,22 @@ impl<'a> History<'a> {
             Some(Choice { snapshot, pieces, joint, revision })
         });
         let later = || {
-            // The fewest leases have ended before the next backup.
+            // Prefer the earliest later backup, because it lacks the fewest expired leases.
             let after = self.snapshots.iter().copied();
             let after = after.filter(|one| (one.oldest()..one.id.revision()).contains(&revision));
             let snapshot = after.min_by_key(|one| one.id)?;
             Some(Choice { snapshot, pieces: Vec::new(), joint: None, revision })
         };
         let Some(followed) = followed else { return later() };
-        // Data that was behind passwords rather comes back with older users than without any.
+        // Prefer a backup with outdated users to a backup without authentication.
         let is_as_closed =
             |later: &Choice<'_>| later.snapshot.auth_enabled || !followed.snapshot.auth_enabled;
         let later = later().filter(|later| self.has_other_users(&followed) && is_as_closed(later));
         Some(later.unwrap_or(followed))
     }
 
-    /// Whether users were changed between the chosen backup and the revision. Passwords count from the last time that
-    /// etcd was seen without them, which may be before that backup.
+    /// Whether users changed between the chosen backup and the revision. Authentication counts as enabled from the last
+    /// time that etcd was seen without it, which may be before the chosen backup.
     fn has_other_users(&self, choice: &Choice<'_>) -> bool {
         let chosen = choice.snapshot;
         let is_between = |later: &&Snapshot| {
@@ -278,7 +281,7 @@ impl<'a> History<'a> {
         !choice.pieces.is_empty() && self.snapshots.iter().any(is_between)
     }
 
-    /// The last revision before this one that can be had.
+    /// The last restorable revision before `wanted`.
     fn end(&self, wanted: u64) -> Option<u64> {
         let before = self.before(wanted)?;
         let last = before.id.revision();

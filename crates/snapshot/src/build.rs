@@ -5,9 +5,9 @@
 //! change log ─> its rows up to the revision ┴─> leaves ─> branches ─> root ─> meta pages ─> SHA-256
 //! ```
 //!
-//! Revisions only grow, so the rows of the log simply follow those of the snapshot. [`rebuild`] goes through each
-//! once, in order. In memory are a page for each level of both trees, and a small fixed size for each *different* key in
-//! the log and for each lease; never rows or values.
+//! Revisions only grow, so the log's rows simply follow the snapshot's rows. [`rebuild`] goes through each once, in
+//! order. Memory holds one page for each level of both trees, and a small fixed size for each *distinct* key in the log
+//! and for each lease. Rows and values are never collected in memory.
 
 mod builder;
 mod changes;
@@ -31,32 +31,33 @@ use merge::Merge;
 /// How a database is rebuilt.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Options {
-    /// Whether all revisions stay. Otherwise those that the log supersedes are left out, as by a compaction: with them
-    /// the database may be larger than etcd's quota.
+    /// Whether to keep all revisions, which may make the database larger than etcd's quota. Otherwise revisions that
+    /// the log supersedes are left out, as in a compaction.
     pub keep_revisions: bool,
 }
 
 /// The new database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rebuilt {
-    /// What was read back from the file.
+    /// The result of checking the written file.
     pub checked: Checked,
-    /// How many leases of keys neither snapshot nor log knows: they ended before the snapshot. They get
-    /// [`UNKNOWN_TTL`], since a key whose lease etcd does not know would stay for ever.
+    /// The number of leases that keys use but neither the snapshot nor the log has. These leases expired before the
+    /// snapshot. They get [`UNKNOWN_TTL`], because a key with a lease that etcd does not know would never expire.
     pub unknown_leases: u64,
-    /// The revision of its users and roles, which counts on its own.
+    /// The revision of the users and roles, which is separate from the revision of the keys.
     pub auth_revision: u64,
 }
 
-/// Writes the database as it was at the revision `target` into `file`, with its SHA-256 behind it, as `etcdutl snapshot
-/// restore` takes it. `file` is empty and open for reading, too; the caller syncs it.
+/// Writes the database as it was at the revision `target` into `file`, followed by its SHA-256, as `etcdutl snapshot
+/// restore` expects. `file` must be empty and also open for reading. The caller syncs the file.
 ///
-/// `log` reads the change log from its beginning each time it is called, which is twice; the first pass reads to its end.
-/// It begins at the latest with the
-/// revision after the snapshot's. What snapshot and log have in common must be the same. Without a log, give [`no_log`]:
-/// then every revision from the snapshot's compaction to its end can be had.
+/// `log` is called twice and must read the change log from its start each time. The first pass reads to the end. The
+/// log must start no later than the revision after the snapshot's. Revisions in both the snapshot and the log must be
+/// identical. Without a log, pass [`no_log`]: then `target` can be any revision from the snapshot's compaction to its
+/// end.
 ///
-/// All buckets but `key` are the snapshot's. Leases are added, and the compaction if rows were left out.
+/// All buckets except `key` are copied from the snapshot. Missing leases are added. A compaction is recorded if rows
+/// were left out.
 pub fn rebuild<S: ReadAt, I: Iterator<Item = Result<Entry, LogError>>>(
     snapshot: &Database<S>,
     log: impl Fn() -> I,

@@ -38,7 +38,7 @@ pub enum Error {
         /// The size of the file.
         found: u64,
     },
-    /// The trailing SHA-256 is not that of the database.
+    /// The trailing SHA-256 does not match the database.
     #[error("the SHA-256 at its end is not that of the bytes before it: it was damaged on its way")]
     Digest,
     /// A page that the database uses is damaged.
@@ -67,7 +67,7 @@ pub enum Error {
         /// The page that has the reference.
         parent: u64,
     },
-    /// A page with other keys than its parent says: an older or newer copy, or a page at the wrong position.
+    /// A page's keys do not match its parent: the page is an older or newer copy, or is at the wrong position.
     #[error("page {page} does not hold the keys that page {parent} says it holds")]
     Misplaced {
         /// The page.
@@ -133,13 +133,13 @@ pub enum MetaFlaw {
     /// Bytes were changed.
     #[error("its checksum is wrong")]
     Checksum,
-    /// Not a power of two within reason.
-    #[error("it says that pages have {0} bytes, which none have")]
+    /// The page size is not a power of two in the supported range.
+    #[error("its page size of {0} bytes is invalid")]
     PageSize(u32),
     /// Impossible page numbers.
     #[error("the page numbers in it are out of range")]
     Range,
-    /// The two meta pages are not of one file.
+    /// The two meta pages belong to different files.
     #[error("it contradicts the other meta page")]
     Contradiction,
 }
@@ -147,7 +147,7 @@ pub enum MetaFlaw {
 /// What is wrong with a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
-    /// No header, or that of another page.
+    /// The header is missing or belongs to another page.
     #[error("what lies there is no page of that number")]
     Absent,
     /// A page of another kind, for example the free list.
@@ -168,16 +168,16 @@ pub enum Flaw {
     /// A branch's element refers to a page outside the database.
     #[error("element {0} refers to a page outside the database")]
     Child(u16),
-    /// Flags that no element has.
+    /// An element has unknown flags.
     #[error("the flags of element {0} are of no known kind")]
     Flags(u16),
-    /// The root has only buckets, and etcd's buckets have none.
+    /// The root must hold only buckets, and etcd's buckets must hold no nested buckets.
     #[error("element {0} is a bucket where none can be, or none where one must be")]
     Misfit(u16),
     /// A bucket's value is too short, or its inline page is wrong.
     #[error("the bucket in element {0} cannot be read")]
     Bucket(u16),
-    /// A key that is no revision, or a value that is no record.
+    /// The key is not a revision, or the value is not a record.
     #[error("element {0} is no revision of a key")]
     Record(u16),
 }

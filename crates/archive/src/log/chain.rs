@@ -1,4 +1,4 @@
-//! One hash that pins all changes up to a revision.
+//! The hash chain: one hash that covers all changes up to a revision.
 
 use sha2::{Digest as _, Sha256};
 
@@ -8,19 +8,19 @@ use crate::digest::Digest;
 /// A revision, and the chain after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// The last revision that the chain is of.
+    /// The last revision that the chain covers.
     pub revision: u64,
-    /// The chain after it.
+    /// The chain after that revision.
     pub chain: Digest,
 }
 
 impl Position {
-    /// The beginning of a run that goes on from nothing: its first change will be of the revision after this one.
+    /// The start of a run that continues no earlier run. The run's first change has the revision after `revision`.
     pub fn begin(run: RunId, revision: u64) -> Self {
         Self { revision, chain: Digest::of(run.to_string().as_bytes()) }
     }
 
-    /// The position after the next whole revision. `None` if that is not the revision which follows, or has no rows.
+    /// The position after `change`. `None` if `change` is not the whole next revision, or has no rows.
     pub fn after(self, change: &Change) -> Option<Self> {
         let mut running = Running::new(self);
         running.add(change).ok()?;
@@ -38,7 +38,7 @@ pub(super) struct Misplaced {
 #[derive(Clone, Debug)]
 pub(super) struct Running {
     at: Position,
-    /// The hash of a revision that goes on.
+    /// The hash of an incomplete revision.
     open: Option<Sha256>,
     pub(super) rows: u64,
 }
@@ -80,7 +80,7 @@ impl Running {
         self.at
     }
 
-    /// The position, unless a revision goes on.
+    /// The position, or `None` in the middle of a revision.
     pub(super) fn whole(&self) -> Option<Position> {
         self.open.is_none().then_some(self.at)
     }

@@ -1,15 +1,15 @@
-//! What a change log holds.
+//! The entries of a change log.
 
 use bytes::Bytes;
 use jiff::Timestamp;
 
 use super::wire::{self, Problem, Value};
 
-/// A change has at most so many bytes of rows when it is written, unless a single row is larger.
+/// The maximum bytes of rows in a written change, unless a single row is larger.
 const PART_BYTES: usize = 1 << 20;
-/// And at most so many rows.
+/// The maximum number of rows in a written change.
 const PART_ROWS: usize = 4096;
-/// More rows are refused. They would need much more memory than they have bytes.
+/// The reader rejects a change with more rows. Decoded rows would need much more memory than their encoded size.
 const MAX_ROWS: usize = 1 << 16;
 
 /// One entry of a change log.
@@ -32,22 +32,22 @@ pub struct Change {
     pub revision: u64,
     /// The rows, in the order of their numbers within the revision.
     pub rows: Vec<Row>,
-    /// Whether the revision goes on in the next entry.
+    /// Whether the revision continues in the next entry.
     pub more: bool,
 }
 
 /// A row of etcd's database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// Whether it deletes the key.
+    /// Whether the row deletes the key.
     pub deletes: bool,
-    /// The value in the database: a `KeyValue`, with the key alone if it deletes. What was read shares the memory of its
-    /// entry: copy what you keep.
+    /// The value in the database: a `KeyValue`, with only the key for a deletion. A decoded value shares the memory of
+    /// its whole entry, so copy a value that you keep.
     pub value: Bytes,
 }
 
-/// A linearizable read: everything that was acknowledged before `asked` is in `revision`, and everything in it was begun
-/// before `answered`.
+/// A linearizable read. `revision` includes every write that was acknowledged before `asked`. Every write in `revision`
+/// started before `answered`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
     /// When the read was begun.
@@ -67,17 +67,18 @@ pub struct Lease {
     pub ttl: i64,
 }
 
-/// The state of etcd's authentication. A later one is greater: only switching it on leaves the revision as it is.
+/// The state of etcd's authentication. A later state compares greater, because enabling authentication is the only
+/// change that does not raise the revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Auth {
-    /// The revision of the users and roles, which counts on its own.
+    /// The revision of the users and roles, which is separate from the revision of the keys.
     pub revision: u64,
-    /// Whether etcd asks for passwords.
+    /// Whether authentication is enabled.
     pub enabled: bool,
 }
 
 impl Change {
-    /// A whole revision as entries of bounded size.
+    /// Splits a whole revision into entries of bounded size.
     pub fn cut(revision: u64, rows: Vec<Row>) -> Vec<Self> {
         let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::new(), 0_usize);
         for row in rows {
@@ -124,7 +125,7 @@ impl Entry {
         entry
     }
 
-    /// `None` for a kind of a later version.
+    /// Returns `None` for an entry kind that a later version added.
     pub(super) fn decode(mut entry: Bytes) -> Result<Option<Self>, Problem> {
         let mut known = None;
         while let Some((field, value)) = wire::next(&mut entry)? {

@@ -11,7 +11,7 @@ pub enum Error {
     Gap {
         /// The first revision that is missing.
         first: u64,
-        /// The last one.
+        /// The last revision that is missing.
         last: u64,
     },
     /// The bytes are not those that were written.
@@ -19,7 +19,7 @@ pub enum Error {
     Damaged {
         /// The run and the piece.
         piece: String,
-        /// What is wrong with it.
+        /// The description of the damage.
         problem: String,
     },
     /// Two pieces hold different changes.
@@ -30,7 +30,7 @@ pub enum Error {
     OtherHistory {
         /// The run and the piece.
         piece: String,
-        /// The last revision before it.
+        /// The last revision before the piece.
         revision: u64,
     },
     /// Written by a later version of this program.
@@ -40,10 +40,10 @@ pub enum Error {
     UnknownFormat {
         /// The run and the piece.
         piece: String,
-        /// The number found.
+        /// The format number in the piece.
         format: u64,
     },
-    /// The store, or a file.
+    /// The store or a local file failed.
     #[error(transparent)]
     Store(#[from] crate::Error),
 }

@@ -24,13 +24,13 @@ const CONCURRENT_READS: usize = 16;
 pub struct Run {
     /// Its name.
     pub id: RunId,
-    /// What it says about itself; `None` if that is missing, damaged or of a later version.
+    /// The run's `run.json`. `None` if that object is missing, damaged or from a later version.
     pub info: Option<RunInfo>,
     /// Its pieces, by their first revision.
     pub pieces: Vec<Listed>,
 }
 
-/// A piece as a list shows it.
+/// A piece in a listing of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Listed {
     /// Its name.
@@ -66,8 +66,8 @@ pub async fn list(store: &dyn Store, archive: &ArchivePath) -> Result<Vec<Run>> 
     stream::iter(read).buffered(CONCURRENT_READS).try_collect().await
 }
 
-/// The present time of the store, which decides what is too old: the local clock may be a day ahead. Writes an object into
-/// the store to read its clock.
+/// The store's current time. Expiry uses this time, because the local clock may be a day ahead. Writes an object into
+/// the store to read the store's clock.
 pub async fn now(store: &dyn Store, archive: &ArchivePath, local: Timestamp) -> Result<Timestamp> {
     clock::now(store, &folder(archive)?, local).await
 }

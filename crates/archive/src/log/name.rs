@@ -15,7 +15,7 @@ use crate::{
 
 /// The folder of the change log within an archive, beside `snapshots`.
 const LOG: &str = "log";
-/// The object that says whose run it is.
+/// The object that describes a run: its cluster, its writer and its start.
 pub(super) const INFO: &str = "run.json";
 
 /// The folder of the change log of an archive.
@@ -23,8 +23,8 @@ pub fn folder(archive: &ArchivePath) -> Result<Key> {
     archive.folder()?.join(LOG)
 }
 
-/// The name of a run: `20261122T164906Z-0a1b2c3d`. Sorts by start. The digits keep two writers apart that begin in the
-/// same second, also on stores that cannot write an object only if it is absent.
+/// The name of a run: `20261122T164906Z-0a1b2c3d`. Sorts by start. The digits distinguish two writers that start in the
+/// same second, even on stores without conditional writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct RunId {
@@ -48,7 +48,7 @@ impl RunId {
         folder(archive)?.join(&self.to_string())
     }
 
-    /// The key of the object that says whose run it is.
+    /// The key of the run's `run.json`.
     pub fn info(&self, archive: &ArchivePath) -> Result<Key> {
         self.folder(archive)?.join(INFO)
     }
@@ -109,7 +109,7 @@ pub struct PieceName {
 }
 
 impl PieceName {
-    /// Whether it has no changes and only moves the time on.
+    /// Whether the piece has no changes and only advances the time.
     pub fn is_empty(&self) -> bool {
         self.last < self.first
     }

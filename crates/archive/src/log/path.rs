@@ -1,4 +1,4 @@
-//! Which pieces lead from one revision to another: a pure function of names.
+//! Finds the pieces that lead from one revision to another. Pure functions of the pieces' names.
 
 use std::collections::BTreeSet;
 
@@ -19,9 +19,9 @@ pub struct Step {
     pub run: RunId,
 }
 
-/// The pieces that lead from after revision `after` to revision `until` without a gap, in the order in which
-/// [`Reader`](super::Reader) reads them. They are of one run, and of those from which it goes on: runs that know nothing of
-/// each other are never mixed. The newest run that has all is taken.
+/// The pieces that cover the revisions after `after` up to `until` without a gap, in the order in which
+/// [`Reader`](super::Reader) reads them. The pieces come from one run and the runs that it continues. Unrelated runs
+/// are never mixed. The newest run that covers the whole range is chosen.
 pub fn path(runs: &[Run], after: u64, until: u64) -> Result<Vec<Step>> {
     let (mut furthest, mut last) = (after, until);
     for run in runs.iter().rev() {
@@ -37,7 +37,7 @@ pub fn path(runs: &[Run], after: u64, until: u64) -> Result<Vec<Step>> {
     if after >= until { Ok(Vec::new()) } else { Err(Error::Gap { first, last }) }
 }
 
-/// The piece from whose end a new writer may go on: the last one with changes that the newest run has without a gap.
+/// The piece that a new writer may continue from: the newest run's last piece with changes before any gap.
 pub fn tip(runs: &[Run]) -> Option<Step> {
     runs.iter().rev().find_map(|run| {
         let steps: Vec<_> = own(run).collect();
@@ -46,7 +46,7 @@ pub fn tip(runs: &[Run]) -> Option<Step> {
     })
 }
 
-/// The last revision to which the log leads from this one without a gap, and the time of its last mark there.
+/// The last revision that the log reaches from `after` without a gap, and the time of the last mark at that revision.
 pub(super) fn reach(runs: &[Run], after: u64) -> (u64, Option<Timestamp>) {
     let ends = runs.iter().map(|run| {
         let steps = lineage(runs, run);
@@ -57,7 +57,7 @@ pub(super) fn reach(runs: &[Run], after: u64) -> (u64, Option<Timestamp>) {
     ends.max().unwrap_or((after, None))
 }
 
-/// The pieces with changes of a run and of those from which it goes on.
+/// The non-empty pieces of a run and of the runs that it continues.
 pub(super) fn lineage(runs: &[Run], run: &Run) -> Vec<Step> {
     let (mut steps, mut seen, mut next, mut end) =
         (Vec::new(), BTreeSet::new(), Some(run), u64::MAX);
@@ -70,14 +70,14 @@ pub(super) fn lineage(runs: &[Run], run: &Run) -> Vec<Step> {
     steps
 }
 
-/// The run with which the chain of this one begins, as far back as that is known. Runs with the same origin have one history.
-/// `runs` are in the order of the list.
+/// The earliest known run in the chain of `run`. Runs with the same origin share one history. `runs` must be sorted by
+/// ID, as in a listing.
 pub fn origin(runs: &[Run], run: RunId) -> RunId {
     let before = |id: &RunId| {
         let run = runs.get(runs.binary_search_by_key(id, |run| run.id).ok()?)?;
         Some(run.info.as_ref()?.continues.as_ref()?.run)
     };
-    // Runs may name each other.
+    // The limit ends a cycle of runs that continue each other.
     std::iter::successors(Some(run), before).take(runs.len() + 1).last().unwrap_or(run)
 }
 
@@ -86,12 +86,12 @@ fn own(run: &Run) -> impl Iterator<Item = Step> {
     steps.filter(|step| !step.piece.is_empty())
 }
 
-/// A way without gaps.
+/// A sequence of pieces without gaps.
 struct Way {
     steps: Vec<Step>,
-    /// The last revision that it leads to.
+    /// The last revision that the pieces reach.
     end: u64,
-    /// The last revision that is missing after it, if there is more.
+    /// The last revision of the gap after `end`, if more pieces follow.
     next: Option<u64>,
 }
 

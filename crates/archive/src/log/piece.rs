@@ -1,4 +1,4 @@
-//! Reads one piece, and checks all that it says about itself.
+//! Reads one piece and verifies its head, its tail and its digest.
 
 use std::io::Read;
 
@@ -15,7 +15,7 @@ use super::{
 };
 use crate::digest::Digest;
 
-/// The most bytes of an entry. A row has 1.5 MiB by default, and the client takes no answer of more than 32 MiB.
+/// The maximum size of an entry. etcd limits a row to 1.5 MiB by default, and the client rejects responses over 32 MiB.
 const LARGEST_ENTRY: u64 = 34 << 20;
 const ENDS: Problem = "it ends too early";
 
@@ -30,7 +30,7 @@ pub struct PieceReader<R> {
 }
 
 impl<R: Read> PieceReader<R> {
-    /// Reads the head. Fails if it is not that of the named piece.
+    /// Reads the head. Fails if the head does not match `run` and `name`.
     pub fn open(run: RunId, name: PieceName, compressed: R) -> Result<Self> {
         Self::open_on(Threads::One, run, name, compressed)
     }
@@ -62,17 +62,18 @@ impl<R: Read> PieceReader<R> {
         Ok(Self { what, name, source, now, etcd_cluster: head.etcd_cluster })
     }
 
-    /// The last whole revision so far; at first that before the piece.
+    /// The last whole revision read so far. Starts at the revision before the piece.
     pub fn position(&self) -> Position {
         self.now.last()
     }
 
-    /// The ID that etcd has for the cluster.
+    /// The etcd cluster ID.
     pub fn etcd_cluster(&self) -> u64 {
         self.etcd_cluster
     }
 
-    /// The next entry. `None` only if the piece was whole and sound: what came before counts only then.
+    /// The next entry. Returns `None` only if the piece was complete and undamaged. Do not trust earlier entries until
+    /// then.
     #[expect(
         clippy::should_implement_trait,
         reason = "an iterator would have to end after an error"
@@ -143,8 +144,8 @@ impl<R: Read> PieceReader<R> {
     }
 }
 
-/// The entries of a piece that a [`PieceReader`] has found sound. That takes half the time: only the CRC-32 of gzip is
-/// checked, which shows a change on the disk since then.
+/// The entries of a piece that a [`PieceReader`] has already verified. Takes half the time, because only gzip's CRC-32
+/// is checked. The CRC detects a change on disk since the first read.
 pub(crate) fn read_again<R: Read>(
     threads: Threads,
     what: String,
@@ -195,7 +196,7 @@ impl From<Problem> for Fault {
     }
 }
 
-/// The next field of the piece. Passes over the body of one that is not known, without keeping it in memory.
+/// The next field of the piece. Skips the body of an unknown field without keeping it in memory.
 fn field<R: Read>(source: &mut Source<R>) -> Result<(u64, Option<Bytes>), Fault> {
     let header = Header::read(source.peek(LONGEST_HEADER)?)?;
     source.take(header.length);
@@ -235,7 +236,7 @@ impl Head {
             }
         }
         if format != FORMAT {
-            // Whatever else it says may mean something else.
+            // The other fields may have a different meaning in an unknown format.
             let chain = Digest::from([0; 32]);
             return Ok(Self { format, run: Bytes::new(), etcd_cluster, first, chain });
         }

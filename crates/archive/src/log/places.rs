@@ -9,10 +9,10 @@ use crate::{
 
 /// The largest piece that is read.
 const LARGEST: u64 = 64 << 20;
-/// The newest runs that are compared.
+/// How many of the newest runs are compared.
 const COMPARED: usize = 4;
 
-/// How far the newest run of this etcd cluster is stored, up to this revision. `None` if it begins later.
+/// The last stored place of this etcd cluster's newest run, at or before `revision`. `None` if the run starts later.
 pub async fn place(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -32,7 +32,7 @@ pub async fn place(
     Ok(at.map(|at| Place::new(run.id, &at)))
 }
 
-/// Two writers went on from the same place and wrote different changes.
+/// Two writers continued from the same place and wrote different changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the runs {one} and {other} of the change log have different changes up to revision {revision}, so the data of two \
@@ -47,7 +47,7 @@ pub struct Conflict {
     pub revision: u64,
 }
 
-/// Compares the newest runs where they overlap. The chain at the last common revision covers all before it.
+/// Compares the newest runs where they overlap. The chain at the last common revision covers all earlier revisions.
 pub async fn conflict(
     store: &dyn Store,
     archive: &ArchivePath,

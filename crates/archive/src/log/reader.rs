@@ -24,18 +24,18 @@ pub struct Opened<R> {
     pub bytes: R,
 }
 
-/// Gives the entries of several pieces in order, each change once. Needs memory for one entry, whatever the pieces hold.
+/// Yields the entries of several pieces in order, each change once. Needs memory for only one entry.
 ///
-/// A piece is sound only if all of it was read. So what came counts only after the iterator has ended without an error.
-/// Marks, leases and users may come twice where pieces overlap.
+/// A piece is verified only at its end, so trust the entries only after the iterator has ended without an error. Marks,
+/// leases and authentication states may appear twice where pieces overlap.
 pub struct Reader<P, R> {
     pieces: P,
     piece: Option<PieceReader<R>>,
     revision: u64,
-    /// Unknown until the first piece says it.
+    /// `None` until the first piece provides the chain.
     chain: Option<Digest>,
     until: u64,
-    /// What the chain must be, if the pieces have that revision.
+    /// The position that the pieces must match, if they include its revision.
     joint: Option<Position>,
     etcd_cluster: Option<u64>,
     is_over: bool,
@@ -47,8 +47,9 @@ where
     P: Iterator<Item = Result<Opened<R>>>,
     R: Read,
 {
-    /// Reads the changes after revision `after` up to revision `until`, of pieces in the order of [`path`](super::path).
-    /// `chain` is that after the revision `after`, if it is known: the log must go on from it.
+    /// Reads the changes after revision `after` up to revision `until`. `pieces` are in the order of
+    /// [`path`](super::path). `chain` is the chain after revision `after`, if known. The log must continue from that
+    /// chain.
     pub fn new(pieces: P, after: u64, chain: Option<Digest>, until: u64) -> Self {
         let (piece, etcd_cluster) = (None, None);
         Self {
@@ -77,7 +78,7 @@ where
         self.chain.map(|chain| Position { revision: self.revision, chain })
     }
 
-    /// The ID that etcd has for the cluster, after the first piece was begun.
+    /// The etcd cluster ID. `None` until the first piece is opened.
     pub fn etcd_cluster(&self) -> Option<u64> {
         self.etcd_cluster
     }
@@ -118,7 +119,7 @@ where
         self.compare()
     }
 
-    /// Follows the piece, or compares it where it has what was read before.
+    /// Advances to the piece's position, or compares the chains where the piece overlaps revisions already read.
     fn compare(&mut self) -> Result<()> {
         let Some(piece) = &self.piece else { return Ok(()) };
         let at = piece.position();

@@ -1,4 +1,4 @@
-//! Which pieces go, and since when every revision can be had: pure functions of lists.
+//! Decides which pieces expire and which revisions can be restored. Pure functions of listings.
 
 use std::collections::BTreeSet;
 
@@ -18,18 +18,19 @@ mod stretches;
 
 pub use stretches::Stretch;
 
-/// How long a log stays that is not written any more.
+/// How long a log is kept after its last write.
 const DISCONTINUED: SignedDuration = SignedDuration::from_hours(24);
 
-/// A restore shall not have to read more revisions of a log.
+/// The maximum number of log revisions that a restore should have to read.
 pub const LONGEST: u64 = 5_000_000;
 
-/// In how many parts the time is kept: after each the log can begin later.
+/// The retention time is divided into this many parts. One backup stays for each part, so that older pieces can be
+/// deleted.
 const PARTS: i32 = 4;
 /// Shorter parts are not worth a backup.
 const SHORTEST_PART: SignedDuration = SignedDuration::from_hours(1);
 
-/// A backup, as far as a change log goes on from it.
+/// A backup as the starting point of a change log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Base {
     /// Its last revision.
@@ -40,18 +41,18 @@ pub struct Base {
     pub start: Timestamp,
     /// When it was complete, by the clock of the store.
     pub committed: Timestamp,
-    /// False if it is known to be damaged: nothing can be restored from it.
+    /// False if the backup is known to be damaged and cannot be restored.
     pub is_sound: bool,
-    /// Whether etcd's authentication is on in it.
+    /// Whether etcd's authentication is enabled in the backup.
     pub auth_enabled: bool,
-    /// The change for which it was taken.
+    /// The change of users that triggered the backup.
     pub users_changed: Option<UsersChanged>,
-    /// Whether a client reads it, for instance to restore it with the log.
+    /// Whether a client is reading the backup, for instance to restore it with the log.
     pub is_read: bool,
 }
 
 impl Base {
-    /// From the list and the manifest. No client reads it.
+    /// Builds a base from the listing and the manifest, with `is_read` false.
     pub fn of(listed: &catalogue::Listed, committed: &Result<Committed>) -> Self {
         let (revision, manifest) = (listed.id.revision(), committed.as_ref().ok());
         Self {
@@ -67,7 +68,8 @@ impl Base {
         }
     }
 
-    /// Whether `later` is the first backup with passwords. Revisions since then are refused from this one.
+    /// Whether authentication is off in this backup and on in `later`. A restore from this backup is refused for
+    /// revisions after authentication was enabled.
     fn is_closed_by(&self, later: &Self) -> bool {
         later.auth_enabled && !self.auth_enabled
     }
@@ -80,20 +82,20 @@ impl Base {
     }
 }
 
-/// What may be deleted.
+/// The objects that may be deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expired {
     /// Pieces.
     pub pieces: Vec<Step>,
-    /// Runs of which nothing is left then.
+    /// Runs that have no pieces left after the deletion.
     pub runs: Vec<RunId>,
 }
 
-/// The pieces that may be deleted: their time is over, and no backup that stays needs them to reach a time that is kept.
-/// `now` is the present time of the store, see [`now`](super::now).
+/// The pieces that may be deleted: they are older than `keep`, and no remaining backup needs them to reach a time
+/// within `keep`. `now` is the store's current time, see [`now`](super::now).
 ///
-/// To go back to any moment since `now - keep`, the newest sound backup from before that time is needed, see [`first`], and
-/// all of the log since then. The newest piece with changes always stays, because the next writer goes on from it.
+/// A restore to any moment since `now - keep` needs the newest sound backup before that time (see [`first`]) and the
+/// whole log since that backup. The newest piece with changes always stays, because the next writer continues from it.
 pub fn expired(runs: &[Run], bases: &[Base], now: Timestamp, keep: SignedDuration) -> Expired {
     let border = now.checked_sub(keep).unwrap_or(Timestamp::MIN);
     let (first, newest) = (first(bases, border), newest(runs));
@@ -120,16 +122,18 @@ pub fn expired(runs: &[Run], bases: &[Base], now: Timestamp, keep: SignedDuratio
     expired
 }
 
-/// The backup with which the log begins: the newest sound one from before `border`. It must stay as long as the log.
+/// The backup that the log starts from: the newest sound one before `border`. This backup must stay as long as the log.
 pub fn first(bases: &[Base], border: Timestamp) -> Option<Base> {
     let before = bases.iter().filter(|base| base.is_sound && base.committed <= border);
     before.max_by_key(|base| (base.start, base.revision)).copied()
 }
 
-/// The backups that must stay as long as the log: its [`first`], or the oldest while all are younger than that; one for each
-/// stretch of [`LONGEST`] revisions, so that no restore reads more; and one for each quarter of the time, without which the
-/// log could never begin later, and would grow. The first one with passwords stays, too, and the one that says since
-/// when there are passwords.
+/// The backups that must stay as long as the log:
+///
+/// - the [`first`] backup, or the oldest one while all are younger than `keep`;
+/// - one for every [`LONGEST`] revisions, so that no restore reads more;
+/// - one for each quarter of `keep`, because otherwise old pieces could never be deleted and the log would grow;
+/// - the first one with authentication, and the one that records when authentication was enabled.
 pub fn needed(bases: &[Base], now: Timestamp, keep: SignedDuration) -> Vec<Base> {
     let border = now.checked_sub(keep).unwrap_or(Timestamp::MIN);
     let oldest =
@@ -154,8 +158,8 @@ pub fn needed(bases: &[Base], now: Timestamp, keep: SignedDuration) -> Vec<Base>
     needed
 }
 
-/// The backups without which the log would not lead to every revision of the time that is kept, or to all that it leads to
-/// now. `now` is the present time of the store.
+/// The backups that the log needs to reach every revision in the retention time, and every revision that it reaches
+/// now. `now` is the store's current time.
 pub fn staying(
     runs: &[Run],
     bases: &[Base],
@@ -167,8 +171,8 @@ pub fn staying(
     all.map(|base| BackupId::new(base.revision, base.start)).collect()
 }
 
-/// The whole log, if nothing was written for a day, no restore reads it, and a sound backup is as new. Otherwise nothing.
-/// `now` is the present time of the store.
+/// Expires the whole log if nothing was written for a day, no restore is reading the log, and a sound backup has its
+/// last revision. Otherwise expires nothing. `now` is the store's current time.
 pub fn discontinued(runs: &[Run], bases: &[Base], now: Timestamp) -> Expired {
     let all = || runs.iter().flat_map(|run| run.pieces.iter().map(|listed| (run.id, listed)));
     let written =
@@ -183,8 +187,8 @@ pub fn discontinued(runs: &[Run], bases: &[Base], now: Timestamp) -> Expired {
     Expired { pieces, runs: runs.iter().map(|run| run.id).collect() }
 }
 
-/// The origins of the runs that may lead on from this backup. The others ended before it by the clock of the store, and may
-/// have higher revisions of an earlier history.
+/// The origins of the runs that may continue from this backup. The other runs ended before the backup by the store's
+/// clock, and may have higher revisions from an earlier history.
 fn current(runs: &[Run], base: &Base) -> BTreeSet<RunId> {
     let later = runs.iter().filter(|run| run.pieces.iter().any(|it| it.modified >= base.committed));
     later.chain(runs.last()).map(|run| origin(runs, run.id)).collect()
@@ -202,38 +206,38 @@ fn newest(runs: &[Run]) -> Option<Step> {
     lineage(runs, last).into_iter().max_by_key(|step| (step.piece.last, step.piece.time))
 }
 
-/// Revisions that cannot be had.
+/// Revisions that cannot be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hole {
-    /// The first that is missing.
+    /// The first missing revision.
     pub first: u64,
-    /// The last.
+    /// The last missing revision.
     pub last: u64,
-    /// When the log ended before it.
+    /// When the log ended before the hole.
     pub from: Timestamp,
-    /// When the backup after it was begun.
+    /// When the backup after the hole started.
     pub to: Timestamp,
 }
 
-/// Which revisions can be had.
+/// The revisions that can be restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reach {
-    /// Since then every revision can be had, up to the end of the log.
+    /// Every revision from this time to the end of the log can be restored.
     pub since: Option<Timestamp>,
-    /// The revision of that time.
+    /// The revision at `since`.
     pub first: u64,
-    /// What is missing before that, the newest first.
+    /// The holes before `since`, newest first.
     pub holes: Vec<Hole>,
-    /// What can be had through the log, the oldest first.
+    /// The ranges that can be restored with the log, oldest first.
     pub stretches: Vec<Stretch>,
 }
 
-/// Finds the holes. A backup closes a hole before it as far back as it was not compacted.
+/// Finds the holes. A backup fills a preceding hole back to the backup's compacted revision.
 pub fn holes(runs: &[Run], bases: &[Base]) -> Reach {
     let mut sound: Vec<_> = bases.iter().filter(|base| base.is_sound).collect();
     sound.sort_unstable_by_key(|base| std::cmp::Reverse((base.start, base.revision)));
     let mut found = Reach { stretches: stretches::find(runs, bases), ..Reach::default() };
-    // The oldest revision of what follows, and when the backup was begun that has it.
+    // The oldest restorable revision after `base`, and the start time of the backup that follows `base`.
     let mut later: Option<(u64, Timestamp)> = None;
     for base in sound {
         let (end, time) = reach(runs, base.revision);

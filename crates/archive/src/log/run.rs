@@ -1,4 +1,4 @@
-//! `run.json`: whose run it is, and what it goes on from.
+//! `run.json`: the cluster and writer of a run, and the place that the run continues from.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -13,11 +13,11 @@ use crate::{
     store::{Put, Span, Store},
 };
 
-/// Runs have some hundred bytes.
+/// A `run.json` normally has a few hundred bytes.
 const MAX_SIZE: u64 = 1 << 20;
 
-/// A place in a change log. The chain pins all changes of the run up to the revision. A backup's manifest has it in the
-/// field `log`.
+/// A place in a change log. The chain covers all changes of the run up to the revision. A backup's manifest stores a
+/// place in the field `log`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Place {
     /// The run.
@@ -43,25 +43,25 @@ impl Place {
     }
 }
 
-/// What is known about a run from its start on.
+/// The facts that are known when a run starts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RunInfo {
     /// [`FORMAT`].
     pub format: u64,
     /// The run.
     pub run: RunId,
-    /// The cluster whose changes it has.
+    /// The cluster whose changes the run holds.
     pub cluster: Cluster,
-    /// The last entry of etcd's own log when the run was begun. It only grows, unless etcd was restored.
+    /// etcd's Raft index when the run started. The index only grows, unless etcd was restored.
     #[serde(default)]
     pub raft_index: u64,
-    /// Who writes it, such as the name of a pod.
+    /// The writer's name, such as the name of a pod.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub writer: String,
     /// The revision before its first change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<u64>,
-    /// The end of the earlier run from which it goes on without a gap.
+    /// The end of the earlier run that this run continues without a gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continues: Option<Place>,
     /// Fields of later versions.
@@ -70,7 +70,7 @@ pub struct RunInfo {
 }
 
 impl RunInfo {
-    /// A run of this etcd cluster in this archive, of which nothing else is known.
+    /// A run of this etcd cluster in this archive. All other fields are empty.
     pub fn new(run: RunId, archive: &ArchivePath, etcd_cluster_id: EtcdId) -> Self {
         let cluster = Cluster {
             namespace: archive.namespace().to_owned(),
@@ -92,7 +92,7 @@ impl RunInfo {
         }
     }
 
-    /// Writes it; fails if another writer has this run.
+    /// Writes `run.json`. Fails if another writer has created this run.
     pub async fn write(&self, store: &dyn Store, archive: &ArchivePath) -> Result<()> {
         let key = self.run.info(archive)?;
         let mut bytes = serde_json::to_vec_pretty(self)
@@ -104,7 +104,7 @@ impl RunInfo {
         }
     }
 
-    /// Reads it.
+    /// Reads the `run.json` of a run.
     pub async fn read(store: &dyn Store, archive: &ArchivePath, run: RunId) -> Result<Self> {
         let key = run.info(archive)?;
         let bytes = store.get(&key, Span::ALL).await?.bytes(MAX_SIZE).await?;

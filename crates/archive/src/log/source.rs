@@ -13,7 +13,7 @@ use crate::{
     gzip::{Decoder, Unpacker},
 };
 
-/// The most raw bytes of a piece. This program writes 64 MiB, and a single revision may be larger.
+/// The maximum uncompressed size of a piece. This program writes 64 MiB, but a single revision may be larger.
 const LARGEST: u64 = 256 << 20;
 /// Compressed bytes that are decoded at once: at most 4 MiB come out of them.
 const STEP: usize = 4 << 10;
@@ -25,7 +25,7 @@ type Sink = Box<dyn FnMut(Bytes) -> Result<()> + Send>;
 pub(crate) enum Threads {
     /// On the calling thread.
     One,
-    /// On blocking threads of tokio, for which the caller waits: it must not be an async task.
+    /// On tokio's blocking threads. The caller blocks on them, so it must not be an async task.
     Several,
 }
 
@@ -49,7 +49,7 @@ pub(super) struct Source<R> {
 impl<R: Read> Source<R> {
     pub(super) fn new(what: &str, compressed: R, threads: Threads) -> Self {
         let (send, decoded) = channel();
-        // It cannot fail: the receiver lives as long as the decoder.
+        // The send cannot fail, because the receiver lives as long as the decoder.
         let sink: Sink = Box::new(move |bytes| {
             send.send(bytes).map_err(|error| Error::damaged("a piece", error))
         });
@@ -102,7 +102,7 @@ impl<R: Read> Source<R> {
         Ok(true)
     }
 
-    /// Takes bytes that were seen, and counts them in the digest.
+    /// Consumes peeked bytes and adds them to the digest.
     pub(super) fn take(&mut self, length: usize) -> Bytes {
         let bytes = self.buffer.split_to(length.min(self.buffer.len())).freeze();
         if let Some(taken) = &mut self.taken {
@@ -111,7 +111,7 @@ impl<R: Read> Source<R> {
         bytes
     }
 
-    /// Passes over bytes without keeping them; false if there are fewer.
+    /// Skips `length` bytes without keeping them. Returns false if fewer are left.
     pub(super) fn skip(&mut self, mut length: u64) -> Result<bool> {
         while length > 0 {
             let seen = self.peek(1)?.len();

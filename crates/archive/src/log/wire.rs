@@ -22,7 +22,7 @@ pub(super) struct Header {
     kind: u64,
     /// A number, or the length of the body.
     number: u64,
-    /// The bytes of the header itself.
+    /// The length of the header in bytes.
     pub(super) length: usize,
 }
 
@@ -40,7 +40,7 @@ impl Header {
         Ok(Self { field, kind, number, length: bytes.len().saturating_sub(rest.len()) })
     }
 
-    /// The number of bytes behind the header.
+    /// The number of bytes after the header.
     pub(super) fn body(&self) -> u64 {
         if self.kind == VARINT { 0 } else { self.number }
     }

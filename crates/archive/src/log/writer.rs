@@ -20,7 +20,7 @@ pub struct Piece {
     pub name: PieceName,
     /// The protobuf message.
     pub raw: Bytes,
-    /// The position after its last change, from which the next piece goes on.
+    /// The position after the last change. The next piece continues from there.
     pub end: Position,
 }
 
@@ -34,7 +34,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Begins the piece that follows `from`. `time` is that of the last mark before it.
+    /// Starts the piece that follows `from`. `time` is the time of the last mark before the piece.
     pub fn new(run: RunId, etcd_cluster: u64, from: Position, time: Timestamp) -> Self {
         let first = from.revision.saturating_add(1);
         let (mut head, mut raw) = (Vec::new(), Vec::new());
@@ -47,7 +47,8 @@ impl Writer {
         Self { first, now: Running::new(from), time, raw }
     }
 
-    /// Adds an entry. Fails if a change is not of the next revision, or if a mark is of a revision that is still to come.
+    /// Adds an entry. Fails if a change does not have the next revision, or if a mark's revision has not been added
+    /// yet.
     pub fn add(&mut self, entry: &Entry) -> Result<()> {
         match entry {
             Entry::Change(change) => self.now.add(change).map_err(|misplaced| {
@@ -79,7 +80,7 @@ impl Writer {
         self.now.last()
     }
 
-    /// Whether it has changes.
+    /// Whether the piece has changes.
     pub fn has_changes(&self) -> bool {
         self.now.rows > 0
     }

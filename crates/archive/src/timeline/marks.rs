@@ -12,14 +12,14 @@ use crate::{
     manifest::EtcdId,
 };
 
-/// The last mark that was answered by this time. If the next one has the same revision, nothing has changed in between, and
-/// it counts as a mark of this time.
+/// The last mark that was answered by `time`. If the next mark has the same revision, nothing changed in between, and
+/// the result is dated `time`.
 pub(super) async fn last(
     source: &dyn Source,
     runs: &[Run],
     time: Timestamp,
 ) -> Result<Option<(EtcdId, Mark)>> {
-    // Runs may overlap. Of those that begin later, the first may have the next mark.
+    // Runs may overlap. The first run that starts after `time` may have the next mark.
     let begun = runs.partition_point(|run| run.id.start() <= time);
     let (mut last, mut next) = (None::<(EtcdId, Mark)>, None);
     let order = |(_, mark): &(EtcdId, Mark)| (mark.answered, mark.revision);
@@ -44,7 +44,7 @@ pub(super) async fn last(
 async fn around(source: &dyn Source, run: &Run, time: Timestamp) -> Result<Vec<(EtcdId, Mark)>> {
     let mut names: Vec<_> = run.pieces.iter().map(|listed| listed.name).collect();
     names.sort_unstable_by_key(|name| (Reverse((name.time, name.last)), name.first));
-    // A kill may have left some parts of a merged piece, and deleted others.
+    // A killed writer may have deleted only some of the pieces that it merged into one.
     let mut first = u64::MAX;
     names.retain(|name| {
         let is_part = first <= name.first.min(name.last);

@@ -8,14 +8,14 @@ use jiff::Timestamp;
 use crate::error::{Error, Result};
 use crate::layout::LATEST;
 
-/// What a restore goes back to.
+/// The target of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
     /// The data as it was after this revision.
     Revision(u64),
     /// The data as it was at this time.
     Time(Timestamp),
-    /// The end of the newest sound backup and of the change log that follows on it.
+    /// The end of the newest sound backup and of the change log that follows it.
     Latest,
 }
 

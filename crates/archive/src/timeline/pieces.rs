@@ -1,4 +1,4 @@
-//! Pieces of a change log in a folder, and what they say in the words of a database.
+//! Downloads pieces of a change log into a folder, and converts their entries to database rows.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -22,10 +22,11 @@ use crate::{
     manifest::EtcdId,
 };
 
-/// Before they are merged there may be hundreds of small ones. A sidecar sends eight streams at a time, also to others.
+/// There may be hundreds of small pieces before a merge. A sidecar serves eight streams at a time, shared by all
+/// clients.
 const CONCURRENT_READS: usize = 4;
 
-/// The pieces that follow on a backup, as files. The caller removes the folder.
+/// The pieces that follow a backup, as files. The caller removes the folder.
 #[derive(Clone, Debug, Default)]
 pub struct Pieces {
     folder: PathBuf,
@@ -35,7 +36,7 @@ pub struct Pieces {
 }
 
 impl Pieces {
-    /// Downloads the pieces into an existing folder, as they are. `etcd_cluster` is that of the backup.
+    /// Downloads the pieces unchanged into an existing folder. `etcd_cluster` is the backup's etcd cluster ID.
     pub async fn download(
         source: &dyn Source,
         steps: Vec<Step>,
@@ -51,17 +52,17 @@ impl Pieces {
         Ok(Self { folder: folder.to_owned(), steps, etcd_cluster: Some(etcd_cluster), joint: None })
     }
 
-    /// The same pieces, which lead nowhere unless they pass through [`Choice::joint`](super::Choice::joint).
+    /// Requires the pieces to pass through [`Choice::joint`](super::Choice::joint). Otherwise a rebuild fails.
     #[must_use]
     pub fn through(self, joint: Option<Position>) -> Self {
         Self { joint, ..self }
     }
 
-    /// The last revision before damage in the pieces. Without any it is the last one up to `until`. Nothing of a damaged piece
-    /// counts, since only its end shows whether it is sound.
+    /// The last revision before the first damaged piece, or `until` if no piece is damaged. A damaged piece is ignored
+    /// completely, because a piece is verified only at its end.
     pub fn sound_until(&self, until: u64) -> u64 {
         let (sound, mut before) = (Cell::new(0), 0);
-        // The reader takes the next piece when it has found the one before sound.
+        // The reader opens the next piece only after it has verified the previous one.
         let opened = self.steps.iter().map(|step| {
             sound.set(std::mem::replace(&mut before, step.piece.last));
             open(&self.folder, step)
@@ -71,8 +72,8 @@ impl Pieces {
         if is_sound { until } else { sound.get() }
     }
 
-    /// The revision to ask for if `wanted` cannot be rebuilt from the backup of revision `backup`: the last one before damage,
-    /// or that of the backup if sound pieces do not fit it.
+    /// The revision to suggest if `wanted` cannot be rebuilt from the backup at revision `backup`. This is the last
+    /// revision before the damage, or `backup` if the pieces are undamaged but do not match the backup.
     pub fn nearest(&self, backup: u64, wanted: u64) -> u64 {
         let sound = self.sound_until(wanted);
         if sound < wanted { sound.max(backup) } else { backup }
@@ -83,8 +84,8 @@ impl Pieces {
         self.steps.first().map_or(until, |step| step.piece.first.saturating_sub(1))
     }
 
-    /// Everything in the pieces up to this revision, from the first change of the first one on: what the backup has, too, is
-    /// compared. `users` gets what they say of etcd's users.
+    /// All entries up to `until`, from the start of the first piece. Changes that the backup also has are included for
+    /// comparison. The log's authentication states are recorded in `users`.
     pub(super) fn entries(&self, until: u64, users: Arc<Mutex<Noted>>) -> Entries {
         let (pieces, mut rows) = (self.clone(), Rows::default());
         prefetch(move |threads| {

@@ -1,4 +1,4 @@
-//! Reads a change log on a thread of its own, while the caller makes a database of it.
+//! Reads a change log on a separate thread while the caller builds a database from the entries.
 
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
@@ -9,12 +9,12 @@ use crate::log::Threads;
 
 /// The bytes of values after which a batch is handed over. One batch waits, and each of the two threads has one.
 const BATCH: usize = 256 << 10;
-/// What an entry counts for beside its value.
+/// The bytes counted for an entry in addition to its value.
 const OVERHEAD: usize = 64;
 
 type Item = Result<Entry, LogError>;
 
-/// The entries of the other thread, which ends when this is dropped.
+/// The entries from the reading thread. Dropping this value ends the thread.
 pub(super) struct Entries {
     batch: std::vec::IntoIter<Item>,
     /// `None` after the last batch, which is empty.
@@ -38,7 +38,7 @@ pub(super) fn prefetch<I: Iterator<Item = Item>>(
     }
 }
 
-/// `None` if the caller reads no more.
+/// Returns `None` if the caller has stopped reading.
 fn send_all(entries: impl Iterator<Item = Item>, send: &SyncSender<Vec<Item>>) -> Option<()> {
     let (mut batch, mut size) = (Vec::new(), 0);
     for entry in entries {

@@ -1,4 +1,4 @@
-//! Reads everything that may lead to a moment.
+//! Reads the manifests and change logs that a restore can choose from.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use crate::{
     store::Store,
 };
 
-/// Reads the manifests, and what the change log of each archive has about the moment. Leaves out backups whose manifest is
-/// damaged or gone. Fails if one is of a later version.
+/// Reads the manifests, and each archive's runs and mark for the moment. Leaves out backups whose manifest is damaged
+/// or missing. Fails if a manifest is from a later version.
 pub async fn read(
     store: &Arc<dyn Store>,
     backups: Vec<Listed>,
@@ -40,7 +40,7 @@ pub async fn read(
 }
 
 impl Timeline {
-    /// These backups, and what the change logs of their archives have about the moment.
+    /// A timeline of these backups, with each archive's runs and mark for the moment.
     pub async fn with_logs(
         store: &Arc<dyn Store>,
         snapshots: Vec<Snapshot>,
@@ -57,7 +57,7 @@ impl Timeline {
 }
 
 impl Log {
-    /// Reads what the change log of the archive with this UID has about the moment.
+    /// Reads the runs of the archive with this UID. If the moment is a time, also reads the mark for that time.
     pub async fn read(source: &dyn Source, uid: String, moment: Moment) -> Result<Self> {
         let runs = persist(async || source.runs().await).await?;
         let mark = match moment {
@@ -69,7 +69,7 @@ impl Log {
 }
 
 impl From<&Manifest> for Snapshot {
-    /// Nothing bad is known of it.
+    /// Assumes that the backup is sound.
     fn from(manifest: &Manifest) -> Self {
         Self {
             id: manifest.id,

@@ -1,4 +1,4 @@
-//! Makes a database from a backup and what follows on it in the change log.
+//! Builds a database from a backup and the change log after it.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -12,7 +12,7 @@ use snapshot::{
 use super::{OtherUsers, Pieces, users::Noted};
 use crate::log::Auth;
 
-/// Writes the database as it was at `revision` into `file`, see [`build::rebuild`]. `size` is that of the snapshot.
+/// Writes the database as it was at `revision` into `file`, see [`build::rebuild`]. `size` is the snapshot's size.
 pub fn rebuild(
     snapshot: impl ReadAt,
     size: u64,

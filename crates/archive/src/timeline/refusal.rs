@@ -1,10 +1,10 @@
-//! Why a moment cannot be had, and what can be had instead.
+//! Why a moment cannot be restored, and the nearest alternatives.
 
 use jiff::Timestamp;
 
 use crate::layout::BackupId;
 
-/// Why a moment cannot be had.
+/// Why a moment cannot be restored.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// There is nothing to choose from.
@@ -13,39 +13,39 @@ pub enum Refusal {
     /// No backup has the revision.
     #[error("revision {wanted} cannot be had; {}", nearest(*before, *after))]
     Revision {
-        /// What was asked for.
+        /// The requested revision.
         wanted: u64,
-        /// The nearest revision before it that can be had.
+        /// The nearest earlier revision that can be restored.
         before: Option<u64>,
-        /// The nearest one after it.
+        /// The nearest later revision that can be restored.
         after: Option<u64>,
     },
-    /// All backups are of later times.
+    /// All backups are newer than the requested time.
     #[error("no backup is from {wanted} or before; the first is from {first}")]
     Time {
-        /// What was asked for.
+        /// The requested time.
         wanted: Timestamp,
         /// When the first backup was taken.
         first: Timestamp,
     },
-    /// The change log has a hole there, or ended before.
+    /// The change log has a hole at the requested time, or ended earlier.
     #[error("the change log does not reach {wanted}; the last time before it is {last}")]
     NoMark {
-        /// What was asked for.
+        /// The requested time.
         wanted: Timestamp,
-        /// The last time before it that can be had.
+        /// The last earlier time that can be restored.
         last: Timestamp,
     },
-    /// The revision is in several histories, such as that of a cluster before and after a restore that kept revisions.
+    /// The revision is in several histories, for example before and after a restore that kept revisions.
     #[error(
         "revision {wanted} was written twice, in different histories; name the backup, too: {one} or {other}"
     )]
     Histories {
-        /// What was asked for.
+        /// The requested revision.
         wanted: u64,
         /// The backup of one history.
         one: BackupId,
-        /// That of another one.
+        /// The backup of another history.
         other: BackupId,
     },
 }

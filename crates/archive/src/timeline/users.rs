@@ -1,4 +1,4 @@
-//! Compares the users of a backup with what the change log says of those at a revision. Only backups hold users.
+//! Compares a backup's authentication state with the change log's state at a revision. Only backups hold the users.
 
 use std::cmp::Reverse;
 
@@ -9,7 +9,7 @@ use crate::{
     log::{self, Auth, Entry, PieceReader, Step},
 };
 
-/// A log has the state of the users every ten seconds, and a piece every half second at most.
+/// A log records the authentication state every ten seconds, and gets at most one piece every half second.
 const SEARCHED_PIECES: usize = 32;
 
 /// How the users of a rebuilt database differ from those at its revision.
@@ -25,7 +25,7 @@ pub enum OtherUsers {
     Changed,
 }
 
-/// The last state of the users in these pieces. Damaged pieces say nothing.
+/// The last authentication state in these pieces. Damaged pieces are skipped.
 pub async fn last_auth(source: &dyn Source, mut steps: Vec<Step>) -> Result<Option<Auth>> {
     steps.sort_unstable_by_key(|step| Reverse((step.piece.time, step.piece.last)));
     for step in steps.into_iter().take(SEARCHED_PIECES) {
@@ -53,9 +53,9 @@ fn last_in_piece(step: Step, bytes: &[u8]) -> log::Result<Option<Auth>> {
 /// The states of the users around a revision.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Noted {
-    /// The last one up to the revision.
+    /// The last state up to the revision.
     before: Option<Auth>,
-    /// The first one after it, which may have held at the revision already.
+    /// The first state after the revision. This state may already have applied at the revision.
     after: Option<Auth>,
     is_past: bool,
 }

@@ -8,8 +8,8 @@ use crate::{Checked, Checker, layout::Element};
 /// The new file is read back in pieces of this size.
 const PIECE: usize = 256 << 10;
 
-/// Writes a database of etcd. Buckets come in the order of their names, and the rows of each in that of their keys. In
-/// memory are a page for each level of the tree, and the last row.
+/// Writes an etcd database. Buckets must come in name order, and each bucket's rows in key order. Memory holds one page
+/// for each level of the tree, and the last row.
 #[derive(Debug)]
 pub struct Builder {
     pages: Pages,
@@ -27,7 +27,7 @@ struct Bucket {
 }
 
 impl Builder {
-    /// `file` is empty, and is open for reading, too. `page_size` is that of bbolt, a power of two.
+    /// `file` must be empty and also open for reading. `page_size` is bbolt's page size, a power of two.
     pub fn new(file: File, page_size: u32) -> Result<Self> {
         let pages = Pages::new(file, page_size)?;
         Ok(Self { pages, root: Level::leaves(), bucket: None, last: Vec::new() })
@@ -70,7 +70,7 @@ fn follows(last: &[u8], key: &[u8]) -> Result<()> {
     if last < key { Ok(()) } else { Err(Error::Order) }
 }
 
-/// Writes the digest behind the database. What the checker refuses was written wrongly, or read back so.
+/// Appends the digest to the database. A checker error means that the file was written or read back incorrectly.
 fn seal(file: &File, size: u64) -> Result<Checked> {
     let refused = |error| Error::Write(io::Error::new(io::ErrorKind::InvalidData, error));
     let (mut checker, mut piece, mut offset) = (Checker::new(), vec![0; PIECE], 0);

@@ -1,4 +1,4 @@
-//! The change log as this crate sees it: changes in their order, and for how long leases were granted.
+//! The change log as input to a rebuild: the changes in order, and the TTLs of leases.
 
 use std::iter::Fuse;
 
@@ -8,10 +8,10 @@ use crate::{
     revision::{self, Revision},
 };
 
-/// Why the log cannot be read, in the words of who reads it.
+/// The error of the log's reader.
 pub type LogError = Box<dyn std::error::Error + Send + Sync>;
 
-/// What the log has.
+/// An entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry {
     /// A change of a key.
@@ -30,16 +30,16 @@ pub enum Entry {
 pub struct Change {
     /// The revision.
     pub revision: u64,
-    /// Which of that revision's changes this is, from 0 on.
+    /// The index of this change within its revision, starting at 0.
     pub sub: u64,
     /// Whether it deletes the key.
     pub deletes: bool,
-    /// The row in etcd's database, byte by byte: a `mvccpb.KeyValue`, of a deletion with the key alone.
+    /// The exact row in etcd's database: a `mvccpb.KeyValue`, with only the key for a deletion.
     pub value: Vec<u8>,
 }
 
 impl Change {
-    /// The row, field by field. `None` if it is none.
+    /// The decoded row. `None` if the value is not a valid row.
     pub fn record(&self) -> Option<Record> {
         revision::record(&self.at().to_key(self.deletes), &self.value)
     }
@@ -84,7 +84,7 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Changes<I> {
         for entry in &mut self.entries {
             match entry.map_err(Error::Log)? {
                 Entry::Lease { id, ttl } => lease(id, ttl),
-                // A lease may be noted some changes after the one that names it.
+                // Keep reading after the target: a lease may be logged a few changes after the change that uses it.
                 Entry::Change(change) if change.revision > self.target => {}
                 Entry::Change(change) => {
                     self.follows(change.at())?;

@@ -24,7 +24,7 @@ pub enum Error {
     Compacted {
         /// The revision that was asked for.
         wanted: u64,
-        /// The oldest that can be had.
+        /// The oldest revision that can be rebuilt.
         oldest: u64,
     },
     /// Neither the snapshot nor the log reaches the revision.
@@ -32,7 +32,7 @@ pub enum Error {
     Beyond {
         /// The revision that was asked for.
         wanted: u64,
-        /// The last that can be had.
+        /// The last revision that can be rebuilt.
         last: u64,
     },
     /// The log cannot be read, or must not be used.
@@ -43,18 +43,18 @@ pub enum Error {
         "the change log goes on with revision {found} where {expected} follows; ask for one before it"
     )]
     Gap {
-        /// The revision that follows.
+        /// The expected revision.
         expected: u64,
-        /// The revision that came.
+        /// The revision in the log.
         found: u64,
     },
     /// Snapshot and log have different changes at the same revision.
     #[error("the change log is not of this backup: both have revision {0}, and it differs")]
     OtherHistory(u64),
-    /// The versions of a key do not run on.
+    /// The versions of a key are not consecutive.
     #[error("a change is missing in the change log before revision {0}; ask for an earlier one")]
     Lost(u64),
-    /// A row of the log is none.
+    /// A row of the log cannot be decoded.
     #[error("revision {0} in the change log cannot be read; ask for one before it")]
     Unreadable(u64),
 }

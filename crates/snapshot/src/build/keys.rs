@@ -1,4 +1,4 @@
-//! What the change log does to each key.
+//! Tracks the last change and the version of each key in the change log.
 
 use std::{
     collections::HashMap,
@@ -7,7 +7,7 @@ use std::{
 
 use crate::revision::{KeyValue, Revision};
 
-/// A key by two hashes of it, so that keys of any length take the same memory.
+/// Two hashes that identify a key, so that keys of any length take the same memory.
 pub(super) type KeyId = [u64; 2];
 
 /// The keys that the log changes up to the target.
@@ -21,7 +21,7 @@ pub(super) struct Keys {
 struct State {
     /// The last change in the log.
     last: Revision,
-    /// The version after the rows that have passed so far; 0 if the key does not exist.
+    /// The version after the rows processed so far; 0 if the key does not exist.
     version: u64,
 }
 
@@ -30,19 +30,19 @@ impl Keys {
         self.hashes.each_ref().map(|hash| hash.hash_one(key))
     }
 
-    /// Notes a change of the log, before any row passes.
+    /// Records a change of the log. Call this for all changes before the first call of `pass`.
     pub(super) fn note(&mut self, key: &[u8], at: Revision) {
         self.states.entry(self.id(key)).or_default().last = at;
     }
 
-    /// Whether a change of the log makes this row needless: a later one of the same key, or this one itself if it
-    /// deletes the key, since then all rows before it are left out.
+    /// Whether the row can be left out. A later change of the same key in the log supersedes the row. A key's final
+    /// deletion is also needless, because all earlier rows of the key are left out.
     pub(super) fn is_needless(&self, id: KeyId, at: Revision, deletes: bool) -> bool {
         self.states.get(&id).is_some_and(|key| at < key.last || (at == key.last && deletes))
     }
 
-    /// A row passes. Whether it follows on the one before: the versions of a key count up by one, and only a key that
-    /// exists is deleted.
+    /// Records a row and returns whether it is consistent with the key's previous row. The versions of a key increase
+    /// by one, and only an existing key can be deleted.
     pub(super) fn pass(&mut self, id: KeyId, row: &KeyValue<'_>, deletes: bool) -> bool {
         let Some(key) = self.states.get_mut(&id) else { return true };
         let before = std::mem::replace(&mut key.version, if deletes { 0 } else { row.version });

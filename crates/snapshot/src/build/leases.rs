@@ -1,25 +1,26 @@
-//! The leases of the keys at the target. A snapshot has those that had not ended when it was taken.
+//! The leases of the keys at the target revision. A snapshot has only the leases that had not expired when it was
+//! taken.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::keys::KeyId;
 use crate::varint::put;
 
-/// The seconds that a lease gets of which nothing but its ID is known.
+/// The TTL in seconds for a lease whose granted TTL is unknown.
 pub const UNKNOWN_TTL: i64 = 3600;
 
 #[derive(Debug, Default)]
 pub(super) struct Leases {
-    /// Those in the snapshot.
+    /// The IDs of the leases in the snapshot.
     pub(super) stored: HashSet<i64>,
-    /// For how long those in the log were granted.
+    /// The granted TTL of each lease in the log.
     granted: HashMap<i64, i64>,
     /// Keys with leases that are not in the snapshot.
     keys: HashMap<KeyId, i64>,
 }
 
 impl Leases {
-    /// The log has a lease that was granted for so many seconds.
+    /// Records a lease from the log, with its granted TTL in seconds.
     pub(super) fn grant(&mut self, id: i64, ttl: i64) {
         self.granted.insert(id, ttl);
     }
@@ -33,7 +34,7 @@ impl Leases {
         }
     }
 
-    /// The rows that the bucket `lease` lacks, and how many of them are unknown.
+    /// The rows that the bucket `lease` lacks, and how many of them have an unknown TTL.
     pub(super) fn missing(&mut self) -> (BTreeMap<Vec<u8>, Vec<u8>>, u64) {
         let missing: BTreeSet<i64> = self.keys.drain().map(|(_, lease)| lease).collect();
         let unknown = missing.iter().filter(|lease| !self.granted.contains_key(lease)).count();

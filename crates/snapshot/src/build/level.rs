@@ -1,7 +1,7 @@
 //! A tree that grows from its leaves up, while its entries come in order.
 //!
-//! Of each level only the page that is being filled is in memory. Every page gets two elements at least, the last of a
-//! level too: bbolt ends the whole process when it removes from a branch with a single child (`node.rebalance`).
+//! Only the page being filled at each level is in memory. Every page gets at least two elements, even the last page of
+//! a level, because bbolt ends the whole process when it removes from a branch with a single child (`node.rebalance`).
 
 use std::io;
 
@@ -10,7 +10,7 @@ use crate::layout::{ELEMENT, Element, HEADER, Kind, head};
 
 /// Pages are filled up to this share, as etcd does with its own.
 const FILL_PERCENT: usize = 90;
-/// The fewest elements of a page. As many always stay for the next one.
+/// The minimum number of elements in a page. The same number is always held back for the next page.
 const MIN: usize = 2;
 
 /// The leaves of a tree, or the branches of one height.
@@ -80,7 +80,7 @@ impl Level {
         above.finish(pages)
     }
 
-    /// Writes what is left, and returns the value of the bucket: a small one is within it, as with bbolt.
+    /// Writes the remaining elements and returns the bucket's value. A small bucket is stored inline, as in bbolt.
     pub(super) fn finish_bucket(self, pages: &mut Pages) -> io::Result<Vec<u8>> {
         if self.above.is_none() && self.size() * 4 <= pages.size() {
             let head = head(0, Kind::Leaf, 0, &self.elements).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Copies a snapshot's rows up to a revision, and lets those of the change log follow.
+//! Copies a snapshot's rows up to a revision, then appends the change log's rows.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ const AUTH: &[u8] = b"auth";
 const KEY: &[u8] = b"key";
 const LEASE: &[u8] = b"lease";
 const META: &[u8] = b"meta";
-/// In `meta`: up to which revision etcd has compacted, and is about to.
+/// The keys in `meta` for the revisions of etcd's finished and scheduled compactions.
 const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
 
 pub(super) struct Merge<I> {
@@ -36,12 +36,12 @@ pub(super) struct Merge<I> {
     last: Revision,
     has_left_out: bool,
     bucket: Vec<u8>,
-    /// Rows of the bucket that are not the snapshot's, or replace them.
+    /// Rows to add to the current bucket. They replace snapshot rows with the same key.
     own: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
 impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
-    /// Reads the log once, for what it does to each key.
+    /// Reads the log once to find each key's last change and each lease's TTL.
     pub(super) fn begin<S: ReadAt>(
         snapshot: &Database<S>,
         log: impl Fn() -> I,
@@ -97,7 +97,7 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
         }
     }
 
-    /// Passes over changes of the log before this one. The snapshot lacks them only if they were compacted.
+    /// Skips the log's changes before `until`. The snapshot may lack them only if they were compacted.
     fn skip_compacted(&mut self, until: Revision) -> Result<()> {
         while let Some(change) = self.log.peek()?.filter(|change| change.at() < until) {
             if change.revision > self.compacted {
@@ -108,13 +108,13 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
         Ok(())
     }
 
-    /// Writes a row, unless it is superseded. Whether it follows on the one before of the same key.
+    /// Writes a row, unless it is superseded. Returns whether the row is consistent with the key's previous row.
     fn put(&mut self, at: Revision, deletes: bool, key: &[u8], value: &[u8]) -> Result<bool> {
         let row = KeyValue::of(at.main, value).ok_or(Error::Unreadable(at.main))?;
         let id = self.keys.id(row.key);
         let follows = self.keys.pass(id, &row, deletes);
         self.leases.attach(id, row.lease);
-        // The rows of the target stay: etcd and etcdutl count on from the last row.
+        // The target revision's rows stay, because etcd and etcdutl take the current revision from the last row.
         if at.main < self.target
             && !self.options.keep_revisions
             && self.keys.is_needless(id, at, deletes)
@@ -126,7 +126,7 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
         Ok(follows)
     }
 
-    /// Lets the log follow on the snapshot's last row.
+    /// Appends the log's rows after the snapshot's last row.
     fn put_log(&mut self) -> Result<()> {
         // If the last revisions were deletions, a compaction has removed them.
         let mut last = self.last.main.max(self.compacted).max(1);
@@ -203,7 +203,7 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Visit for Merge<I> {
     }
 }
 
-/// What must be known before the first row: the bucket `key` comes before those that say it.
+/// Values needed before the bucket `key` is copied. The file stores them in later buckets.
 #[derive(Default)]
 struct Known {
     is_lease: bool,

@@ -1,28 +1,28 @@
-//! What can be had through a log, and the backups that it begins with there.
+//! The revision ranges that a log can restore, and the backups that each range starts from.
 
 use jiff::Timestamp;
 
 use super::Base;
 use crate::log::{list::Run, name::PieceName, path::reach};
 
-/// Revisions without a gap, each of which can be had through the log.
+/// A range of revisions without a gap. The log can restore each of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stretch {
-    /// The first revision: that of a backup.
+    /// The first revision, which is a backup's revision.
     pub first: u64,
-    /// The last.
+    /// The last revision.
     pub last: u64,
     /// When the first backup was begun.
     pub from: Timestamp,
     /// The time of the last mark.
     pub to: Timestamp,
-    /// The backups without which not all of it could be had. Besides those that must stay, some are among them so that the
-    /// log can begin later one day.
+    /// The backups needed to restore the whole range. Also includes some backups that stay so that older pieces can be
+    /// deleted later.
     pub begins: Vec<Base>,
     newest: Base,
 }
 
-/// Uses only what is stored, so the time for which the log is kept need not be known.
+/// Uses only the stored objects, so the caller need not know the retention time.
 pub(super) fn find(runs: &[Run], bases: &[Base]) -> Vec<Stretch> {
     let mut going: Vec<_> =
         bases.iter().filter(|base| base.is_sound && goes_on(runs, base)).collect();
@@ -37,7 +37,7 @@ pub(super) fn find(runs: &[Run], bases: &[Base]) -> Vec<Stretch> {
             continue;
         };
         if next.last > before.last || before.newest.is_closed_by(base) {
-            // The log before it does not lead there.
+            // The earlier backups and the log cannot restore the revisions after this backup.
             before.begins.push(*base);
         } else if before.begins.last().is_some_and(|from| from.is_far(base, time))
             && before.begins.last() != Some(&before.newest)
@@ -50,11 +50,11 @@ pub(super) fn find(runs: &[Run], bases: &[Base]) -> Vec<Stretch> {
     all
 }
 
-/// Whether the log has anything after the backup, be it only the time.
+/// Whether the log has anything after the backup, even if only a later mark.
 fn goes_on(runs: &[Run], base: &Base) -> bool {
     let after = base.revision.saturating_add(1);
     let mut names = runs.iter().flat_map(|run| &run.pieces).map(|listed| listed.name);
-    // The start of a backup may be some seconds late: each has a second of its own.
+    // A backup's start may be a few seconds late, because no two backups share a second.
     let is_later = |it: &PieceName| it.last > base.revision || it.time > base.start;
     names.any(|it| it.first <= after && it.last >= base.revision && is_later(&it))
 }
@@ -63,14 +63,14 @@ impl Stretch {
     fn of(runs: &[Run], base: &Base) -> Self {
         let (last, _) = reach(runs, base.revision);
         let names = runs.iter().flat_map(|run| &run.pieces).map(|listed| listed.name);
-        // Pieces without changes, too.
+        // Includes pieces without changes.
         let to = names.filter(|it| it.last == last).map(|it| it.time).max();
         let (first, from) = (base.revision, base.start);
         let to = to.unwrap_or(from).max(from);
         Self { first, last, from, to, begins: vec![*base], newest: *base }
     }
 
-    /// Whether nothing is missing between: what etcd had not compacted, the backup has.
+    /// Whether the backup's uncompacted history covers the gap.
     fn leads_to(&self, base: &Base) -> bool {
         self.first <= base.revision && base.compacted <= self.last.saturating_add(1)
     }
