@@ -1,8 +1,7 @@
 //! Removes abandoned backups: unfinished uploads, and folders without a manifest.
 //!
-//! A backup that is being written, perhaps by another sidecar, looks the same. So only what is older than [`AGE`]
-//! is removed, by two clocks: that of the store, which dates each object, and that of the writer, which has named
-//! the folder.
+//! A backup that is still being written, perhaps by another sidecar, looks the same. So a backup is removed only if it
+//! is older than [`AGE`] by two clocks: the store's, which dates each object, and the writer's, which named the folder.
 //!
 //! The clock of the program that removes them may be a day ahead. So before anything is deleted, the ages are
 //! checked again with the present time of the store. In a folder the object `attempt.json` is deleted first:
@@ -51,7 +50,7 @@ impl Abandoned {
         self.uploads.len().saturating_add(self.folders.iter().map(|one| one.keys.len()).sum())
     }
 
-    /// Whether there are none.
+    /// Whether nothing is abandoned.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -89,15 +88,15 @@ pub async fn find(store: &dyn Store, folder: &Key, now: Timestamp) -> Result<Aba
     Ok(found)
 }
 
-/// Removes what [`find`] has found, if it is old by the clock of the store, too. Gives the number of removed
-/// uploads and objects. Continues after an error and returns the first one. Skips locked objects.
+/// Removes the results of [`find`] that are also old by the store's clock. Returns the number of removed uploads and
+/// objects. Continues after an error and returns the first one. Skips locked objects.
 pub async fn remove(store: &dyn Store, found: &Abandoned) -> Result<usize> {
     let Some(folder) = found.any_folder() else { return Ok(0) };
     let now = clock::now(store, &folder, found.searched).await?;
     remove_as_of(store, found, now).await
 }
 
-/// The same with the present time of the store as an argument.
+/// Like [`remove`], with the store's current time as an argument.
 pub async fn remove_as_of(store: &dyn Store, found: &Abandoned, now: Timestamp) -> Result<usize> {
     let mut removal = Removal::default();
     for upload in found.uploads.iter().filter(|upload| is_abandoned(upload, now)) {
@@ -151,7 +150,7 @@ fn is_abandoned(upload: &Unfinished, now: Timestamp) -> bool {
     begun && is_old(upload.modified, now)
 }
 
-/// `None` for an object that a person or a later version has written: it is not deleted.
+/// `None` for an object that a person or a later version wrote. Such objects are not deleted.
 fn known_key((kind, entry): (Kind, Entry)) -> Option<Key> {
     (kind != Kind::Unknown).then_some(entry.key)
 }

@@ -26,7 +26,7 @@ use crate::{
 
 /// How many seconds are tried to find a free folder.
 const TRIES: i64 = 60;
-/// The object that reserves a folder has some bytes.
+/// The object that reserves a folder has only a few bytes.
 const MAX_ATTEMPT_SIZE: u64 = 1 << 10;
 
 /// A folder that is reserved for one writer.

@@ -29,7 +29,7 @@ pub use choice::{Newest, at_revision, at_time, by_id, newest, newest_whole};
 const CONCURRENT_READS: usize = 32;
 /// The content of `wanted-<UTC>.json`: only the name matters.
 pub(crate) const WANTED: &[u8] = b"{}\n";
-/// A manifest has some kilobytes and the spec, which Kubernetes limits to 1.5 MB.
+/// A manifest has a few kilobytes plus the spec, which Kubernetes limits to 1.5 MB.
 const MAX_MANIFEST_SIZE: u64 = 8 << 20;
 
 /// A backup whose manifest is in the store, as the list shows it.
@@ -45,11 +45,11 @@ pub struct Listed {
     pub stored_size: Option<u64>,
     /// When a verification last found it good.
     pub verified: Option<Timestamp>,
-    /// When the last verification found it damaged, if it did.
+    /// When the last verification found the backup damaged. `None` if it found no damage.
     pub damaged: Option<Timestamp>,
     /// When a client last began to read it, for instance to restore it, by the clock of the store.
     pub wanted: Option<Timestamp>,
-    /// Whether retention keeps it for good, see [`crate::keep`].
+    /// Whether retention keeps the backup indefinitely, see [`crate::keep`].
     pub is_kept: bool,
     /// All objects in its folder except manifests.
     pub(crate) others: Vec<Key>,
@@ -63,8 +63,8 @@ impl Listed {
         self.wanted.is_some_and(|time| now.duration_since(time) < PIN)
     }
 
-    /// Why the backup counts as damaged, as far as the list shows it. A restore uses such a backup only if its ID
-    /// is given, and retention does not count it as a good one. `said` is the size of the data in the manifest.
+    /// Why the backup counts as damaged, judging by the listing. A restore uses such a backup only if its ID is given,
+    /// and retention does not count it as a good one. `said` is the data size from the manifest.
     pub fn flaw(&self, said: Option<u64>) -> Option<String> {
         match (self.stored_size, said, self.damaged) {
             (None, ..) => Some("its data is not in the store; delete it".to_owned()),
@@ -163,7 +163,7 @@ impl Folder {
         self.entries.iter().any(|(kind, _)| matches!(kind, Kind::Manifest(_)))
     }
 
-    /// The backup, if it is committed. Gives two if a person has copied a backup into the folder.
+    /// The backup, if it is committed. Returns two if a person has copied a backup into the folder.
     fn list(&self, archive: &ArchivePath, start: Timestamp) -> Vec<Listed> {
         let others = || self.entries.iter().filter(|(kind, _)| !matches!(kind, Kind::Manifest(_)));
         // Sorted by the clock of the store first: the clock of a verification may have been ahead.

@@ -27,7 +27,7 @@ pub enum Incompatible {
     Data {
         /// The version of the data.
         data: Minor,
-        /// The etcd that was to start on them.
+        /// The requested etcd version.
         wanted: String,
     },
 }
@@ -81,8 +81,8 @@ pub fn check(wanted: &str, source: &Source) -> Result<(), Incompatible> {
     Err(Incompatible::Data { data, wanted: wanted.to_owned() })
 }
 
-/// The cluster version of a new etcd, until its leader has asked all members for theirs, which takes some seconds
-/// (`MinClusterVersion` in etcd's `api/version`). It says nothing of the data.
+/// The cluster version of a new etcd for the first seconds, until the leader has asked all members for their versions
+/// (`MinClusterVersion` in etcd's `api/version`). This placeholder is not the version of the data.
 const UNDECIDED: &str = "3.0.0";
 
 fn version_of_data(source: &Source) -> &str {

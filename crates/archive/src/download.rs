@@ -5,10 +5,9 @@
 //!          (a task)                 (one thread, off the async ones; gunzip on more)
 //! ```
 //!
-//! [`Download::next`] gives the raw bytes before all are checked. They must not be used before it has given
-//! [`None`]: then the sizes and the digests of the stored and the raw bytes are those of the manifest. With
-//! [`Download::unproven`] the caller checks the digest of the raw bytes. Both channels are bounded, so a slow
-//! caller slows down the reading.
+//! [`Download::next`] returns raw bytes before all are checked. The bytes must not be used until it has returned
+//! [`None`]: then the sizes and digests of the stored and the raw bytes match the manifest. With [`Download::unproven`]
+//! the caller checks the digest of the raw bytes. Both channels are bounded, so a slow caller slows down the reading.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -66,8 +65,8 @@ impl Download {
         Self::begin(origin, manifest, true)
     }
 
-    /// The same for callers that compute the SHA-256 of the raw bytes themselves, as `snapshot::Checker` does, and
-    /// check it with [`prove`]. Computing it twice would take half a second for each GB.
+    /// Like [`Self::of`], for callers that compute the SHA-256 of the raw bytes themselves, as `snapshot::Checker`
+    /// does, and check it with [`prove`]. Computing the digest twice would take half a second for each GB.
     pub fn unproven(origin: Arc<dyn Origin>, manifest: &Manifest) -> Result<Self> {
         Self::begin(origin, manifest, false)
     }

@@ -71,7 +71,7 @@ pub enum Error {
     UnknownFormat {
         /// The object or backup.
         what: String,
-        /// The number found.
+        /// The format number in the object.
         format: u64,
     },
     /// An argument cannot be used. The text says what to write instead.
@@ -80,7 +80,7 @@ pub enum Error {
     /// The store does not support the call.
     #[error("the store does not support {0}")]
     Unsupported(String),
-    /// A local file cannot be used, into which something of the store is downloaded.
+    /// A local file that receives a download cannot be used.
     #[error("{path}: {detail}")]
     Disk {
         /// The file.
@@ -129,7 +129,7 @@ impl Error {
         matches!(self, Self::Unavailable(_) | Self::Timeout(_))
     }
 
-    /// [`Error::Damaged`] in fewer words.
+    /// Shorthand for [`Error::Damaged`].
     #[expect(clippy::needless_pass_by_value, reason = "as map_err and format! give them")]
     pub fn damaged(what: impl ToString, problem: impl ToString) -> Self {
         Self::Damaged { what: what.to_string(), problem: problem.to_string() }

@@ -1,9 +1,10 @@
-//! Keeps a backup for good: retention does not delete it before a person ends that.
+//! Keeps a backup indefinitely: retention does not delete the backup until a person releases it.
 //!
-//! The note `wanted-99990101T000000Z.json` records it, like those that readers leave.
+//! The marker object `wanted-99990101T000000Z.json` records this. Readers leave markers of the same kind.
 //!
-//! Earlier releases know neither that time nor change logs, but keep a backup for a day after its newest note. So what they
-//! must not delete gets a note of the year 9998, which is replaced every hour and means nothing to this release.
+//! Earlier releases know neither that special time nor change logs, but keep a backup for a day after its newest
+//! marker. So a backup that they must not delete gets a marker dated in the year 9998. That marker is replaced every
+//! hour, and does not affect this release's retention.
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -17,22 +18,22 @@ use crate::{
     store::Store,
 };
 
-/// Keeps the backup for good. Fails if there is no such backup.
+/// Keeps the backup indefinitely. Fails if there is no such backup.
 pub async fn begin(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Result<()> {
     let manifest = archive.manifest(id)?;
     store.head(&manifest).await?;
     let note = archive.wanted(id, FOR_GOOD)?;
     store.put_if_absent(&note, Bytes::from_static(WANTED), None).await?;
-    // Retention may have deleted the backup in between. A note without a manifest is removed after a day.
+    // Retention may have deleted the backup meanwhile. A marker without a manifest is removed after a day.
     store.head(&manifest).await.map(drop)
 }
 
-/// Leaves the backup to retention again.
+/// Lets retention delete the backup again.
 pub async fn end(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Result<()> {
     store.delete(&archive.wanted(id, FOR_GOOD)?).await
 }
 
-/// Renews the note that keeps earlier releases from deleting the backup, or removes it.
+/// Renews the marker that keeps earlier releases from deleting the backup, or removes the marker.
 pub async fn hold(store: &dyn Store, one: &Listed, is_held: bool, now: Timestamp) -> Result<()> {
     let new = note(&one.archive, one.id, now)?;
     if is_held && !one.others.contains(&new) {

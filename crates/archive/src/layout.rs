@@ -1,4 +1,4 @@
-//! The keys of the objects of a backup, and what they say.
+//! The keys of a backup's objects, and the facts encoded in them.
 //!
 //! `v1/<namespace>/<cluster>/<uid>/snapshots/<UTC start>/<object>`. The version, the namespace and the UID are in
 //! the path. So clusters never share a folder, and a cluster that is created again with the same name does not
@@ -35,9 +35,9 @@ const SNAPSHOTS: &str = "snapshots";
 pub const DATA: &str = "data.db.gz";
 /// Users may write this instead of an ID: the newest backup that is not known to be damaged.
 pub const LATEST: &str = "latest";
-/// The time in the name of the note that keeps a backup for good, see [`crate::keep`].
+/// The time in the name of the marker that keeps a backup indefinitely, see [`crate::keep`].
 pub(crate) const FOR_GOOD: Timestamp = Timestamp::constant(253_370_764_800, 0);
-/// Times from here to [`FOR_GOOD`] name the notes for earlier releases: the year 9998.
+/// Times from here to [`FOR_GOOD`], the year 9998, name the markers for earlier releases.
 pub(crate) const HELD: Timestamp = Timestamp::constant(253_339_228_800, 0);
 /// The object that reserves a folder for one writer.
 pub const ATTEMPT: &str = "attempt.json";
@@ -227,7 +227,7 @@ pub(crate) enum Kind {
     Verified(Timestamp),
     Damaged(Timestamp),
     Wanted(Timestamp),
-    /// Earlier releases take it for [`Self::Wanted`], see [`crate::keep`].
+    /// Earlier releases treat this marker as [`Self::Wanted`], see [`crate::keep`].
     Held,
     Removing(Timestamp),
     /// Written by a later version, or by hand.

@@ -88,8 +88,8 @@ impl Location {
         })
     }
 
-    /// The same, but fails if the credentials of a bucket cannot be used. For a program that opens the store again
-    /// until that succeeds: the credentials may be corrected meanwhile.
+    /// Like [`Self::open`], but fails if the credentials of a bucket cannot be used. Meant for a program that retries
+    /// until the store opens, because the credentials may be corrected meanwhile.
     pub async fn open_usable(&self, timeouts: Timeouts) -> Result<Arc<dyn Store>> {
         match self {
             Self::S3 { settings, .. } => {

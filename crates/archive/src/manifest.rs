@@ -39,7 +39,7 @@ pub struct Manifest {
     pub revision: u64,
     /// The oldest revision that can still be read from it.
     pub compact_revision: u64,
-    /// The last entry of etcd's log that the snapshot contains.
+    /// The index of the last Raft entry that the snapshot contains.
     pub raft_applied_index: u64,
     /// When the snapshot was begun.
     pub started: Timestamp,
@@ -55,7 +55,7 @@ pub struct Manifest {
     pub members: Vec<Member>,
     /// Why the backup was taken.
     pub reason: Reason,
-    /// The ID of the order. If the order is repeated, its backup is found by this ID.
+    /// The ID of the backup request. A repeated request finds its backup by this ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
     /// The hash of all keys at the last revision (`HashKV` of etcd). Only present if it is needed to recognize the
@@ -88,7 +88,7 @@ pub struct Cluster {
     pub name: String,
     /// The UID of the Cluster object, or what replaces it outside Kubernetes.
     pub uid: String,
-    /// The ID that etcd has for the cluster. A restored cluster has another one.
+    /// The etcd cluster ID. A restored cluster has a different one.
     pub etcd_cluster_id: EtcdId,
     /// Fields of later versions.
     #[serde(flatten)]
@@ -103,7 +103,7 @@ pub struct Source {
     pub member: String,
     /// Its ID.
     pub member_id: EtcdId,
-    /// Its etcd's version.
+    /// The member's etcd version.
     pub etcd_version: String,
     /// The cluster version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -119,7 +119,7 @@ pub struct Source {
 /// The bytes that `etcdctl snapshot save` would have written.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Raw {
-    /// Their number.
+    /// The size in bytes.
     pub size: u64,
     /// Their SHA-256.
     pub sha256: Digest,

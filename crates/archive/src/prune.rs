@@ -33,16 +33,16 @@ const CONCURRENT_CHECKS: usize = 16;
 /// The result of deleting many backups.
 #[derive(Debug, Default)]
 pub struct Pruned {
-    /// Deleted completely, or locked objects are left that no list shows.
+    /// Backups that were deleted. Locked objects may remain, but no listing shows the backup.
     pub deleted: Vec<BackupId>,
-    /// Complete, because the store locks them or a client reads them.
+    /// Backups that stay complete, because the store locks them or a client is reading them.
     pub later: Vec<BackupId>,
     /// Not deleted, or not completely. The next run tries again.
     pub failed: Vec<(BackupId, Error)>,
 }
 
-/// The pinned backups, see [`retention::pinned`], by the clock of the store: the local clock may be a day ahead.
-/// Writes an object into the store to read its clock, and renews the notes of backups that are kept for good.
+/// The pinned backups, see [`retention::pinned`]. Uses the store's clock, because the local clock may be a day ahead.
+/// Writes an object into the store to read that clock, and renews the markers of backups that are kept indefinitely.
 pub async fn pinned(
     store: &dyn Store,
     backups: &[Listed],
@@ -57,8 +57,8 @@ pub async fn pinned(
     Ok(retention::pinned(backups, now))
 }
 
-/// Deletes one backup durably. After [`Error::Locked`] it is complete; after another error it is either complete or
-/// in no list. [`Error::NotFound`]: there is no such backup.
+/// Deletes one backup durably. After [`Error::Locked`] the backup is still complete. After another error the backup is
+/// either complete or no longer listed. Returns [`Error::NotFound`] if there is no such backup.
 pub async fn delete(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Result<()> {
     let there = find(store, archive, id).await?;
     let there = there.ok_or_else(|| Error::NotFound(format!("the backup {id}")))?;

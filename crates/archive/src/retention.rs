@@ -31,9 +31,10 @@ pub const DEFAULT_MAX_BACKUPS: u32 = 5;
 /// How many backups are kept. An absent rule keeps none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// So many of the newest; 0 means all. Absent: [`DEFAULT_MAX_BACKUPS`] if all others are absent too.
+    /// The number of newest backups to keep; 0 means all. Absent: [`DEFAULT_MAX_BACKUPS`] if all other rules are absent
+    /// too.
     pub max_backups: Option<u32>,
-    /// So many of the newest.
+    /// The number of newest backups to keep.
     pub keep_last: Option<u32>,
     /// The newest of each hour, for the last this many hours that have one.
     pub keep_hourly: Option<u32>,
@@ -50,14 +51,14 @@ pub struct Policy {
 pub struct Candidate {
     /// Its ID.
     pub id: BackupId,
-    /// Whether it is known to be damaged, see [`Listed::flaw`]. Then it does not push out a good one.
+    /// Whether the backup is known to be damaged, see [`Listed::flaw`]. A damaged backup does not displace a good one.
     pub is_damaged: bool,
     /// The end of the lock in its manifest. Other locks are noticed when the deletion fails.
     pub locked_until: Option<Timestamp>,
 }
 
 impl Candidate {
-    /// From the list and the manifest.
+    /// Builds a candidate from the listing and the manifest.
     pub fn of(listed: &Listed, committed: &Result<Committed>) -> Self {
         let manifest = committed.as_ref().ok().map(|committed| &committed.manifest);
         let flaw = listed.flaw(manifest.map(|manifest| manifest.stored.size));
@@ -69,8 +70,8 @@ impl Candidate {
     }
 }
 
-/// The pinned backups: those that a client has read within [`PIN`] or that are kept for good. `now` is the present time
-/// of the store.
+/// The pinned backups: those that a client has read within [`PIN`] or that are kept indefinitely. `now` is the store's
+/// current time.
 pub fn pinned(backups: &[Listed], now: Timestamp) -> BTreeSet<BackupId> {
     let pinned = backups.iter().filter(|one| one.is_kept || one.is_read(now));
     pinned.map(|one| one.id).collect()
@@ -128,7 +129,7 @@ pub fn judge_together<A: Copy + Ord>(
     backups.iter().map(verdict).collect()
 }
 
-/// Keeps these backups, too: a change log begins with them.
+/// Also keeps these backups, because a change log starts from them.
 pub fn keep_for_log<A: Copy + Ord>(
     verdicts: &mut [(A, Verdict)],
     begins: &BTreeSet<(A, BackupId)>,
@@ -179,8 +180,8 @@ fn kept<A: Copy + Ord>(
     kept
 }
 
-/// The newest backups of each archive, by time and by revision: the clock may have gone back, and after a restore the
-/// revisions may have.
+/// The newest backups of each archive, by time and by revision. The clock may have gone back, and revisions may go back
+/// after a restore.
 fn newest_of_each<A: Copy + Ord>(
     newest_first: &[(A, Candidate)],
 ) -> impl Iterator<Item = &(A, Candidate)> {

@@ -85,7 +85,7 @@ impl Span {
         Self { start, end: None }
     }
 
-    /// From `start` up to and without `end`, which must be greater.
+    /// From `start` up to but excluding `end`, which must be greater.
     pub fn between(start: u64, end: u64) -> Self {
         Self { start, end: Some(end) }
     }

@@ -128,7 +128,8 @@ impl Checker {
         Error::Size { expected: database.saturating_add(digest), found: self.size }
     }
 
-    /// Both meta pages of a stream are of one transaction: etcd writes the second with a number less.
+    /// Both meta pages of a stream describe the same state. etcd writes the second with a transaction ID that is one
+    /// lower.
     fn newest(&self) -> Result<Meta> {
         let [first, second] = self.metas.as_slice() else {
             return Err(Error::TooShort { size: self.size });
@@ -141,7 +142,7 @@ impl Checker {
         }
     }
 
-    /// The SHA-256 that belongs behind the pages that were pushed so far.
+    /// The SHA-256 that must follow the pages pushed so far.
     pub(crate) fn digest(&self) -> [u8; DIGEST] {
         self.hasher.clone().finalize().into()
     }

@@ -19,7 +19,7 @@ use crc32c::Crc32c;
 use walk::Walk;
 pub(crate) use walk::{Reason, Visit};
 
-/// What `etcdutl snapshot status` prints.
+/// The values that `etcdutl snapshot status` prints.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Status {
     /// CRC-32C of all buckets, keys and values.
@@ -32,7 +32,7 @@ pub struct Status {
     pub live_keys: u64,
     /// The size of the database without the trailing digest: `totalSize`.
     pub size: u64,
-    /// The storage version: `version` of etcdutl 3.6 and later, which print an empty text without.
+    /// The storage version: `version` of etcdutl 3.6 and later, which print an empty string if there is none.
     pub version: Option<String>,
 }
 
@@ -47,7 +47,7 @@ pub struct Record {
     pub create_revision: u64,
     /// The revision of this record.
     pub mod_revision: u64,
-    /// Which of that revision's changes this is.
+    /// The index of this change within its revision.
     pub sub_revision: u64,
     /// The number of changes since the key was created; 0 for a deletion.
     pub version: u64,
@@ -161,7 +161,7 @@ fn newest_meta(source: &impl ReadAt, size: u64) -> Result<Meta> {
     let second = places.into_iter().filter_map(|offset| {
         read(offset, 1).ok()?.ok().filter(|meta| u64::from(meta.page_size) == offset)
     });
-    // Of equal transactions `max_by_key` takes the last, here the first page, as bbolt does (db.go, `DB.meta`).
+    // For equal transaction IDs, `max_by_key` takes the last item: the first page, as bbolt does (db.go, `DB.meta`).
     let newest = second.chain(first).max_by_key(|meta| meta.transaction);
     newest.ok_or(Error::Meta { page: 0, flaw: first.err().unwrap_or(MetaFlaw::Magic) })
 }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use crate::{Contents, Error, Member, Result, revision::Revision};
 
-/// The buckets whose entries are needed; of the others only the number of entries is.
+/// The buckets whose entries are needed. For other buckets, only the number of entries is needed.
 pub(crate) const WANTED: [&str; 4] = ["auth", "cluster", "members", "meta"];
 /// The keys that are needed, except in `members`, whose keys are IDs.
 pub(crate) const NAMES: [&str; 7] = [

@@ -5,8 +5,9 @@
 //!             | freelist u64 | number of pages u64 | transaction u64 | FNV-1a of these 56 bytes u64
 //! ```
 //!
-//! Every transaction overwrites the older one. In a stream both come first and differ by one transaction
-//! only: etcd writes them for it (`Tx.WriteTo`). Source: bbolt's `internal/common/meta.go`.
+//! Every transaction overwrites the older meta page. In a snapshot stream both come first and differ only by one in the
+//! transaction ID, because etcd generates them for the stream (`Tx.WriteTo`). Source: bbolt's
+//! `internal/common/meta.go`.
 
 use crate::{
     MetaFlaw,
@@ -71,8 +72,8 @@ impl Meta {
         Some(Self { page_size, root, freelist, pages, transaction: u64_at(bytes, 48)? })
     }
 
-    /// The beginning of page `id`, which has only zeros behind it. The free pages are not listed: bbolt finds them when it
-    /// opens the file.
+    /// The first bytes of meta page `id`; the rest of the page is zeros. The free pages are not listed, because bbolt
+    /// finds them when it opens the file.
     pub(crate) fn to_bytes(self, id: u64) -> Vec<u8> {
         let mut bytes: Vec<u8> = [MAGIC, VERSION, self.page_size, 0].map(u32::to_le_bytes).concat();
         let (root, pages) = (u64::from(self.root), u64::from(self.pages));

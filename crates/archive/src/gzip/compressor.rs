@@ -16,7 +16,7 @@ use crate::error::Result;
 /// The raw bytes of one member. Members are compressed independently of each other; with 1 MiB that costs less than one
 /// percent of the size.
 pub const BLOCK: usize = 1 << 20;
-/// One etcd does not send fast enough for more, and each needs about 3 MiB of memory.
+/// One etcd does not send fast enough to keep more blocks busy. Each block needs about 3 MiB of memory.
 const MAX_IN_FLIGHT: usize = 4;
 
 /// Compresses on its own threads, which have a low priority.
@@ -38,7 +38,7 @@ impl Default for Compressor {
 }
 
 impl Compressor {
-    /// With at most this many concurrent blocks.
+    /// A compressor with at most this many concurrent blocks.
     pub fn new(parallel: usize) -> Self {
         Self {
             workers: Workers::new(Levels::default()),
@@ -48,7 +48,8 @@ impl Compressor {
         }
     }
 
-    /// For a few blocks, of which a sample with the slower level would be most of the work. One block at a time.
+    /// A compressor for small inputs, where sampling the slower level would be most of the work. Compresses one block
+    /// at a time.
     pub fn quick() -> Self {
         Self { workers: Workers::new(Levels::quick()), ..Self::new(1) }
     }

@@ -10,7 +10,7 @@ use tokio::{sync::oneshot, task::spawn_blocking};
 
 use super::header::{HEADER, TRAILER, trailer};
 
-/// Each needs the memory for a member and its raw bytes, a little more than 1 MiB.
+/// Each member in flight needs memory for itself and its raw bytes, a little more than 1 MiB.
 const MAX_IN_FLIGHT: usize = 4;
 /// The highest number of raw bytes in one member. Our members have a quarter of it, but a header may contain any
 /// number.

@@ -33,7 +33,7 @@ use crate::error::{Error, Result};
 const QUICK: i32 = 1;
 /// For most data two percent smaller than `gzip -6`, with about the speed of zlib-rs.
 const SMALL: i32 = 6;
-/// One of so many blocks is compressed twice, which costs a few percent of the time.
+/// One block in this many is compressed twice, which costs a few percent of the time.
 const SAMPLE_INTERVAL: u64 = 64;
 /// The result of the faster level may be a sixth larger. Processor time beside an etcd is more expensive than space
 /// in a store, and no block of Kubernetes objects needed more in the measurements.

@@ -55,7 +55,7 @@ impl Workers {
 }
 
 fn work(waiting: &Mutex<mpsc::Receiver<Job>>, mut packer: Packer) {
-    // Errors are ignored. A nice value that is already higher stays: root could lower it.
+    // Errors are ignored. A higher nice value is kept, because as root this call could otherwise lower it.
     let nice = getpriority_process(None).map_or(NICE, |now| now.max(NICE));
     let _as_it_is = setpriority_process(None, nice);
     loop {

@@ -91,7 +91,7 @@ fn cleaned<B, K: FromStr>(mut builder: B, prefix: &str, set: fn(B, K, String) ->
         let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
         let key = Some(name.to_ascii_lowercase()).filter(|_| name.starts_with(prefix));
         let Some(key) = key.and_then(|key| key.parse().ok()) else { continue };
-        // A key in JSON may have lines.
+        // A JSON key may span several lines.
         if !value.trim_start().starts_with('{') {
             let value = credentials::line(&name, &value);
             let value = value.map_err(|error| Error::NoCredentials(error.to_string()))?;

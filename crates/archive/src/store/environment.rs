@@ -23,7 +23,7 @@ pub(super) fn word(name: &str) -> Result<Option<String>, Unusable> {
     read(name, credentials::word)
 }
 
-/// The same for values that may contain spaces, such as a secret or a path.
+/// Like [`word`], for values that may contain spaces, such as a secret or a path.
 pub(super) fn line(name: &str) -> Result<Option<String>, Unusable> {
     read(name, credentials::line)
 }
@@ -107,8 +107,8 @@ impl Profile {
     }
 }
 
-/// Reads the file that a variable names, or the file with this name in `~/.aws`. That folder may be closed, as
-/// that of root is for the user of a container.
+/// Reads the file that a variable names, or the file with this name in `~/.aws`. That folder may be unreadable, as
+/// root's folder is for a container's user.
 fn open(variable: &str, name: &str) -> Result<AwsFile, Unusable> {
     let named = line(variable)?;
     let file = at_home(named.as_deref().unwrap_or(&format!("~/.aws/{name}")));

@@ -144,7 +144,7 @@ impl Store for Files {
         }
         let upload = ObjectUpload::begin(&self.objects, key).await?;
         let left = disk::left_by(&self.root.join(upload.staged()));
-        // Before it has any content.
+        // Restrict the file's permissions before it has any content.
         if let Some(first) = left.first() {
             self.restrict(first.clone()).await;
         }

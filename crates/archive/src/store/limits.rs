@@ -68,7 +68,7 @@ pub(super) async fn retry_throttled<T, F: Future<Output = Result<T>>>(
 const PAUSES: [Duration; 3] =
     [Duration::from_secs(1), Duration::from_secs(3), Duration::from_secs(9)];
 
-/// Retries a small call after an error that may pass, so that the work of a whole backup is not lost.
+/// Retries a small call after a transient error, so that the work of a whole backup is not lost.
 pub(crate) async fn retry<T, F: Future<Output = Result<T>>>(call: impl Fn() -> F) -> Result<T> {
     for pause in PAUSES {
         match call().await {

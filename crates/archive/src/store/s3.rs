@@ -60,7 +60,7 @@ use endpoint::Endpoint;
 use error::{Call, Failed};
 use features::Features;
 
-/// How long the put of another writer may take that has checked for the object before this writer's put.
+/// The time allowed for the put of another writer that checked for the object before this writer's put.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 /// The server-side encryption of the objects.
@@ -72,7 +72,7 @@ pub enum Encryption {
     Kms(Option<String>),
 }
 
-/// Who may delete a locked object.
+/// The object lock mode, which decides who may delete a locked object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lock {
     /// Users with the permission `s3:BypassGovernanceRetention`.

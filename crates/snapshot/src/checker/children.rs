@@ -25,7 +25,7 @@ pub(super) struct Child {
     pub(super) key: Revision,
 }
 
-/// The first of each family, by its first key.
+/// The first branch of each family, by its first key.
 #[derive(Debug, Default)]
 pub(super) struct Families(HashMap<Revision, Place>);
 

@@ -114,7 +114,7 @@ impl Content {
     }
 }
 
-/// Whether the entry is of the bucket `members`. Of `members_removed` only the number of entries is needed.
+/// Whether the entry belongs to the bucket `members`. For `members_removed`, only the number of entries is needed.
 fn is_member(key: &[u8], value: &[u8]) -> bool {
     key.len() <= 16 && key.iter().all(u8::is_ascii_hexdigit) && value.starts_with(b"{")
 }
@@ -139,7 +139,7 @@ impl Shared {
         })
     }
 
-    /// By number, for the end.
+    /// The shared parts by number, for use at the end of the stream.
     pub(super) fn into_parts(self) -> HashMap<u32, Vec<u8>> {
         self.numbers.into_iter().map(|(part, number)| (number, part)).collect()
     }

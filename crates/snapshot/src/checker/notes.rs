@@ -5,7 +5,7 @@ const CHUNK: usize = 256 << 10;
 /// Entries of a chunk of the index.
 const ENTRIES: usize = 16 << 10;
 
-/// Where a note begins. None begins at 0.
+/// The position of a note. No note begins at 0.
 pub(super) type Place = u32;
 
 /// Notes by page number.

@@ -26,7 +26,7 @@ const BITS: u32 = 12 * 8;
 /// The most bits for a leaf of any size.
 const MAX_BITS: u32 = 48 * 8;
 
-/// What is known of the records of a leaf, in their order.
+/// A summary of a leaf's records, in their order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Run {
     pub(super) records: u32,
@@ -106,7 +106,7 @@ impl Run {
         tail.records += 1;
     }
 
-    /// What this leaf adds to the number of live keys after a compaction at `finished`.
+    /// This leaf's contribution to the number of live keys after a compaction at `finished`.
     pub(super) fn live(&self, finished: u64) -> Option<i64> {
         let mut live = i64::from(self.births) - i64::from(self.deaths);
         if self.last.main <= finished {

@@ -1,4 +1,4 @@
-//! Reads of a record's value only the numbers and the end.
+//! Reads only the numbers and the end of a record's value.
 //!
 //! The key and the value within may have megabytes on other pages; the scan skips both.
 

@@ -1,7 +1,7 @@
 //! Pages with overflow, which arrive in several parts.
 //!
-//! Of a leaf of the bucket `key` only the keys and a few bytes of each value are kept. Any other page is kept
-//! completely; those are small.
+//! For a leaf of the bucket `key`, only the keys and a few bytes of each value are kept. Any other page is small and is
+//! kept completely.
 
 use super::{run::Run, scan::Scan};
 use crate::{
@@ -15,7 +15,7 @@ const MAX_PAGE_SIZE: usize = 2 << 20;
 /// The limit for all pages that are kept completely, in bytes.
 const MAX_MEMORY: usize = 3 << 20;
 const MAX_PAGES: usize = 64;
-/// Leaves up to this size are kept completely too: one that looks like a leaf of the bucket `key` may be another.
+/// Leaves up to this size are kept completely too, because a leaf of another bucket may look like one of `key`.
 const MAX_SMALL_LEAF: usize = 64 << 10;
 /// The longest key of a record, in bytes.
 const KEY: usize = 18;

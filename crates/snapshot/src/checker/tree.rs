@@ -141,7 +141,7 @@ impl<'a> Tree<'a> {
 
     /// Checks a page's first and last key against its parent.
     fn ordered(branch: Branch, first: Revision, last: Revision) -> Result<()> {
-        // Of keys that are no revisions only the first bytes are known.
+        // Only the first bytes are known for keys that are not revisions.
         let is_key = branch.of == Of::Key;
         let known = |mark: Revision| if is_key { mark } else { Revision { sub: 0, ..mark } };
         let is_from = branch.from.is_none_or(|from| known(from) <= known(first));

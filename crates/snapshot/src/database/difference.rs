@@ -33,7 +33,7 @@ impl<S: ReadAt + Sync> Database<S> {
         })
     }
 
-    /// Visits the rows that a compaction leaves. etcd removes the others by and by, so a snapshot may have some of them.
+    /// Visits the rows that a compaction keeps. etcd removes the others gradually, so a snapshot may still have some.
     fn left(&self, compacted: u64, mut visit: impl FnMut(Record)) -> Result<()> {
         let mut last = HashMap::new();
         self.records(|row| {

@@ -10,10 +10,10 @@ use crate::{
 
 /// bbolt's trees have at most a handful of levels; a cycle has no end.
 const MAX_DEPTH: usize = 64;
-/// The longest page. etcd's limit for a request is 1.5 MiB by default, and some clusters allow hundreds.
+/// The longest page. etcd limits a request to 1.5 MiB by default, and some clusters allow hundreds of MiB.
 const MAX_PAGE_SIZE: u64 = 1 << 30;
 
-/// Is called with each bucket's name and then its entries.
+/// Receives each bucket's name and then its entries.
 pub(crate) trait Visit {
     /// Why the visitor ends the walk.
     type Error: From<Error>;
@@ -173,7 +173,7 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
         if page + pages > u64::from(meta.pages) || length > MAX_PAGE_SIZE {
             return Err(self.database.flawed(page, Flaw::Overflow));
         }
-        // This comes before its bytes are read: each damaged page may have the whole file as its overflow.
+        // Mark the pages before reading them, because each damaged page may claim the whole file as its overflow.
         for page in page..page + pages {
             if !self.seen.insert(page) {
                 return Err(Error::Shared { page, parent });

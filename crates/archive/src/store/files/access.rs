@@ -46,7 +46,7 @@ impl Access {
         file.ancestors().take_while(is_below).try_for_each(|path| self.restrict_all(path))
     }
 
-    /// A folder comes after its content. So below a restricted folder everything is restricted, also after a crash.
+    /// Restricts a folder after its content, so everything below a restricted folder is restricted, even after a crash.
     fn restrict_all(self, path: &Path) -> io::Result<()> {
         let Some(there) = if_exists(fs::symlink_metadata(path))? else { return Ok(()) };
         let wanted = self.permissions(there.is_dir());

@@ -24,7 +24,7 @@ pub(super) fn remove(root: &Path, file: &str) -> io::Result<()> {
     sync_and_clear(root, &root.join(file))
 }
 
-/// As [`remove`], for several.
+/// Like [`remove`], for several files.
 pub(super) fn remove_all(root: &Path, files: &[PathBuf]) -> io::Result<()> {
     for file in files {
         missing_is_ok(fs::remove_file(file))?;

@@ -34,9 +34,9 @@ use crate::{
 };
 
 const CONNECT: Duration = Duration::from_secs(5);
-/// About a second apart.
+/// The attempts of a small call, about a second apart.
 const ATTEMPTS: u32 = 3;
-/// More than for small calls: a failure loses an upload of perhaps many GB.
+/// Calls with a body get more attempts, because a failure loses an upload of perhaps many GB.
 const ATTEMPTS_WITH_A_BODY: u32 = 8;
 /// The factor by which the timeout is longer for the completion of an upload: "processing could take several
 /// minutes" (AWS, `CompleteMultipartUpload`).
@@ -57,7 +57,7 @@ pub struct Settings {
     pub path_style: Option<bool>,
     /// Absent: the default of the bucket.
     pub encryption: Option<Encryption>,
-    /// Who may delete locked objects.
+    /// The object lock mode.
     pub lock: Option<Lock>,
     /// Whether uploads have checksums (`x-amz-checksum-sha256`). Absent: if the store supports them.
     pub checksums: Option<bool>,
@@ -133,8 +133,8 @@ async fn connect(settings: &Settings, timeouts: Timeouts) -> Result<(Client, End
         // Only Amazon checks the region.
         None if endpoint.is_some() => DEFAULT_REGION.to_owned(),
         None => {
-            // The region of the machine knows the bucket, also in partitions such as China, which the default
-            // region does not know.
+            // Ask in the machine's region, which knows the bucket even in partitions such as China. The default region
+            // does not know buckets in other partitions.
             let near = match machine {
                 Some(machine) => machine.region().await,
                 None => None,
@@ -217,7 +217,7 @@ fn limits(timeouts: Timeouts) -> TimeoutConfig {
         .build()
 }
 
-/// For calls with a body: [`Sent`](super::body::Sent) has their timeout.
+/// The configuration for calls with a body. [`Sent`](super::body::Sent) enforces their timeout.
 pub(super) fn without_timeouts(timeouts: Timeouts, is_trial: bool) -> aws_sdk_s3::config::Builder {
     let limits = TimeoutConfig::builder().connect_timeout(CONNECT);
     let limits = limits.disable_operation_attempt_timeout().disable_operation_timeout();

@@ -57,7 +57,7 @@ pub(super) fn from_env() -> Result<Option<Credentials>, Unusable> {
 
 pub(super) struct CredentialsSource {
     pub(super) credentials: SharedCredentialsProvider,
-    /// Only with the credentials of the machine.
+    /// Set only if the credentials come from the machine's metadata service.
     pub(super) region: Option<ImdsRegionProvider>,
 }
 

@@ -48,7 +48,7 @@ impl S3 {
         Err(Error::Other { what, detail: format!("it has more than {MOST_VERSIONS} versions") })
     }
 
-    /// Deletes one version for good; without a version, does a plain deletion.
+    /// Deletes one version permanently. Without a version, does a plain deletion.
     async fn delete_one(&self, key: &Key, version: Option<String>) -> Result<()> {
         let call = if version.is_some() { Call::DELETE_VERSION } else { Call::DELETE };
         let delete = self.client()?.delete_object().bucket(&*self.bucket).key(self.path(key));

@@ -110,7 +110,7 @@ where
         }
         _ => {
             let detail = chain(error);
-            // Some servers and proxies close the connection on what they do not know.
+            // Some servers and proxies close the connection on a request that they do not support.
             let may_lack_feature = call.is_write() && detail.contains("connection closed before");
             Failed { error: no_answer(endpoint, &detail), may_lack_feature }
         }

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use super::error::Failed;
 use crate::error::{Error, Result};
 
-/// Whether the store has a feature: unknown until a call has shown it, or the configuration says so.
+/// Whether the store has a feature. Unknown until a call reveals it or the configuration sets it.
 #[derive(Debug, Default)]
 pub(super) struct Feature(OnceLock<bool>);
 
@@ -23,7 +23,7 @@ impl Feature {
         self.0.get().copied()
     }
 
-    /// Sets the value if it is unknown, and gives the value.
+    /// Sets the value if it is unknown, and returns the stored value.
     pub(super) fn record(&self, is_supported: bool) -> bool {
         *self.0.get_or_init(|| is_supported)
     }
@@ -70,7 +70,7 @@ pub(super) async fn with_fallbacks<T, F: Future<Output = Result<T, Failed>>>(
         Err(failed) if failed.may_lack_feature => failed.error,
         done => return done.map_err(|failed| failed.error),
     };
-    // Checked now: a concurrent call may have found it out meanwhile.
+    // Checked only now, because a concurrent call may have detected the feature meanwhile.
     let is_sure = |one: Option<&Feature>| one.is_some_and(|one| one.is_supported() == Some(true));
     let may_lack_checksum = all.checksum && !is_sure(checksums);
     let may_lack_condition = all.condition && !is_sure(conditions);

@@ -22,12 +22,12 @@ use crate::{
     store::limits::retry_throttled,
 };
 
-/// The metadata that tells one upload of an object from another.
+/// The metadata key that distinguishes uploads of the same object.
 pub(super) const TOKEN: &str = "etcd-backup-upload";
 
 impl S3 {
-    /// Puts a small object if it does not exist, and gives its `ETag`. A store without conditional writes replaces an
-    /// existing object; others give [`Error::AlreadyExists`]. `upload` is set if the object is a whole upload.
+    /// Puts a small object if it does not exist, and returns its `ETag`. A store without conditional writes replaces an
+    /// existing object; others return [`Error::AlreadyExists`]. `upload` is set if the object is a whole upload.
     pub(super) async fn put(
         &self,
         key: &Key,

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::error::Error;
 
-/// A longer text is a page and no error message.
+/// A longer text is a web page, not an error message.
 const MAX_MESSAGE: usize = 200;
 
 /// The code and the message are empty in answers to HEAD.
