@@ -7,8 +7,8 @@
 //! ```
 //!
 //! A *run* is everything that one writer writes from its start to its end. A *piece* is one object of a run. A *mark*
-//! is a time and etcd's revision at that time. Each object is written once. A piece without changes has `first = last +
-//! 1` and only advances the time. Where pieces overlap, the reader takes the one that reaches furthest.
+//! is a time and etcd's revision at that time. Each object is written once. A piece without changes has
+//! `first = last + 1` and only advances the time. Where pieces overlap, the one that reaches furthest is read.
 //!
 //! A piece is gzip of one protobuf message, which `gunzip -c PIECE | protoc --decode_raw` shows:
 //!
