@@ -5,7 +5,7 @@ kind: ClusterRole
 metadata:
   name: etcd-operator
 rules:
-  # Finalizers, and nothing else of it.
+  # The operator changes only the finalizers of a Cluster.
   - apiGroups: [etcd.coreos.com]
     resources: [clusters]
     verbs: [get, list, watch, patch]
@@ -15,7 +15,7 @@ rules:
   - apiGroups: [""]
     resources: [pods, services]
     verbs: [get, list, watch, create, patch, delete]
-  # Records of what is stored, and finalizers of those with deletionPolicy Delete.
+  # The operator records stored backups, and sets finalizers on Backups with deletionPolicy Delete.
   - apiGroups: [etcd.coreos.com]
     resources: [backups]
     verbs: [get, list, watch, create, patch, delete]

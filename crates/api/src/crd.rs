@@ -36,15 +36,15 @@ fn corrected(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     crd
 }
 
-/// Takes `nullable` off every field. An optional field that is null is then dropped by the API
-/// server and gets its default; kept, it would look set to the rules and be no value to us.
+/// Removes `nullable` from every field. The API server then drops an optional field that is null, and applies its
+/// default. Otherwise the rules would see a set field that has no value for the operator.
 fn refuse_null(schema: &mut JSONSchemaProps) {
     schema.nullable = None;
     children(schema).for_each(refuse_null);
 }
 
-/// Gives an object that no operator has seen yet a status that says so. Flux, and Helm from version 4 on, take one
-/// without any status for ready.
+/// Gives a new object a default status that marks it as not yet observed. Flux, and Helm from version 4 on, treat an
+/// object without a status as ready.
 fn begin_unobserved(root: &mut JSONSchemaProps) {
     let status = root.properties.as_mut().and_then(|fields| fields.get_mut("status"));
     if let Some(status) = status {

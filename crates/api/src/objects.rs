@@ -88,32 +88,32 @@ pub fn backup_client_host(cluster: &str, namespace: &str) -> String {
     format!("{cluster}-backup-client.{namespace}.svc")
 }
 
-/// Secret with the authority that signs what members show to each other, with `TLS.auto`.
+/// Secret with the CA of the peer certificates, with `TLS.auto`.
 pub fn peer_ca(cluster: &str) -> String {
     format!("{cluster}-peer-ca")
 }
 
-/// Secret with the authority that signs what clients and members show to each other, with `TLS.auto`.
+/// Secret with the CA of the client and server certificates, with `TLS.auto`.
 pub fn client_ca(cluster: &str) -> String {
     format!("{cluster}-client-ca")
 }
 
-/// Secret with what members show to each other, with `TLS.auto`.
+/// Secret with the members' peer certificate, with `TLS.auto`.
 pub fn peer_tls(cluster: &str) -> String {
     format!("{cluster}-peer-tls")
 }
 
-/// Secret with what members show to clients, with `TLS.auto`.
+/// Secret with the members' server certificate, with `TLS.auto`.
 pub fn server_tls(cluster: &str) -> String {
     format!("{cluster}-server-tls")
 }
 
-/// Secret with what the operator and the backup sidecar show to members, with `TLS.auto`.
+/// Secret with the client certificate of the operator and the backup sidecar, with `TLS.auto`.
 pub fn operator_tls(cluster: &str) -> String {
     format!("{cluster}-operator-tls")
 }
 
-/// Secret with what clients need, with `TLS.auto`.
+/// Secret with the certificate for clients, with `TLS.auto`.
 pub fn client_tls(cluster: &str) -> String {
     format!("{cluster}-client-tls")
 }

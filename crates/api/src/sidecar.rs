@@ -90,13 +90,13 @@ pub struct SidecarStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ChangeLogReport {
-    /// Since then every revision can be had.
+    /// Every revision since this time can be restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
     /// Everything that was acknowledged before is in the store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Timestamp>,
-    /// Revisions that cannot be had, the newest first.
+    /// Revisions that cannot be restored, the newest first.
     pub holes: Vec<LogHole>,
     /// Bytes that are not in the store yet.
     pub waiting: u64,
@@ -108,7 +108,7 @@ pub struct ChangeLogReport {
     pub conflict: Option<String>,
 }
 
-/// Revisions that cannot be had.
+/// Revisions that cannot be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogHole {
     /// The first one.
@@ -121,7 +121,7 @@ pub struct LogHole {
     pub to: Timestamp,
 }
 
-/// What leads exactly to a revision or a time: the answer to `GET /v1/moments/REVISION_OR_TIME`.
+/// The backup and revision for a restore target: the answer to `GET /v1/moments/REVISION_OR_TIME`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RestorePoint {
@@ -129,7 +129,7 @@ pub struct RestorePoint {
     pub backup: String,
     /// The UID of its cluster.
     pub cluster_uid: String,
-    /// The revision up to which data is restored. If the one that was asked for cannot be had, the last one before it.
+    /// The revision up to which data is restored. If the requested revision is not stored, the last one before it.
     pub revision: i64,
     /// For a time: when that revision was the last one, by the sidecar's clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -214,7 +214,7 @@ pub struct StoredBackup {
     /// Why it cannot be used, when its manifest is damaged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub damaged: Option<String>,
-    /// Only a later version can read its manifest, so that it may well be sound.
+    /// Only a later release can read the manifest. The backup may be intact.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unread: bool,
     /// Retention never deletes it.

@@ -4,7 +4,7 @@
 nameOverride: ""
 fullnameOverride: ""
 
-# 1 to 7 members. 3 outlive the loss of one, 5 of two.
+# 1 to 7 members. 3 members tolerate the loss of one, 5 of two.
 replicaCount: 3
 
 image:
@@ -24,8 +24,8 @@ auth:
     # Recommended; it cannot be changed later. Clients find theirs in the Secret <cluster>-client-tls.
     secureTransport: false
   rbac:
-    # True: etcd asks for users. There is root, with the password below, and <cluster>-client for applications.
-    # False switches nothing off: for that leave it true, and write spec.auth.enabled=false.
+    # True: etcd requires a login. The users are root, with the password below, and <cluster>-client for applications.
+    # False does not turn authentication off. To turn it off, keep true and set spec.auth.enabled=false.
     create: false
     # To change it later, change it in etcd first: etcdctl user passwd root.
     rootPassword: ""

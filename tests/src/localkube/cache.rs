@@ -1,7 +1,7 @@
-//! The user's cache folder: things named by what they were made from, so that what is there is right.
+//! The user's cache folder. Each entry is named after its inputs, so an existing entry is never stale.
 //!
-//! A thing is made under another name and renamed when it is whole; a killed run leaves only a draft,
-//! which the next one removes. One lock keeps two checkouts from making the same thing twice.
+//! An entry is built under a draft name and renamed when complete. A killed run leaves only a draft, which the next run
+//! removes. A lock keeps two checkouts from building the same entry twice.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -57,13 +57,13 @@ where
     Ok(finished)
 }
 
-/// Makes `link` lead to `target`, at no moment to nothing.
+/// Points `link` at `target` atomically, so the link is never missing.
 pub(super) fn point_to(link: &Path, target: &Path) -> Result<(), Error> {
     if std::fs::read_link(link).is_ok_and(|current| current == target) {
         return Ok(());
     }
     let draft = draft_of(link);
-    // A killed run may have left it.
+    // A killed run may have left the draft.
     std::fs::remove_file(&draft).ok();
     std::os::unix::fs::symlink(target, &draft).map_err(Error::file("link", &draft))?;
     std::fs::rename(&draft, link).map_err(Error::file("rename to", link))

@@ -76,7 +76,7 @@ fn daemon(
 fn etcd_args(paths: &Paths) -> Vec<OsString> {
     let data = paths.run().join("etcd");
     let fixed = [
-        // Kubernetes' own objects may be lost with the machine; those under test may not, and are not here.
+        // Skipping fsync risks only Kubernetes' own objects. The data under test is not in this etcd.
         "--unsafe-no-fsync",
         "--listen-client-urls=http://127.0.0.1:2379",
         "--advertise-client-urls=http://127.0.0.1:2379",
@@ -99,10 +99,10 @@ fn api_server_args(paths: &Paths, version: &str) -> Vec<OsString> {
         "--enable-admission-plugins=NodeRestriction".into(),
         "--allow-privileged=true".into(),
         "--service-account-issuer=https://kubernetes.default.svc".into(),
-        // Logs and exec go to the node's address: nobody resolves its name.
+        // Logs and exec use the node's address, because DNS does not resolve node names.
         "--kubelet-preferred-address-types=InternalIP".into(),
-        // After so long the pods of a node that is away are deleted, unless they say otherwise. It is five minutes
-        // elsewhere, for which no test waits.
+        // The pods of an unreachable node are deleted after this time, unless they have their own tolerations. The
+        // default of five minutes is too long for tests.
         "--default-not-ready-toleration-seconds=10".into(),
         "--default-unreachable-toleration-seconds=10".into(),
     ];
@@ -130,7 +130,7 @@ fn controller_manager_args(paths: &Paths) -> Vec<OsString> {
     let fixed = [
         "--use-service-account-credentials",
         "--leader-elect=false",
-        // Pod ranges are fixed, so nobody hands them out.
+        // Pod ranges are fixed, so the controller manager does not allocate them.
         "--allocate-node-cidrs=false",
         "--controllers=*,-node-ipam-controller",
         // A dead node is noticed in half the usual time; tests wait for that.
@@ -157,7 +157,7 @@ fn scheduler_args(paths: &Paths) -> Vec<OsString> {
     ]
 }
 
-/// kubeadm's lifetimes: tests must live with the DNS that users have.
+/// Uses kubeadm's TTLs, so that tests see the same DNS caching as users.
 fn corefile_text(kubeconfig: &Path) -> String {
     format!(
         ".:53 {{

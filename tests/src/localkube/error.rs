@@ -38,7 +38,7 @@ pub enum Error {
         checkout.display()
     )]
     OtherCheckout {
-        /// Who has it up.
+        /// The checkout that started the local Kubernetes.
         checkout: PathBuf,
     },
     /// It is up with another number of nodes.
@@ -75,14 +75,14 @@ pub enum Error {
         /// How many there are.
         nodes: u8,
     },
-    /// A condition was waited for in vain.
+    /// A wait for a condition timed out.
     #[error("{what} after {limit:?}; see {}{}", see.display(), end_of(see))]
     Late {
         /// What is not the case, as a sentence without its end.
         what: String,
         /// How long it was waited for.
         limit: Duration,
-        /// The log that tells more.
+        /// The log with the details.
         see: PathBuf,
     },
     /// A daemon ended by itself.
@@ -114,16 +114,16 @@ pub enum Error {
         /// The container's name in the pod.
         container: String,
     },
-    /// The end left something: a defect of the teardown.
+    /// The teardown left something behind, which is a bug.
     #[error("the local Kubernetes was ended, yet there is still {}", what.join(", "))]
     Left {
-        /// What.
+        /// The leftovers.
         what: Vec<String>,
     },
     /// Something can only be done to a node that is off.
     #[error("node {node} runs; stop it first with `cargo xtask kube kill-node {node}`")]
     NodeRuns {
-        /// Which.
+        /// The running node.
         node: Node,
     },
 }

@@ -63,9 +63,8 @@ impl LocalKube {
         Ok(())
     }
 
-    /// Kills the API server, as a start that is ended in the middle does: what is left of all the rest
-    /// is for the next start to clear away. It is gone when this returns: while it dies, which can take
-    /// a moment, a start would still find it.
+    /// Kills the API server to simulate an interrupted start. The next start must clean up the other daemons. Waits
+    /// until the process is gone, because a start would still find a dying process.
     pub async fn kill_api_server(&self) -> Result<(), Error> {
         let running = || process::running(&self.paths, control_plane::API_SERVER);
         process::kill_all(|| running().into_iter().collect()).await

@@ -40,7 +40,7 @@ pub struct Programs {
     pub etcd_tools: Built,
 }
 
-/// Which etcd there is an image of.
+/// The etcd versions that get an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Etcd {
     /// The minor version that a cluster gets whose spec names none.
@@ -65,9 +65,9 @@ struct Source {
     builds: &'static [(&'static str, &'static str)],
     /// Whether the version must be linked in, as upstream's build does.
     links_version: bool,
-    /// Flags of the compiler. The linker leaves out what is said for debuggers, so nothing is compiled for it.
+    /// Flags of the compiler. The linker strips debug information, so the compiler generates none.
     compiler_flags: &'static str,
-    /// From nothing, on two cores.
+    /// The time of a clean build on two cores.
     expected: Duration,
 }
 
@@ -115,8 +115,8 @@ const fn etcd(folder: &'static str) -> Source {
     Source { folder, module, builds: ETCD_BUILDS, links_version: false, compiler_flags, expected }
 }
 
-/// Builds what is missing. One build at a time: each of them uses every core. First what tests without
-/// Kubernetes wait for.
+/// Builds the missing programs one at a time, because each build uses every core. The programs for tests without
+/// Kubernetes come first.
 pub async fn build(versions: Etcd, progress: &Progress) -> Result<Programs, Error> {
     let (etcd, etcd_tools) = match versions {
         Etcd::Default => {
@@ -234,7 +234,7 @@ impl Source {
         package: &str,
         output: &Path,
     ) -> Result<(), Error> {
-        // Behind everything else on the machine: `cargo xtask test` goes on beside it.
+        // The build has the lowest priority, because `cargo xtask test` runs at the same time.
         let mut go = command("nice");
         go.args(["-n", "19", "go"]);
         // Static programs run in images that hold nothing else.
@@ -270,7 +270,7 @@ impl Source {
         })
     }
 
-    /// Over all committed files of the folder and over the way they are built.
+    /// Hashes all committed files of the folder, and the build settings.
     fn hash(&self, source: &Path) -> Result<String, Error> {
         let mut inputs = files::entries(source)?;
         inputs.sort();

@@ -18,9 +18,9 @@ use serde_json::json;
 
 use super::layout::{PROVISIONER, Paths};
 
-/// On a claim, by Kubernetes: who is to make its volume.
+/// Kubernetes sets this annotation on a claim to name its provisioner.
 const WANTED_OF: &str = "volume.kubernetes.io/storage-provisioner";
-/// On a volume, for Kubernetes: who made it and removes it.
+/// This annotation on a volume names the provisioner that created the volume and deletes it.
 const MADE_BY: &str = "pv.kubernetes.io/provisioned-by";
 const AGAIN: Duration = Duration::from_secs(1);
 
@@ -87,7 +87,7 @@ async fn make(claim: Arc<PersistentVolumeClaim>, context: Arc<Context>) -> Resul
                 "namespace": claim.namespace(), "name": claim.name_any(), "uid": claim.uid(),
             },
             "local": {"path": folder},
-            // Kubernetes needs the nodes that have it: all.
+            // Kubernetes requires a node affinity. This one matches all nodes.
             "nodeAffinity": {"required": {"nodeSelectorTerms": [
                 {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]},
             ]}},

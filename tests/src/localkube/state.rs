@@ -1,4 +1,4 @@
-//! Who has the local Kubernetes of this machine up, and how far it got.
+//! Records which checkout started the local Kubernetes of this machine, and how far the start got.
 
 use std::path::{Path, PathBuf};
 
@@ -32,7 +32,7 @@ impl State {
         Self { checkout, nodes, is_ipv6, is_complete: false, program_dirs }
     }
 
-    /// Durable enough for its purpose once it returns: whole, or the one before.
+    /// Replaces the file atomically: a reader sees the new state or the previous one.
     pub(super) fn write(&self, paths: &Paths) -> Result<(), Error> {
         files::replace(&paths.state(), serde_json::to_vec_pretty(self).unwrap_or_default())
     }
@@ -56,7 +56,7 @@ pub(super) enum Found {
     Nothing,
     /// A start or an end that did not finish, or a control plane that died.
     Remains,
-    /// A whole one.
+    /// A complete local Kubernetes.
     Up(State),
 }
 

@@ -20,7 +20,7 @@ pub struct Status {
 /// One node.
 #[derive(Clone, Debug)]
 pub struct NodeStatus {
-    /// Which.
+    /// The node.
     pub node: Node,
     /// Whether its daemons run.
     pub runs: bool,

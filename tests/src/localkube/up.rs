@@ -21,7 +21,7 @@ use super::{
 };
 use crate::progress::{Progress, seconds};
 
-/// A start of all takes under half a minute; waiting longer for another one hides that it hangs.
+/// A full start takes under half a minute. A longer wait for another start would hide a hang.
 const LOCK_LIMIT: Duration = Duration::from_mins(2);
 const NODES_LIMIT: Duration = Duration::from_mins(3);
 
@@ -225,7 +225,7 @@ async fn wait_until_ready(kubectl: &Kubectl, paths: &Paths, count: u8) -> Result
         let get = ["get", "node", &node.to_string(), "-o", ready];
         kubectl.until(&get, |status| status.trim() == "True", late).await?;
     }
-    // Before it exists, the first pod of a namespace is refused.
+    // Kubernetes refuses pods in a namespace until its default service account exists.
     let late = Late {
         what: "the service account `default` does not exist",
         limit: NODES_LIMIT,

@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 use super::rules;
 use crate::duration::Duration;
 
-/// A running etcd whose data a new cluster takes over, with its leases and its users. Nothing is changed before a check
-/// of that etcd; the status says what does not fit. It says nothing once the cluster has served.
+/// A running etcd whose data, leases and users a new cluster takes over. The operator checks that etcd before any
+/// change, and the status lists the problems. The field is ignored once the cluster has served.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::ADOPT)))]
 pub struct AdoptPolicy {
-    /// Client URLs of its members, such as http://etcd-0.etcd.shop.svc:2379. One is enough if the operator can also
-    /// reach the client URLs that the members announce.
+    /// Client URLs of the running etcd's members, such as http://etcd-0.etcd.shop.svc:2379. One URL is enough if the
+    /// operator can also reach the client URLs that the members advertise.
     #[cfg_attr(
         feature = "crd",
         schemars(
@@ -26,19 +26,19 @@ pub struct AdoptPolicy {
     )]
     pub endpoints: Vec<String>,
 
-    /// How the data comes here. Join: new members join the running etcd while clients go on, and the old ones are
-    /// removed when all new ones vote. Copy: the new cluster starts from a snapshot of it, for an etcd whose members
-    /// and the new ones cannot reach each other both ways.
+    /// Join: new members join the running etcd while it serves clients. The old members are removed when all new ones
+    /// vote. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in
+    /// both directions.
     #[serde(default)]
     pub mode: AdoptMode,
 
-    /// With mode Join: remove the old members when all new ones vote. With false they stay, so that you can check
-    /// first and can still go back: to delete the Cluster takes the new members out again.
+    /// With mode Join: remove the old members when all new ones vote. False keeps them, so that you can check first and
+    /// go back: deleting the Cluster removes the new members again.
     #[serde(default = "yes")]
     pub remove_old_members: bool,
 
-    /// With mode Copy: the running etcd refuses writes from before the snapshot, so that the copy holds all of them.
-    /// That stays so when the new cluster serves; to delete the Cluster before that ends it.
+    /// With mode Copy: the running etcd is made to refuse writes before the snapshot, so that the copy has every write.
+    /// The freeze remains when the new cluster serves. Deleting the Cluster before then ends the freeze.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub freeze: bool,
 
@@ -47,19 +47,17 @@ pub struct AdoptPolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub freeze_timeout: Option<Duration>,
 
-    /// With mode Copy: the certificate for the running etcd. Absent: it is reached without TLS. Members that join it
-    /// use those of spec.TLS.static.
+    /// With mode Copy: the client certificate for the running etcd. Absent: no TLS. Mode Join uses spec.TLS.static.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<AdoptTls>,
 
-    /// With mode Copy: the root user of the running etcd, if its authentication is on. Members that join it use
-    /// that of spec.auth.
+    /// With mode Copy: the root user of the running etcd, if its authentication is on. Mode Join uses spec.auth.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<AdoptAuth>,
 }
 
 impl AdoptPolicy {
-    /// The fields on which a copy depends. Another time limit does not begin it again.
+    /// The fields on which a copy depends. A change of the timeout does not restart the copy.
     #[must_use]
     pub fn without_timeout(&self) -> Self {
         Self { freeze_timeout: None, ..self.clone() }
@@ -127,7 +125,7 @@ fn yes() -> bool {
 pub struct AdoptionStatus {
     /// The members that the etcd had before.
     pub old_members: Vec<OldMemberStatus>,
-    /// The client URLs of the spec at the beginning. They still count if the spec changes.
+    /// The client URLs in the spec when the adoption began. They are still used if the spec changes.
     #[serde(default)]
     pub endpoints: Vec<String>,
     /// The lowest raft index of the members at the beginning. A member below that has lost its data.
@@ -146,9 +144,9 @@ pub struct AdoptionStatus {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct FrozenSource {
-    /// Since when.
+    /// When the freeze began.
     pub since: Time,
-    /// How it is reached, also if the spec changes.
+    /// The policy for reaching the frozen etcd, even if the spec changes.
     pub policy: AdoptPolicy,
 }
 
@@ -159,6 +157,6 @@ pub struct FrozenSource {
 pub struct OldMemberStatus {
     /// etcd's own ID of the member, in hexadecimal as etcdctl prints it.
     pub id: String,
-    /// Its name.
+    /// The name of the member.
     pub name: String,
 }

@@ -1,24 +1,23 @@
-//! Authentication: whether it is on, and which user of etcd's the operator is.
+//! Authentication: whether it is on, and the etcd user of the operator.
 
 use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "crd")]
 use super::rules;
 
-/// Authentication in etcd, and who the operator and the backup sidecar are there.
+/// Authentication in etcd, and the etcd user of the operator and the backup sidecar.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct AuthPolicy {
-    /// True: the operator switches authentication on. Clients then need the certificate, or the user and
-    /// password, in the Secret that is named like the cluster with -connection behind it. False: it is switched
-    /// off again. Absent: the operator switches nothing.
+    /// True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the
+    /// Secret CLUSTER-connection. False: the operator turns it off. Absent: the operator changes nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
 
-    /// Secret of type kubernetes.io/basic-auth with the name and the password of etcd's user root.
-    /// Not needed with TLS.auto, whose certificates are root's by themselves. With enabled it is made if it is
-    /// missing; absent, it is named like the cluster with -root behind it.
+    /// Secret of type kubernetes.io/basic-auth with the name and password of etcd's user root. Not needed with
+    /// TLS.auto, whose certificates log in as root. With enabled, the operator creates a missing Secret, and the
+    /// default name is CLUSTER-root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",

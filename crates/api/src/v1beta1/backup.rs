@@ -35,8 +35,7 @@ pub struct BackupPolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub azure: Option<AzureSource>,
 
-    /// Seconds between backups. Absent or 0: 1800. A backup is left out when nothing changed
-    /// since the last.
+    /// Seconds between backups. Absent or 0: 1800. A backup is skipped if nothing has changed since the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -62,29 +61,29 @@ pub struct BackupPolicy {
     )]
     pub time_zone: Option<String>,
 
-    /// Take no scheduled backups. Those that a Backup, an upgrade, a recovery or the deletion of the
-    /// cluster orders are taken all the same.
+    /// Take no scheduled backups. A Backup object, an upgrade, a recovery or the deletion of the cluster still triggers
+    /// a backup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suspend: bool,
 
-    /// Backups that are kept; older ones are deleted. Absent: 5, or what retention says alone.
-    /// 0: all are kept.
+    /// Number of backups to keep; older ones are deleted. Absent: 5, or only retention applies if it is set. 0: keep
+    /// all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::MAX_BACKUPS)))]
     pub max_backups: Option<i64>,
 
-    /// Backups that are kept for longer: a number for each span of time. A backup stays while any
-    /// of these or maxBackups wants it. The newest always stays.
+    /// Number of backups to keep for each period. A backup is kept if any of these rules or maxBackups selects it. The
+    /// newest backup is always kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
 
-    /// Every change of etcd is stored within seconds, beside the backups, so that hardly anything is lost and any moment
-    /// can be restored. Absent: only the backups are.
+    /// Stores every change in etcd within seconds, in addition to the backups. Little data is lost, and any point in
+    /// time can be restored. Absent: only backups are stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change_log: Option<ChangeLog>,
 
-    /// How much may be lost at most, such as 1h: once the newest backup is older than this, the
-    /// condition BackupHealthy is False. Absent: three intervals, or two runs of the schedule.
+    /// Recovery point objective, such as 1h. The condition BackupHealthy is False once the newest backup is older than
+    /// this. Absent: three intervals, or two runs of the schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpo: Option<Duration>,
 
@@ -93,8 +92,8 @@ pub struct BackupPolicy {
     #[serde(default)]
     pub cleanup_backups_on_cluster_delete: bool,
 
-    /// Service account of the backup sidecar, and of the pod that reads backups for a restore: the identity
-    /// with which they open a bucket without credentialsSecret. Absent: that of spec.pod.
+    /// Service account of the backup sidecar and of the pod that reads backups for a restore. Without
+    /// credentialsSecret, these pods access the bucket with this identity. Absent: the service account in spec.pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -102,8 +101,9 @@ pub struct BackupPolicy {
     )]
     pub service_account_name: Option<String>,
 
-    /// CPU and memory of the same pods. Absent: requests of 10m CPU (100m with a change log) and 64Mi memory, limits of 1
-    /// CPU and 256Mi; what the namespace's LimitRange says where that refuses these. {}: none asked for either.
+    /// CPU and memory of the backup sidecar and the pod that reads backups. Absent: requests of 10m CPU (100m with a
+    /// change log) and 64Mi, limits of 1 CPU and 256Mi. If the namespace's LimitRange refuses these, its defaults
+    /// apply. {}: no requests or limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
 }
@@ -114,12 +114,12 @@ pub struct BackupPolicy {
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::CHANGE_LOG)))]
 pub struct ChangeLog {
-    /// What may be lost at most when nothing is left but the store. Each half of it is an object while clients write.
-    /// Absent: 2s.
+    /// The time within which a change is stored, while the sidecar and the store work. While clients write, the sidecar
+    /// stores one object every maxLoss/2. Absent: 2s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_loss: Option<Duration>,
-    /// How far back any moment can be restored. What is deleted in etcd stays in the store for that long, Secrets too.
-    /// Absent: 24h.
+    /// How far back any point in time can be restored. Data deleted in etcd, including Secrets, stays in the store for
+    /// that long. Absent: 24h.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep: Option<Duration>,
 }
@@ -130,19 +130,19 @@ pub struct ChangeLog {
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::RETENTION)))]
 pub struct Retention {
-    /// The newest, this many.
+    /// Number of newest backups to keep.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_last: Option<i32>,
-    /// The last of each hour, for this many hours that have one.
+    /// Keep the last backup of each hour, for this many hours that have a backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_hourly: Option<i32>,
-    /// The last of each day (UTC), for this many days that have one.
+    /// Keep the last backup of each day (UTC), for this many days that have a backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_daily: Option<i32>,
-    /// The last of each week (from Monday, UTC), for this many weeks that have one.
+    /// Keep the last backup of each week (from Monday, UTC), for this many weeks that have a backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_weekly: Option<i32>,
-    /// The last of each month (UTC), for this many months that have one.
+    /// Keep the last backup of each month (UTC), for this many months that have a backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_monthly: Option<i32>,
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[cfg(feature = "crd")]
 use super::rules;
 
-/// The backup that is wanted. The cluster cannot be changed: a new backup is a new object.
+/// The requested backup. The cluster cannot be changed: create a new object for a new backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(kube::CustomResource, schemars::JsonSchema))]
@@ -76,7 +76,7 @@ use super::rules;
     )
 )]
 pub struct BackupSpec {
-    /// The cluster, in the same namespace. It needs a backup policy, which says where to.
+    /// Name of the cluster, in the same namespace. The cluster needs spec.backup, which names the store.
     #[cfg_attr(
         feature = "crd",
         schemars(length(max = 48), extend("x-kubernetes-validations" = rules::CLUSTER_NAME))
@@ -88,8 +88,8 @@ pub struct BackupSpec {
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
 
-    /// True keeps the stored snapshot for good: no retention deletes it, also after the deletion of this
-    /// object. False ends that. Absent: it stays as it is.
+    /// True: retention never deletes the stored snapshot, even after this object is deleted. False removes that
+    /// protection. Absent: the protection is unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep: Option<bool>,
 }
@@ -98,14 +98,14 @@ pub struct BackupSpec {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub enum DeletionPolicy {
-    /// It stays.
+    /// The snapshot is kept.
     #[default]
     Retain,
-    /// It goes too.
+    /// The snapshot is deleted.
     Delete,
 }
 
-/// What became of the backup.
+/// The state of the backup.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -117,23 +117,23 @@ pub struct BackupStatus {
     #[cfg_attr(feature = "crd", schemars(with = "BackupPhase"))]
     pub phase: Option<BackupPhase>,
 
-    /// What happens at the moment, or why it failed and what to do.
+    /// The current activity, or why the backup failed and what to do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// Its name in the archive: the revision in hexadecimal, a dash and the time of its start.
+    /// The name of the backup in the store: the revision in hexadecimal, a dash and the start time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
 
-    /// Where it is: the store's URL with the path of the snapshot.
+    /// The store's URL with the path of the snapshot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub location: Option<String>,
 
-    /// The store that it is in: the store's URL, with the endpoint as its only option.
+    /// The store's URL, with the endpoint as its only option.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
 
-    /// UID of the cluster that it is of. A cluster made again under the same name has another.
+    /// UID of the cluster that was backed up. A cluster recreated under the same name has another UID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_uid: Option<String>,
 
@@ -146,7 +146,7 @@ pub struct BackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
 
-    /// The last revision in it.
+    /// The last revision in the backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
 
@@ -154,7 +154,7 @@ pub struct BackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compact_revision: Option<i64>,
 
-    /// Size of the database for people, such as 1.1 GiB.
+    /// Human-readable size of the database, such as 1.1 GiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<String>,
 
@@ -162,7 +162,7 @@ pub struct BackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub raw_size_bytes: Option<i64>,
 
-    /// Size of what is stored, compressed, in bytes.
+    /// Compressed size in the store, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored_size_bytes: Option<i64>,
 
@@ -170,19 +170,19 @@ pub struct BackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub manifest_digest: Option<String>,
 
-    /// It is kept for good: retention does not delete it.
+    /// True if retention never deletes the backup.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub kept: bool,
 
-    /// When it was begun.
+    /// When the backup started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
 
-    /// When it was complete.
+    /// When the backup finished.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub finish_time: Option<Time>,
 
-    /// The metadata.generation that this status answers.
+    /// The metadata.generation that this status describes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 

@@ -1,9 +1,9 @@
-//! What the backup sidecar does, in a cluster's status. The first three fields are the seed's.
+//! The state of the backup sidecar, in a cluster's status. The first three fields come from the etcd operator of 2017.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
-/// The backups of a cluster, as its sidecar last said.
+/// The backups of a cluster, as its sidecar last reported them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -15,11 +15,10 @@ pub struct BackupServiceStatus {
     /// How many stored backups there are of this cluster.
     pub backups: i64,
 
-    /// What they take together, in MB.
+    /// Total size of the stored backups, in MB.
     pub backup_size: f64,
 
-    /// When the cluster was last found backed up: a backup was stored, or nothing had changed since
-    /// the last.
+    /// The time of the last success: a backup was stored, or nothing had changed since the previous one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_success: Option<Time>,
 
@@ -31,15 +30,14 @@ pub struct BackupServiceStatus {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub suspended: bool,
 
-    /// Backups of earlier clusters of this name that lie in the same place. They stay until a person
-    /// prunes them.
+    /// Number of backups in the same location from earlier clusters of this name. They stay until a person prunes them.
     pub earlier_backups: i64,
 
     /// The change log, with spec.backup.changeLog.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change_log: Option<ChangeLogStatus>,
 
-    /// How far the backup before the deletion of the cluster is.
+    /// Progress of the final backup before the cluster is deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_backup: Option<FinalBackupStatus>,
 }
@@ -49,13 +47,13 @@ pub struct BackupServiceStatus {
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct ChangeLogStatus {
-    /// Any revision since then can be restored.
+    /// Any revision since this time can be restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
-    /// What was written later is not in the store yet. Absent while the log keeps up.
+    /// Changes after this time are not in the store yet. Absent while the log keeps up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Time>,
-    /// Revisions that cannot be restored, the newest three stretches.
+    /// The newest three ranges of revisions that cannot be restored.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holes: Vec<LogHoleStatus>,
 }
@@ -64,13 +62,13 @@ pub struct ChangeLogStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct LogHoleStatus {
-    /// The first one.
+    /// The first missing revision.
     pub first: i64,
-    /// The last one.
+    /// The last missing revision.
     pub last: i64,
-    /// When the log ended before them.
+    /// When the log stopped.
     pub from: Time,
-    /// When it went on after them.
+    /// When the log resumed.
     pub to: Time,
 }
 
@@ -79,17 +77,17 @@ pub struct LogHoleStatus {
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct RecentBackupStatus {
-    /// When it was complete.
+    /// When the backup finished.
     pub creation_time: String,
-    /// Size of what is stored, in MB.
+    /// Size in the store, in MB.
     pub size: f64,
     /// etcd version of the member that it was taken from.
     pub version: String,
-    /// Seconds that it took, rounded up.
+    /// Duration of the backup in seconds, rounded up.
     pub time_took_in_second: i64,
-    /// Its name in the archive.
+    /// The name of the backup in the store.
     pub id: String,
-    /// The last revision in it.
+    /// The last revision in the backup.
     pub revision: i64,
 }
 
@@ -98,10 +96,9 @@ pub struct RecentBackupStatus {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct FinalBackupStatus {
-    /// When it was begun, or last came further. The deletion waits no longer than a minute beyond
-    /// this.
+    /// When the backup or clean-up began or last made progress. The deletion waits at most a minute beyond this time.
     pub last_progress: Time,
-    /// Bytes of the database that have come.
+    /// Bytes of the database received so far.
     #[serde(default)]
     pub received: i64,
     /// Backups that a clean-up has still to remove.

@@ -9,7 +9,7 @@ use super::{
 #[cfg(feature = "crd")]
 use super::{ClusterStatus, rules};
 
-/// What the cluster should be.
+/// The desired state of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(kube::CustomResource, schemars::JsonSchema))]
@@ -79,16 +79,14 @@ use super::{ClusterStatus, rules};
     )
 )]
 pub struct ClusterSpec {
-    /// Number of members, 1 to 7. 3 outlives the loss of one member, 5 of two; an even number
-    /// outlives no more than the odd one below it. Members are added and removed one at a time.
+    /// Number of members, 1 to 7. 3 members tolerate the loss of one, 5 of two. An even number tolerates no more than
+    /// the odd number below it. Members are added and removed one at a time.
     #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::SIZE)))]
     pub size: i32,
 
-    /// etcd version, such as 3.6.16; versions 3.5.11 to 3.7 are run. Absent: chosen when the
-    /// cluster is created, recorded in status.currentVersion, and kept from then on. Another one is
-    /// an upgrade: any patch, or one minor version up, never down; members follow one after the other,
-    /// where they are. A version that cannot be run or reached is answered by the condition
-    /// UnsupportedVersion.
+    /// etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. Absent: chosen when the cluster is created, recorded
+    /// in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to any patch, or one
+    /// minor version up, never down. The condition UnsupportedVersion reports a version that cannot be run or reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -96,10 +94,9 @@ pub struct ClusterSpec {
     )]
     pub version: Option<String>,
 
-    /// Image repository of etcd, without tag. Absent: quay.io/coreos/etcd. The image of a member
-    /// is this, a colon, v and the version: quay.io/coreos/etcd:v3.6.16. With a digest, as in
-    /// quay.io/coreos/etcd@sha256:…, it is that very image, and version says what it holds. Members that run
-    /// follow a change as they follow one of the version.
+    /// Image repository of etcd, without tag. Absent: quay.io/coreos/etcd. The version gives the tag:
+    /// quay.io/coreos/etcd:v3.6.16. With a digest, as in quay.io/coreos/etcd@sha256:…, exactly that image is used, and
+    /// version must name its etcd version. A change is rolled out like a change of version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -112,60 +109,59 @@ pub struct ClusterSpec {
     #[serde(default)]
     pub paused: bool,
 
-    /// While true no member runs, and all data is kept: on the members' volumes, or without volumes in a last
-    /// backup, for which spec.backup is needed. False brings the cluster back with the same data.
+    /// While true, no member runs and all data is kept on the members' volumes. Without volumes the data is kept in a
+    /// last backup, which needs spec.backup. False starts the cluster again with the same data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hibernated: bool,
 
-    /// How the members' pods are made and placed. Members that run follow a change one after the other, each
-    /// in a new pod; labels and annotations change in place.
+    /// Settings and placement of the members' pods. A change recreates the pods one at a time. Labels and annotations
+    /// change in place.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<PodPolicy>,
 
-    /// How etcd itself is set: the size of its database, how much history it keeps. Absent: good for most.
+    /// Settings of etcd, such as the database quota and compaction. Absent: defaults that suit most clusters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<EtcdPolicy>,
 
-    /// Take backups, and where to. Absent: none are taken; backups that were taken before stay. The
-    /// condition BackupHealthy says how they fare.
+    /// The backup policy. Absent: no backups are taken, and existing ones stay. The condition BackupHealthy reports the
+    /// state of backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupPolicy>,
 
-    /// Create the cluster from a backup instead of empty. Needs backup too. Leave it until the cluster
-    /// has a backup of its own: should all members be lost before, the same backup is restored again.
+    /// Create the cluster from a backup. Needs spec.backup too. Keep this field until the cluster has its own backup:
+    /// if all members are lost before then, the same backup is restored again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestorePolicy>,
 
-    /// Take over a running etcd while its clients go on. Not together with restore.
+    /// Take over a running etcd while it serves clients. Cannot be combined with restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopt: Option<AdoptPolicy>,
 
-    /// As in 2017: bootMemberClientEndpoint names a running etcd to take over, as adopt.endpoints does. Without it,
-    /// the cluster would be the etcd of the surrounding Kubernetes, which this release does not run; the condition
-    /// UnsupportedField says so.
+    /// A field of the etcd operator of 2017. bootMemberClientEndpoint names a running etcd to take over, like
+    /// adopt.endpoints. Without an endpoint, the field asks for the etcd of the surrounding Kubernetes. This release
+    /// does not support that, and sets the condition UnsupportedField.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub self_hosted: Option<SelfHostedPolicy>,
 
-    /// Encrypt and authenticate the traffic. Absent: plain HTTP. The condition TLSReady says how the
-    /// certificates fare. It stays as it is once the cluster has members.
+    /// Encrypt and authenticate the traffic. Absent: plain HTTP. The condition TLSReady reports the state of the
+    /// certificates. The field cannot change once the cluster has members.
     #[serde(rename = "TLS", default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsPolicy>,
 
-    /// Authentication in etcd, and who the operator and the backup sidecar are there.
+    /// Authentication in etcd, and the etcd user of the operator and the backup sidecar.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthPolicy>,
 
-    /// How clients outside of Kubernetes reach the cluster. Members that run follow a change without a restart.
+    /// How clients outside of Kubernetes reach the cluster. A change needs no restart of members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServicePolicy>,
 
-    /// Where members keep their data: each on a volume of its own, on which it returns when its pod is
-    /// gone. Absent: in the pods, so that it goes with the pod. It stays as it is once the cluster has
-    /// members.
+    /// Gives each member its own volume, so that its data outlives its pod. Absent: the data is deleted with the pod.
+    /// The field cannot change once the cluster has members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StoragePolicy>,
 
-    /// What is done about members that fail.
+    /// How the operator handles failed members.
     #[serde(default)]
     pub recovery: RecoveryPolicy,
 }

@@ -1,4 +1,4 @@
-//! How etcd itself is set, and what holds where nothing is written.
+//! Settings of etcd, and their defaults.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -9,15 +9,15 @@ use super::rules;
 use crate::duration::Duration;
 use crate::quantity;
 
-/// How etcd itself is set.
+/// Settings of etcd.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::ETCD)))]
 pub struct EtcdPolicy {
-    /// Size that the database may reach, 16Mi to 100Gi. At it etcd refuses writes until something is
-    /// deleted. Absent: 2Gi, or half of the members' volumes if those are smaller. It has to fit on the
-    /// volumes, or else on the nodes' disks, at least twice; etcd's authors recommend no more than 8Gi.
+    /// Maximum size of the database, 16Mi to 100Gi. At this size etcd refuses writes until data is deleted. Absent:
+    /// 2Gi, or half of a member's volume if that is less. The volume, or else the node's disk, must hold at least twice
+    /// this size. etcd's authors recommend at most 8Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -25,13 +25,13 @@ pub struct EtcdPolicy {
     )]
     pub quota_backend_bytes: Option<Quantity>,
 
-    /// What autoCompactionRetention is: a length of time or a number of revisions. Absent: Periodic.
+    /// The unit of autoCompactionRetention: a duration or a number of revisions. Absent: Periodic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_compaction_mode: Option<CompactionMode>,
 
-    /// How much of the keys' history is kept: a length of time such as 1h or 30m, with mode Revision a
-    /// number of revisions such as 10000. What is older can no longer be read or watched, and its space is
-    /// used again. 0: all of it, until a client compacts it. Absent: 1h.
+    /// How much history of the keys is kept: a duration such as 1h or 30m, or with mode Revision a number such as
+    /// 10000. Older revisions cannot be read or watched, and their space is reused. 0: keep all history until a client
+    /// compacts it. Absent: 1h.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(extend("maxLength" = 24)))]
     pub auto_compaction_retention: Option<IntOrString>,
@@ -46,8 +46,7 @@ pub struct EtcdPolicy {
     pub snapshot_count: Option<i32>,
 }
 
-/// What autoCompactionRetention is: Periodic, a length of time, or Revision, a number of revisions.
-/// Absent: Periodic.
+/// The unit of autoCompactionRetention: Periodic (a duration) or Revision (a number of revisions). Absent: Periodic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub enum CompactionMode {
@@ -58,30 +57,30 @@ pub enum CompactionMode {
     Revision,
 }
 
-/// What etcd is started with: the policy, and the defaults where it says nothing.
+/// The settings that etcd starts with: the policy, with defaults for absent fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EtcdSettings {
     /// Bytes that the database may take.
     pub quota_backend_bytes: u64,
-    /// What etcd keeps of the history by itself.
+    /// The history that automatic compaction keeps.
     pub auto_compaction: AutoCompaction,
     /// Writes between two snapshots of the raft log.
     pub snapshot_count: u32,
 }
 
-/// What etcd keeps of the history by itself.
+/// The history that automatic compaction keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AutoCompaction {
-    /// All of it.
+    /// All history.
     Off,
-    /// The last hours, or less.
+    /// The history of this period.
     Periodic(Duration),
     /// The last revisions.
     Revision(u32),
 }
 
 impl EtcdSettings {
-    /// What holds without a policy.
+    /// The settings without a policy.
     ///
     /// - 2 GiB is etcd's own quota. (On small volumes the operator gives less: a full disk stops a member, a
     ///   reached quota only refuses writes.)
@@ -96,8 +95,7 @@ impl EtcdSettings {
 }
 
 impl EtcdPolicy {
-    /// What etcd is started with. Admission has refused what cannot be read; if it is here all the same,
-    /// the default holds.
+    /// The settings that etcd starts with. An unreadable value gets the default, though admission should refuse it.
     pub fn settings(&self) -> EtcdSettings {
         let default = EtcdSettings::DEFAULT;
         let quota = self.quota_backend_bytes.as_ref().and_then(|size| quantity::bytes(&size.0));

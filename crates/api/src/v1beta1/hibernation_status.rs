@@ -5,19 +5,19 @@ use serde::{Deserialize, Serialize};
 
 use super::PinnedBackup;
 
-/// A hibernation that has begun and from which the cluster is not back.
+/// A hibernation that has begun and not yet ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct HibernationStatus {
-    /// When it began.
+    /// When the hibernation began.
     pub began: Time,
 
-    /// How often the last backup was ordered without success.
+    /// Number of failed requests for the last backup.
     #[serde(default)]
     pub order: i32,
 
-    /// The members end or have ended. Before, the last backup is stored.
+    /// True once the members are stopping or have stopped. The last backup is stored before that.
     #[serde(default)]
     pub ending: bool,
 
@@ -25,7 +25,7 @@ pub struct HibernationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<PinnedBackup>,
 
-    /// The revision of etcd's users and roles before the last backup. A later one needs another backup.
+    /// The revision of etcd's users and roles before the last backup. A higher revision requires another backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth_revision: Option<i64>,
 }

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 #[cfg(feature = "crd")]
 use super::rules;
 
-/// How the members' pods are made and placed. Labels, annotations, tolerations, image pull secrets, security context
-/// and service account hold for all pods of the cluster, those of its backups too.
+/// Settings and placement of the members' pods. Labels, annotations, tolerations, image pull secrets, security context
+/// and service account apply to all pods of the cluster, including the backup pods.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -30,13 +30,13 @@ pub struct PodPolicy {
     )]
     pub node_selector: BTreeMap<String, String>,
 
-    /// True: never run two members of this cluster on one node; a member for which no node is left
-    /// stays Pending. False: they share a node only where there is no other.
+    /// True: two members of this cluster never run on one node, and a member without a free node stays Pending. False:
+    /// members share a node only if no other node is available.
     #[serde(default)]
     pub anti_affinity: bool,
 
-    /// CPU and memory of every container in the pod. Absent: requests of 50m CPU and 128Mi memory, and no limits; what
-    /// the namespace's LimitRange says where that refuses these. {}: none asked for either.
+    /// CPU and memory of every container in the pod. Absent: requests of 50m CPU and 128Mi memory, and no limits. If
+    /// the namespace's LimitRange refuses these, its defaults apply. {}: no requests or limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
 
@@ -60,7 +60,7 @@ pub struct PodPolicy {
     )]
     pub annotations: BTreeMap<String, String>,
 
-    /// Taints of nodes that members bear.
+    /// Tolerations of the pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -68,8 +68,8 @@ pub struct PodPolicy {
     )]
     pub tolerations: Vec<Toleration>,
 
-    /// Kubernetes' scheduling rules for the pods. The rule of antiAffinity is added to these. Of nodeSelector, tolerations and what is said here of nodes the backup sidecar is
-    /// held to the same; what is said of other pods is for members only.
+    /// Affinity of the pods. The rule of antiAffinity is added. The backup sidecar gets the same nodeAffinity,
+    /// nodeSelector and tolerations. podAffinity and podAntiAffinity apply only to members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
 
@@ -103,8 +103,8 @@ pub struct PodPolicy {
     )]
     pub image_pull_secrets: Vec<LocalObjectReference>,
 
-    /// Settings of etcd's that have no field here, as variables of its environment, such as
-    /// ETCD_HEARTBEAT_INTERVAL. What the operator sets itself is refused.
+    /// Environment variables for etcd settings that have no field here, such as ETCD_HEARTBEAT_INTERVAL. Settings that
+    /// the operator manages are refused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -116,9 +116,9 @@ pub struct PodPolicy {
     )]
     pub etcd_env: Vec<EtcdVariable>,
 
-    /// User, group and other security settings of the pods. What is absent here stays as the operator has it:
-    /// runAsUser, runAsGroup and fsGroup 65532, runAsNonRoot, seccompProfile RuntimeDefault. Members never
-    /// run as root, and their root file system is read-only.
+    /// Security context of the pods. Absent fields keep the operator's defaults: runAsUser, runAsGroup and fsGroup
+    /// 65532, runAsNonRoot, seccompProfile RuntimeDefault. Members never run as root, and their root file system is
+    /// read-only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",

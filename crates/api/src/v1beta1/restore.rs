@@ -8,16 +8,15 @@ use super::StorageType;
 use super::rules;
 use super::stores::{AzureSource, GcsSource, S3Source};
 
-/// The backup that a new cluster begins with. A change is heeded until clients reach the cluster. Leave
-/// it until the cluster has a backup of its own. Write one of backupClusterName, backup and location.
+/// The backup that a new cluster starts from. Changes take effect until clients reach the cluster. Keep this field
+/// until the cluster has its own backup. Set one of backupClusterName, backup and location.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::RESTORE)))]
 pub struct RestorePolicy {
-    /// The cluster whose newest backup is restored. It may be this cluster's own name, for one
-    /// that was deleted and is created again. Of several clusters that bore the name in this
-    /// namespace, the one whose backup was finished last; the status says which.
+    /// The cluster whose newest backup is restored. A recreated cluster may give its own name. If several clusters had
+    /// the name in this namespace, the backup that finished last is used. The status names that backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -25,33 +24,32 @@ pub struct RestorePolicy {
     )]
     pub backup_cluster_name: Option<String>,
 
-    /// Where that backup is: PersistentVolume or S3, the same as backup.storageType. It says nothing
-    /// with backup or location.
+    /// The store of that backup: PersistentVolume or S3, the same as backup.storageType. The field is ignored if backup
+    /// or location is set.
     #[serde(default)]
     pub storage_type: StorageType,
 
-    /// Name of a Backup in this namespace: just this one is restored.
+    /// Name of a Backup in this namespace. Only that backup is restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub backup: Option<String>,
 
-    /// A place with backups, of a cluster and of Backups that may be gone.
+    /// A location with backups. The Cluster and its Backup objects need not exist any more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<RestoreLocation>,
 
-    /// Which revision or time. Absent: the newest.
+    /// The revision or time to restore. Absent: the newest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<RestoreTarget>,
 
-    /// Go on from the backup's own revision. Absent: the restored cluster goes on more than a
-    /// thousand million revisions further, so that no client that remembers a revision of the old
-    /// cluster misses a change of the new one. Only for a copy that no client of the old cluster
-    /// will use.
+    /// Continue from the backup's own revision. Absent: the revision is raised by more than a billion, so that a client
+    /// that remembers an old revision misses no change. Set this only for a copy that no client of the old cluster will
+    /// use.
     #[serde(default)]
     pub keep_revisions: bool,
 }
 
-/// A place with backups, and whose.
+/// A location with backups, and the cluster that they belong to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -64,13 +62,12 @@ pub struct RestoreLocation {
     )]
     pub cluster_name: String,
 
-    /// Its namespace, perhaps in another Kubernetes. Absent: this one.
+    /// The namespace of that cluster, possibly in another Kubernetes. Absent: this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 63)))]
     pub namespace: Option<String>,
 
-    /// Its UID, when several clusters bore the name. Absent: of these the one whose backup was
-    /// finished last.
+    /// The UID of that cluster, if several clusters had the name. Absent: the cluster whose backup finished last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 64)))]
     pub uid: Option<String>,
@@ -92,17 +89,17 @@ pub struct RestoreLocation {
     pub azure: Option<AzureSource>,
 }
 
-/// A volume that is there.
+/// An existing volume.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct ClaimSource {
-    /// Name of its claim, such as kv-pvc for the backups of the cluster kv. It is only read.
+    /// Name of the PersistentVolumeClaim, such as kv-pvc for the backups of the cluster kv. The volume is only read.
     #[cfg_attr(feature = "crd", schemars(length(min = 1, max = 253)))]
     pub claim_name: String,
 }
 
-/// The moment to go back to. If it cannot be had, the last one before it.
+/// The point to restore. If that point is not stored, the last stored point before it is restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]

@@ -1,6 +1,6 @@
-//! What a restore is at, in a cluster's status: one that a person asked for, or a recovery.
+//! The progress of a requested restore or of a recovery, in a cluster's status.
 //!
-//! The operator reads it back and goes on from it, so it names everything that was decided.
+//! The operator resumes a restore from this status, so the status records every decision.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
@@ -13,19 +13,18 @@ pub struct RestoreStatus {
     /// Manual: spec.restore asks for it. Recovery: the data of a majority of members is gone.
     pub cause: RestoreCause,
 
-    /// Members with this number or a higher one are made by this restore; those below were there
-    /// before.
+    /// The number of the first member that this restore creates. Members with lower numbers existed before.
     pub first_member: i32,
 
-    /// Saving: what a surviving member holds is being stored, and nothing was deleted. Restoring: the
-    /// first member is made from the backup.
+    /// Saving: the data of a surviving member is being backed up, and nothing has been deleted. Restoring: the first
+    /// member is being created from the backup.
     pub stage: RestoreStage,
 
     /// The surviving member that is saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivor: Option<String>,
 
-    /// How often that was ordered before, without success.
+    /// Number of failed requests to back up the surviving member.
     #[serde(default)]
     pub order: i32,
 
@@ -33,7 +32,7 @@ pub struct RestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<PinnedBackup>,
 
-    /// The backup that holds what the surviving member held.
+    /// The backup of the surviving member's data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved: Option<PinnedBackup>,
 
@@ -41,17 +40,16 @@ pub struct RestoreStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<String>,
 
-    /// How far beyond the backup's last revision the restored cluster goes on. Absent: it goes on
-    /// from that revision.
+    /// The amount added to the backup's last revision. Absent: the cluster continues from that revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raised_by: Option<i64>,
 
-    /// A hash of what spec.restore asked for when the backup was chosen: with another one it is
-    /// chosen again, as long as no client has reached what was made from it.
+    /// A hash of spec.restore when the backup was chosen. If the hash changes before a client has reached the restored
+    /// cluster, the backup is chosen again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked: Option<String>,
 
-    /// Which backup was chosen of which, with spec.restore.
+    /// With spec.restore: which backup was chosen, and from which candidates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
@@ -71,34 +69,34 @@ pub enum RestoreCause {
     Recovery,
 }
 
-/// How far a restore is.
+/// The stage of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub enum RestoreStage {
-    /// What a survivor holds is being stored.
+    /// The data of a surviving member is being backed up.
     Saving,
     /// The first member is made.
     Restoring,
 }
 
-/// A backup and no other of its name.
+/// Identifies exactly one backup, even if another has the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct PinnedBackup {
-    /// Its name in the archive.
+    /// The name of the backup in the store.
     pub id: String,
 
     /// SHA-256 of its manifest, by which it is pinned.
     pub manifest_digest: String,
 
-    /// Where it is.
+    /// The location of the backup.
     pub location: String,
 
-    /// The last revision in it.
+    /// The last revision in the backup.
     pub revision: i64,
 
-    /// The last entry of etcd's log in it. Users, leases and alarms change without a new revision.
+    /// The last raft index in the backup. Users, leases and alarms change without a new revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft_applied_index: Option<i64>,
 
@@ -106,7 +104,7 @@ pub struct PinnedBackup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_cluster_id: Option<String>,
 
-    /// When it was complete.
+    /// When the backup finished.
     pub finish_time: Time,
 }
 
@@ -128,15 +126,15 @@ pub struct LastRestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub up_to: Option<i64>,
 
-    /// When it began to serve clients.
+    /// When the restored cluster began to serve clients.
     pub time: Time,
 
     /// What was restored, and from where, in a sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// A backup of this cluster was stored since. Before that, a cluster that loses everything goes
-    /// back to the backup that it began with.
+    /// True once the restored cluster has its own backup. Until then, a cluster that loses all data is restored from
+    /// the original backup again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub backed_up: bool,
 }

@@ -1,4 +1,4 @@
-//! What admission refuses, and the sentence it refuses with.
+//! The validation rules of admission, and their messages.
 //!
 //! Each rule is CEL, evaluated by the API server; its message says what to write instead. They
 //! stand together, by part of the spec, so that their wording stays alike; the fields name them. Where a rule checks a
@@ -36,7 +36,7 @@ impl From<Rule> for kube::core::Rule {
     }
 }
 
-/// A rule for objects that are created; those that are there can be edited whatever it says.
+/// A rule that applies only on creation. Existing objects can be edited even if they break the rule.
 pub(crate) struct CreationRule(Rule);
 
 impl From<CreationRule> for kube::core::Rule {
@@ -116,15 +116,15 @@ pub(crate) const SIZE: [Rule; 1] = [Rule {
     message: "size must be 1 to 7; write 3 to outlive the loss of one member, 5 of two",
 }];
 
-/// Semantic version 2.0.0 without build metadata, which an image tag cannot carry. Leading `v`s
-/// are admitted because the seed stripped them.
+/// Semantic version 2.0.0 without build metadata, which an image tag cannot carry. Leading `v`s are admitted because
+/// the etcd operator of 2017 stripped them.
 pub(crate) const VERSION: [Rule; 1] = [Rule {
     rule: r"self.matches('^v*(0|[1-9][0-9]*)\\.(0|[1-9][0-9]*)\\.(0|[1-9][0-9]*)(-[0-9A-Za-z-]+(\\.[0-9A-Za-z-]+)*)?$')",
     message: "version must be a full version with three numbers, such as 3.6.16",
 }];
 
-/// etcd's data does not go back to a lower minor version. Checked at the root, since the status says what
-/// runs: as long as an upgrade has not ended, the way back is open.
+/// etcd cannot downgrade its data to a lower minor version. The rule is at the root because it reads the running
+/// version from the status. An upgrade can be reverted until it has finished.
 pub(crate) const VERSION_STAYS_UP: Rule = Rule {
     rule: "!has(self.spec.version) || !has(oldSelf.status) || !has(oldSelf.status.served) || \
            !oldSelf.status.served || \
@@ -138,8 +138,7 @@ pub(crate) const VERSION_STAYS_UP: Rule = Rule {
               before into a new cluster",
 };
 
-/// A repository as image references name it, of which the tag is not part, or with a digest, before which a tag says
-/// nothing.
+/// An image repository without a tag, or with a digest. A tag before a digest is ignored.
 pub(crate) const REPOSITORY: [Rule; 1] = [Rule {
     rule: r"self.matches('^([A-Za-z0-9.-]+(:[0-9]+)?/)?[a-z0-9]+([._-]+[a-z0-9]+)*(/[a-z0-9]+([._-]+[a-z0-9]+)*)*((:[A-Za-z0-9_][A-Za-z0-9_.-]*)?@sha256:[0-9a-f]{64})?$')",
     message: "repository must be an image repository without tag, such as quay.io/coreos/etcd, since the tag is \

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[cfg(feature = "crd")]
 use super::rules;
 
-/// The Service for clients, which is named like the cluster with -client behind it.
+/// The Service for clients, named CLUSTER-client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -51,7 +51,7 @@ pub enum ServiceType {
 }
 
 impl ServiceType {
-    /// The word of Kubernetes.
+    /// The type as Kubernetes spells it.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::ClusterIP => "ClusterIP",

@@ -1,4 +1,4 @@
-//! What the cluster is: the answer to the person on call.
+//! The observed state of a cluster, written for the person on call.
 //!
 //! The operator writes all of it, by the status subresource. Some fields are more than a report and
 //! must outlive the operator: [`ClusterStatus::next_member`], [`ClusterStatus::served`],
@@ -14,7 +14,7 @@ use super::{
     UpgradeStatus,
 };
 
-/// What the cluster is, as the operator last saw it.
+/// The state of the cluster, as the operator last observed it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -32,12 +32,12 @@ pub struct ClusterStatus {
     #[cfg_attr(feature = "crd", schemars(with = "Phase"))]
     pub phase: Option<Phase>,
 
-    /// What happens at the moment, in a sentence that names who acts next.
+    /// The current activity, and whether the operator or a person acts next.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// The metadata.generation that this status answers. Lower than the object's: the operator
-    /// has not seen the last change yet.
+    /// The metadata.generation that this status describes. A lower value than the object's means that the operator has
+    /// not seen the last change yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
@@ -72,17 +72,16 @@ pub struct ClusterStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current_version: Option<String>,
 
-    /// The etcd version that an upgrade is on the way to. Absent: no upgrade.
+    /// The etcd version that the running upgrade leads to. Absent: no upgrade.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_version: Option<String>,
 
-    /// The upgrade that is under way: to what, and how far it is. Absent: none is.
+    /// The target and progress of the running upgrade. Absent: no upgrade.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "UpgradeStatus"))]
     pub upgrade: Option<UpgradeStatus>,
 
-    /// What spec.pod (but for its labels and annotations) and spec.etcd said when all members last ran in pods made
-    /// from that.
+    /// The last spec.pod and spec.etcd with which all members ran, without labels and annotations.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -93,8 +92,8 @@ pub struct ClusterStatus {
     )]
     pub proven_pods: Option<Value>,
 
-    /// Members did not start in pods as spec.pod and spec.etcd say, so pods are made from provenPods until those say
-    /// something else.
+    /// Set if members did not start with the current spec.pod and spec.etcd. Pods are created from provenPods until
+    /// those fields change.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "FailedPods"))]
     pub failed_pods: Option<FailedPods>,
@@ -107,40 +106,40 @@ pub struct ClusterStatus {
     /// a number is used and never lowered, so that no name is used twice.
     pub next_member: i32,
 
-    /// The last size that the cluster reached with every member healthy; 0 before the first time.
-    /// It tells a cluster that heals from one that is still on its way to its size.
+    /// The last size that the cluster reached with every member healthy; 0 before the first time. The operator uses it
+    /// to distinguish healing from scaling.
     pub reached_size: i32,
 
-    /// True once the cluster has served clients, and from then on. Until then it holds no data, so
-    /// a first member that does not come up may be thrown away with its data; afterwards nothing
-    /// that may be the last copy of the data is ever deleted.
+    /// True once the cluster has served clients; never reset. Until then the cluster has no data, so a first member
+    /// that does not start may be deleted with its data. Afterwards the operator never deletes what may be the last
+    /// copy of the data.
     pub served: bool,
 
     /// How many recoveries from a lost quorum were begun.
     #[serde(skip_serializing_if = "is_zero")]
     pub recoveries: i32,
 
-    /// The restore that is under way: which backup, and how far it is. Absent: none is.
+    /// The backup and progress of the running restore. Absent: no restore.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "RestoreStatus"))]
     pub restore: Option<RestoreStatus>,
 
-    /// The hibernation that has begun: how far it is, and which backup holds the data. Absent: none has.
+    /// The progress of the hibernation, and the backup that holds the data. Absent: no hibernation.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "HibernationStatus"))]
     pub hibernation: Option<HibernationStatus>,
 
-    /// The restore that the data came from last.
+    /// The last completed restore.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "LastRestoreStatus"))]
     pub last_restore: Option<LastRestoreStatus>,
 
-    /// The highest revision that is known to have been used, as of the last restore: the next one
-    /// goes on beyond it, so that no revision is used for two changes.
+    /// The highest revision known to have been used, as of the last restore. The next restore continues above it, so
+    /// that no revision is used for two changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub highest_revision: Option<i64>,
 
-    /// The running etcd that is being taken over. Absent: none is.
+    /// The running etcd that is being taken over. Absent: no adoption.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "AdoptionStatus"))]
     pub adoption: Option<AdoptionStatus>,
@@ -232,24 +231,24 @@ impl Phase {
     }
 }
 
-/// Pods that members did not start in.
+/// Pod settings with which members did not start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct FailedPods {
-    /// A hash of what the spec said of them.
+    /// A hash of those settings in the spec.
     pub policy: String,
-    /// Who did not start, and why.
+    /// Which member did not start, and why.
     pub message: String,
 }
 
-/// Names of the members, by readiness. The form is the seed's.
+/// Names of the members, by readiness. The format is that of the etcd operator of 2017.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct MembersStatus {
     /// Members that serve clients.
     pub ready: Vec<String>,
-    /// Members that do not.
+    /// Members that do not serve clients.
     pub unready: Vec<String>,
 }
 
@@ -278,8 +277,8 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// What was wrong when the member, having served, last did not. It serves again since the time in since,
-    /// if it is healthy.
+    /// The last error of the member after it first served. If the member is healthy, the field since gives the time of
+    /// its recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
 
@@ -304,12 +303,12 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
 
-    /// Last IP address of the member's pod. Should the pod be deleted by force, the member is asked there
-    /// whether it has ended before its data counts as gone.
+    /// Last IP address of the member's pod. If the pod is deleted by force, the operator checks at this address that
+    /// the member has stopped before its data counts as gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
 
-    /// Since when health is what it is.
+    /// When health last changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
 }

@@ -14,12 +14,12 @@ use super::rules;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::STORAGE)))]
 pub struct StoragePolicy {
-    /// A claim like this is made for each member, named data- and the member's name.
+    /// Template of each member's PersistentVolumeClaim, named data-MEMBER.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_claim_template: Option<VolumeClaimTemplate>,
 
-    /// Leave the claims when the cluster is deleted. False: they are deleted with it. The claim of a
-    /// member that was removed from the cluster goes in any case.
+    /// Keep the claims when the cluster is deleted. False: the claims are deleted too. The claim of a member that was
+    /// removed from the cluster is always deleted.
     #[serde(default)]
     pub keep: bool,
 }
@@ -36,14 +36,13 @@ pub struct VolumeClaimTemplate {
     pub spec: ClaimSpec,
 }
 
-/// What a claim asks for. What would give members other data than etcd's, or all of them one volume, is
-/// not here.
+/// The spec of a claim. Fields that would fill a volume with other data, or give all members one volume, are left out.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::CLAIM)))]
 pub struct ClaimSpec {
-    /// How the volumes are mounted. Empty: ReadWriteOnce. It stays as it is once the cluster has served.
+    /// Access modes of the volumes. Empty: ReadWriteOnce. The field cannot change once the cluster has served.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -55,8 +54,7 @@ pub struct ClaimSpec {
     )]
     pub access_modes: Vec<String>,
 
-    /// The StorageClass. Absent: the cluster's default class. It stays as it is once the cluster has
-    /// served.
+    /// The StorageClass. Absent: the default class. The field cannot change once the cluster has served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub storage_class_name: Option<String>,

@@ -8,7 +8,7 @@ use super::rules;
 /// Where backups are kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StorageType {
-    /// On a persistent volume. The seed's manifests may write it as an empty string.
+    /// On a persistent volume. Manifests for the etcd operator of 2017 may write this as an empty string.
     #[default]
     #[serde(alias = "")]
     PersistentVolume,
@@ -21,7 +21,7 @@ pub enum StorageType {
     Azure,
 }
 
-/// By hand: an enum in the schema would refuse with a bare list, the rule says what to do.
+/// Written by hand: an enum in the schema would refuse a value with a bare list, while the rule says what to do.
 #[cfg(feature = "crd")]
 impl schemars::JsonSchema for StorageType {
     fn inline_schema() -> bool {
@@ -51,8 +51,8 @@ pub struct PvSource {
     #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::VOLUME_SIZE)))]
     pub volume_size_in_mb: i64,
 
-    /// Storage class of the volume's claim. Absent: the cluster's default class, or that of the
-    /// operator's --pv-provisioner. A claim that is there already keeps its own.
+    /// StorageClass of the volume's claim. Absent: the default class, or that of the operator's --pv-provisioner. An
+    /// existing claim keeps its class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub storage_class_name: Option<String>,
@@ -69,8 +69,8 @@ pub struct S3Source {
     #[cfg_attr(feature = "crd", schemars(length(max = 63)))]
     pub bucket: Option<String>,
 
-    /// Folder in the bucket under which everything is kept. Absent: the bucket itself. Several
-    /// clusters may share it: each has its own path below.
+    /// Key prefix of all objects. Absent: the root of the bucket. Several clusters may share a prefix: each cluster has
+    /// its own path below it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -86,7 +86,7 @@ pub struct S3Source {
     )]
     pub endpoint: Option<String>,
 
-    /// Region of the bucket. Absent: what the environment says, or us-east-1.
+    /// Region of the bucket. Absent: the region in the environment, or us-east-1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 64)))]
     pub region: Option<String>,
@@ -101,8 +101,8 @@ pub struct S3Source {
     )]
     pub credentials_secret: Option<String>,
 
-    /// A Secret in the cluster's namespace with the certificates of the authorities by which the store
-    /// is known, under ca.crt or as its only key. Absent: those that the world knows.
+    /// A Secret in the cluster's namespace with the CA certificates of the store, under ca.crt or as its only key.
+    /// Absent: the public CAs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -110,7 +110,7 @@ pub struct S3Source {
     )]
     pub ca_secret: Option<String>,
 
-    /// A ConfigMap with the same, instead of caSecret.
+    /// A ConfigMap with the CA certificates, instead of caSecret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -118,12 +118,12 @@ pub struct S3Source {
     )]
     pub ca_config_map: Option<String>,
 
-    /// The name of bucket in manifests of 2017.
+    /// Alias of bucket, from the etcd operator of 2017.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 63)))]
     pub s3_bucket: Option<String>,
 
-    /// The name of credentialsSecret in manifests of 2017.
+    /// Alias of credentialsSecret, from the etcd operator of 2017.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -131,22 +131,22 @@ pub struct S3Source {
     )]
     pub aws_secret: Option<String>,
 
-    /// The bucket is a part of the URL's path and not of its host name, as most compatible stores
-    /// want it. Absent: true with an endpoint, false without.
+    /// Put the bucket in the URL's path instead of the host name, as most compatible stores require. Absent: true with
+    /// an endpoint, false without.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force_path_style: Option<bool>,
 
-    /// Uploads carry checksums that the store compares (x-amz-checksum-sha256). Absent: true for stores that
-    /// take them, which is found out.
+    /// Uploads carry checksums that the store verifies (x-amz-checksum-sha256). Absent: used if the store is found to
+    /// support them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksums: Option<bool>,
 
-    /// Objects are written only if their name is free (If-None-Match). Absent: true for stores that take
-    /// that, which is found out.
+    /// Write an object only if its key does not exist (If-None-Match). Absent: used if the store is found to support
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conditional_writes: Option<bool>,
 
-    /// Encryption by the store. Absent: what the bucket does by itself.
+    /// Server-side encryption. Absent: the bucket's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sse: Option<ServerSideEncryption>,
 

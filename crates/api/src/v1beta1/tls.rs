@@ -14,8 +14,8 @@ pub struct TlsPolicy {
     #[serde(rename = "static", default, skip_serializing_if = "Option::is_none")]
     pub static_tls: Option<StaticTls>,
 
-    /// Certificates that the operator makes and renews: write auto: {}. Clients find theirs in the
-    /// Secret that is named like the cluster with -client-tls behind it: ca.crt, tls.crt, tls.key.
+    /// Certificates that the operator creates and renews: write auto: {}. The certificate for clients is in the Secret
+    /// CLUSTER-client-tls: ca.crt, tls.crt, tls.key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto: Option<AutoTls>,
 }
@@ -71,7 +71,7 @@ pub struct MemberSecrets {
     )]
     pub client_secret: Option<String>,
 
-    /// Another word for clientSecret, which later releases of the 2017 operator used.
+    /// Alias of clientSecret, from later releases of the etcd operator of 2017.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",

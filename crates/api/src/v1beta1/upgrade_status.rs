@@ -1,4 +1,4 @@
-//! What an upgrade is at, in a cluster's status. The operator reads it back and goes on from it.
+//! The progress of an upgrade, in a cluster's status. The operator resumes the upgrade from this status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct UpgradeStatus {
-    /// What the members ran when it was begun.
+    /// The image that the members ran when the upgrade began.
     pub from: ImageStatus,
 
-    /// What they are brought to.
+    /// The target image.
     pub to: ImageStatus,
 
-    /// A hash of what the spec says of pods, to which the members' pods are brought.
+    /// A hash of the pod settings in the spec that the upgrade rolls out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<String>,
 
-    /// When it was begun.
+    /// When the upgrade began.
     pub began: Time,
 
-    /// How often a backup was ordered before, without success.
+    /// Number of failed requests for the backup.
     #[serde(default)]
     pub order: i32,
 
@@ -30,12 +30,11 @@ pub struct UpgradeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
 
-    /// Members are changed from now on. Before, the image is tried on their nodes and a backup is
-    /// stored.
+    /// True once members are being changed. Before that, the image is tested on their nodes and a backup is stored.
     #[serde(default)]
     pub rolling: bool,
 
-    /// Members that were put back to what they ran before and are tried once more.
+    /// Members that were rolled back and are tried once more.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub again: Vec<String>,
 
@@ -43,12 +42,11 @@ pub struct UpgradeStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<String>,
 
-    /// The member whose turn it is to get another pod: it returns on its volume, or a new member takes its
-    /// place.
+    /// The member that is getting a new pod. The member restarts on its volume, or a new member replaces it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub renewing: Option<String>,
 
-    /// Why it stopped. It goes on only when another version or other pods are asked for.
+    /// Why the upgrade stopped. The upgrade continues only after the version or the pod settings change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
 }
@@ -57,9 +55,9 @@ pub struct UpgradeStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct ImageStatus {
-    /// As pods name it.
+    /// The image reference, as in a pod.
     pub image: String,
 
-    /// The etcd version in it, without v.
+    /// The etcd version in the image, without v.
     pub version: String,
 }

@@ -40,7 +40,8 @@ pub(crate) const POD_ANNOTATIONS: [Rule; 2] = [
     },
 ];
 
-/// What is set otherwise. etcd ends at once when a variable repeats a flag (`verifyEnv` in `pkg/flags`).
+/// Refuses variables for settings that are made elsewhere. etcd exits at once when a variable repeats a flag
+/// (`verifyEnv` in `pkg/flags`).
 pub(crate) const ETCD_VARIABLE: [Rule; 4] = [
     Rule {
         rule: "self.matches('^ETCD_[A-Z0-9_]+$')",

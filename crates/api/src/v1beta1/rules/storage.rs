@@ -18,9 +18,9 @@ pub(crate) const STORAGE_STAYS: Rule = Rule {
               one, by spec.restore",
 };
 
-/// Kubernetes changes nothing of a claim that is there but its size. Until the cluster has served, nothing is on the
-/// volumes, and they are made again. Checked at the root: the status says whether it has. A smaller size is no mistake:
-/// it takes back one that no volume could be given.
+/// Kubernetes can change only the size of an existing claim. Until the cluster has served, the volumes are empty and
+/// are recreated. The rule is at the root because it reads status.served. A smaller size is allowed: it reverts an
+/// expansion that failed.
 pub(crate) const VOLUMES_STAY: Rule = Rule {
     rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || \
            !has(self.spec.storage) || !has(self.spec.storage.volumeClaimTemplate) || \

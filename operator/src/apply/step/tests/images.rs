@@ -51,8 +51,8 @@ async fn an_image_is_changed_only_of_the_pod_that_was_decided_on_and_its_restore
     );
 }
 
-/// A kubelet that never heard of a change does not start the container again when it is taken back. One that
-/// could not pull the image does, and the first start ever is none again.
+/// A kubelet that never saw an image change does not restart the container when the change is reverted. A kubelet that
+/// failed to pull the image does restart it. The very first start does not count as a restart.
 #[tokio::test]
 async fn what_is_put_back_before_it_started_again_may_run_already() {
     let answers: &[Answer] = &[|_| (StatusCode::OK, json!({"metadata": {"name": "orders-0002"}}))];
@@ -114,7 +114,7 @@ async fn the_end_of_an_upgrade_is_one_write_in_which_no_version_is_left_to_go_to
     assert_eq!(status["targetVersion"], Value::Null);
 }
 
-/// The state with a volume of which this is noted.
+/// The state with a volume whose claim has these annotations.
 fn on_a_volume(mut current: ClusterState, notes: &Value) -> ClusterState {
     durable(&mut current);
     let mut claim = k8s_openapi::api::core::v1::PersistentVolumeClaim::clone(&current.claims[&2]);
@@ -141,7 +141,7 @@ async fn what_runs_on_a_volume_is_noted_at_its_claim_before_the_pod_is_changed()
     assert_eq!(calls[0].body["metadata"]["annotations"], json!({annotations::IMAGE_CHANGE: null}));
 }
 
-/// The upgrade may be given up now, and the member return on its volume months later.
+/// The upgrade may be abandoned now, and the member may restart on its volume months later.
 #[tokio::test]
 async fn a_change_that_is_refused_leaves_no_note_at_the_volume() {
     let current = on_a_volume(running("r.test/etcd:v3.6.15"), &json!({}));
@@ -156,8 +156,8 @@ async fn a_change_that_is_refused_leaves_no_note_at_the_volume() {
     assert!(notes.get(annotations::IMAGE_CHANGE).is_some_and(Value::is_null));
 }
 
-/// In the middle of an upgrade, or after one that stopped, the others' image may not run on its data; and
-/// where its pod was the only one, nobody else could put it back.
+/// During an upgrade, or after a stopped one, the image of the other members may not run on this member's data. If this
+/// pod was the only one, no other member could roll it back.
 #[tokio::test]
 async fn a_member_returns_on_its_volume_with_the_image_that_it_had() {
     let had = "r.test/etcd:v3.6.15";

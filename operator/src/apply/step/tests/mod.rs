@@ -26,7 +26,7 @@ use crate::observe::state::ClusterState;
 use crate::spec::validate;
 use crate::status::outcome::StepOutcome;
 
-/// What the API server is asked: method, path and body.
+/// A request to the API server: method, path and body.
 #[derive(Debug)]
 struct Call {
     method: Method,
@@ -110,7 +110,7 @@ async fn act_with(
         for answer in answers {
             let (mut request, mut respond) =
                 handle.next_request().await.expect("a call was expected");
-            // What is only tried is let pass, unless this is what the test is about.
+            // A dry run succeeds, unless the test is about its refusal.
             if is_trial(&request) && !REFUSALS.iter().any(|it| std::ptr::fn_addr_eq(*answer, *it)) {
                 let (status, body) = echo(&read(request).await);
                 respond.send_response(response(status, &body));
@@ -191,7 +191,7 @@ fn forbidden(_: &Call) -> (StatusCode, Value) {
     status(403, "Forbidden")
 }
 
-/// Of a value that the pod may not have.
+/// The API server's answer to a pod with an invalid value.
 fn invalid(_: &Call) -> (StatusCode, Value) {
     status(422, "Invalid")
 }
@@ -200,7 +200,7 @@ fn over_quota(_: &Call) -> (StatusCode, Value) {
     status(403, "exceeded quota: all, requested: memory=1Gi, used: memory=3Gi, limited: memory=3Gi")
 }
 
-/// Of one pod that gave up memory and shall have it back.
+/// A quota refusal for a pod whose memory request was lowered and is now raised again.
 fn over_quota_with_little(_: &Call) -> (StatusCode, Value) {
     let numbers = "requested: requests.memory=128Mi, used: requests.memory=320Mi, limited: requests.memory=384Mi";
     let body = json!({"kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403,
@@ -212,7 +212,7 @@ fn far_over_quota(_: &Call) -> (StatusCode, Value) {
     status(403, "exceeded quota: all, requested: memory=1Gi, used: memory=3Gi, limited: memory=1Gi")
 }
 
-/// What is said of a pod before it is made.
+/// The ways in which the API server refuses the dry run of a pod.
 const REFUSALS: [Answer; 5] =
     [forbidden, invalid, over_quota, over_quota_with_little, far_over_quota];
 
@@ -243,7 +243,7 @@ async fn a_number_is_written_down_before_its_pod_is_made() {
     assert_eq!(calls[1].body["metadata"]["name"], "orders-0007");
 }
 
-/// Under a quota that is spent this is tried every few seconds.
+/// While a quota is exhausted, the operator retries this step every few seconds.
 #[tokio::test]
 async fn no_number_is_used_up_for_a_pod_that_the_api_server_does_not_take() {
     for step in [
@@ -263,7 +263,7 @@ async fn no_number_is_used_up_for_a_pod_that_the_api_server_does_not_take() {
     }
 }
 
-/// With a member on a volume, the pod of before is deleted first: there would be none at all.
+/// The old pod of a member on a volume is deleted first. A refused new pod would leave the member without a pod.
 #[tokio::test]
 async fn a_member_keeps_its_pod_while_kubernetes_takes_no_other() {
     let step = Step::RecreatePod { number: 2, image: None };
@@ -279,12 +279,12 @@ async fn a_member_keeps_its_pod_while_kubernetes_takes_no_other() {
     for (memory, refusal, is_renewed) in [
         ("128Mi", forbidden as Answer, false),
         ("128Mi", invalid, false),
-        // What the pod has now is free once it is gone.
+        // Deleting the old pod frees its share of the quota.
         ("128Mi", over_quota, true),
         ("1Gi", over_quota, true),
         ("64Mi", over_quota, false),
         ("64Mi", over_quota_with_little, true),
-        // It was lowered since, and one pod less is not enough.
+        // The quota has been lowered, and deleting one pod does not free enough.
         ("1Gi", far_over_quota, false),
     ] {
         let answers: &[Answer] = if is_renewed { &[refusal, our_pod] } else { &[refusal] };
@@ -299,7 +299,7 @@ async fn a_member_keeps_its_pod_while_kubernetes_takes_no_other() {
     }
 }
 
-/// Of a pod that nobody would otherwise get.
+/// The step reports a refused pod to the planner only if an earlier template has worked.
 #[tokio::test]
 async fn a_refusal_is_weighed_if_pods_can_be_made_from_something_else() {
     for step in [
@@ -314,7 +314,7 @@ async fn a_refusal_is_weighed_if_pods_can_be_made_from_something_else() {
     ] {
         for (last_good, refusal, is_weighed) in [
             (Some("earlier"), forbidden as Answer, true),
-            // There may be room in a moment.
+            // The quota may have room again soon.
             (Some("earlier"), over_quota, false),
             (None, forbidden, false),
         ] {
@@ -418,7 +418,7 @@ async fn only_the_very_pod_that_was_seen_is_marked() {
     let (outcome, calls) = act(Step::MarkHasData { number: 2 }, &[our_pod]).await;
     assert_eq!(outcome.unwrap(), StepOutcome::Done);
     assert_eq!(calls[0].body["metadata"]["uid"], "p-2");
-    // Its status changes all the time while it starts.
+    // The pod's status changes constantly while the pod starts.
     assert!(calls[0].body["metadata"]["resourceVersion"].is_null());
     assert_eq!(calls[0].body["metadata"]["annotations"][api::annotations::SERVED], "true");
 }
@@ -436,7 +436,7 @@ async fn that_the_cluster_served_is_recorded_with_its_id() {
     assert_eq!(outcome.unwrap(), StepOutcome::Done);
     assert_eq!(calls[0].body["status"]["served"], true);
     assert_eq!(calls[0].body["status"]["clusterId"], "ab");
-    // What its first member runs, also when the spec wants another version by now.
+    // The status has the version of the first member, even if the spec has changed since.
     assert_eq!(calls[0].body["status"]["currentVersion"], "3.6.15");
 }
 
@@ -500,7 +500,7 @@ async fn the_end_of_a_restore_is_one_write_and_then_the_services_lead_to_the_mem
     let (outcome, calls) = act(step, &[echo, our_pod]).await;
     assert_eq!(outcome.unwrap(), StepOutcome::Done);
     assert_eq!(calls.len(), 2);
-    // In one step with it: a pause right afterwards would keep clients out for as long as it lasts.
+    // The same step labels the pod. Otherwise a pause right after the step would keep clients out until it ends.
     let label = &calls[1].body["metadata"]["labels"][api::labels::COMPONENT];
     assert_eq!((&calls[1].method, label), (&Method::PATCH, &json!(api::labels::COMPONENT_MEMBER)));
     let status = &calls[0].body["status"];
@@ -654,7 +654,7 @@ async fn a_pod_that_is_nobody_s_goes_before_its_volume_and_a_member_s_goes_alone
     assert_eq!(paths(&calls), gone);
     let same = json!({"uid": "c-2", "resourceVersion": "78"});
     assert_eq!(calls[1].body["preconditions"], same);
-    // The pod was another than the one that was seen, so its volume stays too.
+    // The pod is not the one that was observed, so its volume is kept too.
     let (outcome, calls) = act_on_volumes(Step::DeletePod { number: 2 }, &[conflict]).await;
     assert!(matches!(outcome, Err(Error::Conflict { .. })) && calls.len() == 1);
     let (_, calls) = act_on_volumes(Step::RecreatePod { number: 2, image: None }, &[our_pod]).await;
