@@ -1,8 +1,8 @@
 //! The custom resource definitions, as they are installed.
 //!
-//! kube's derive makes them from the types; what it cannot say is corrected here. They are written
-//! to `deploy/crds` by `cargo xtask manifests` and never by the operator, which needs no right to
-//! change its own API.
+//! kube's derive generates the definitions from the types, and this module adds what the derive cannot express. `cargo
+//! xtask manifests` writes them to `deploy/crds`. The operator never installs them, so it needs no permission to change
+//! its own API.
 
 use std::iter;
 
@@ -52,8 +52,8 @@ fn begin_unobserved(root: &mut JSONSchemaProps) {
     }
 }
 
-/// Has amounts of CPU, memory and storage checked at admission, which Kubernetes does for its own
-/// types only. The bounds let the API server bound the rule's cost.
+/// Adds a rule that checks quantities of CPU, memory and storage. Kubernetes checks them only in its own types. The
+/// bounds let the API server estimate the rule's cost.
 fn check_quantities(schema: &mut JSONSchemaProps) {
     if let Some(JSONSchemaPropsOrBool::Schema(value)) = schema.additional_properties.as_mut()
         && value.x_kubernetes_int_or_string == Some(true)
@@ -66,8 +66,8 @@ fn check_quantities(schema: &mut JSONSchemaProps) {
     children(schema).for_each(check_quantities);
 }
 
-/// Joins the lines of a paragraph, which are as long as our source is wide: `kubectl explain`
-/// wraps by itself. Lists, whose lines begin with a space or a dash, stay.
+/// Joins the lines of each paragraph, because `kubectl explain` wraps text itself. Lines of lists, which begin with a
+/// space or a dash, are kept.
 fn unwrap_lines(schema: &mut JSONSchemaProps) {
     if let Some(text) = schema.description.take() {
         schema.description = Some(join_lines(&text));
@@ -159,7 +159,7 @@ mod tests {
     #[test]
     fn a_version_is_never_defaulted() {
         let spec = schema().properties.unwrap().remove("spec").unwrap();
-        // A default would be filled into the clusters there are, and upgrade them.
+        // The API server would apply a default to existing clusters, which would upgrade them.
         assert!(spec.properties.unwrap()["version"].default.is_none());
     }
 }

@@ -5,10 +5,11 @@
 /// On a `Cluster` with a backup policy: the final backup is taken first, or its archive removed.
 pub const FINAL_BACKUP: &str = "etcd.coreos.com/final-backup";
 
-/// On a `Cluster` that takes over a running etcd: its members leave that etcd first, which would lose its quorum with them.
+/// On a `Cluster` that takes over a running etcd: the new members leave that etcd first. Otherwise their deletion would
+/// cost that etcd its quorum.
 pub const ADOPTION: &str = "etcd.coreos.com/adoption";
 
-/// Those on a `Cluster`.
+/// The finalizers on a `Cluster`.
 pub const OF_CLUSTERS: [&str; 2] = [ADOPTION, FINAL_BACKUP];
 
 /// On a `Backup` with deletionPolicy Delete: the stored backup is removed first.

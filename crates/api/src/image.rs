@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Change {
-    /// The image that it ran before.
+    /// The image that the pod ran before.
     pub from: String,
     /// The version of that image.
     pub from_version: String,
-    /// When it was changed.
+    /// When the image was changed.
     pub since: Timestamp,
     /// How often etcd had been restarted before the change; -1 if it had never been started.
     pub restarts: i32,

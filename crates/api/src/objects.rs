@@ -128,8 +128,8 @@ pub fn root_secret(cluster: &str) -> String {
     format!("{cluster}-root")
 }
 
-/// The user in etcd, and in their certificate, of the cluster's clients. Not the bare name: a cluster may be called
-/// root, like the user who may do everything.
+/// The etcd user of the cluster's clients, also named in their certificate. The user differs from the cluster's name,
+/// because a cluster may be called root, like etcd's superuser.
 pub fn client_user(cluster: &str) -> String {
     format!("{cluster}-client")
 }

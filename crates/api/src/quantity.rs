@@ -5,7 +5,7 @@ pub fn bytes(quantity: &str) -> Option<u128> {
     scaled(quantity, 1)
 }
 
-/// Thousandths of the unit, bytes or processors: what Kubernetes counts in.
+/// A quantity in thousandths of a byte or of a CPU, the precision of Kubernetes.
 pub fn thousandths(quantity: &str) -> Option<u128> {
     match quantity.strip_suffix('m') {
         Some(number) => number.parse().ok(),
@@ -13,7 +13,7 @@ pub fn thousandths(quantity: &str) -> Option<u128> {
     }
 }
 
-/// So many parts of the unit.
+/// The quantity multiplied by `parts`.
 fn scaled(quantity: &str, parts: u128) -> Option<u128> {
     let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].into_iter().zip((10..).step_by(10));
     let decimal = ["k", "M", "G", "T", "P", "E"].into_iter().zip((3..).step_by(3));

@@ -1,6 +1,6 @@
 //! Container images, packed by buildah from a Containerfile and a folder with its files.
 //!
-//! An archive lies beside a record of what it was made from, and is made again only when that changed.
+//! Each archive has a record of its inputs, and is rebuilt only when the inputs change.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -109,8 +109,8 @@ impl Recipe {
         Ok(archive)
     }
 
-    /// Files count by size and time of change, as for make: to read hundreds of megabytes at every
-    /// start would cost more than the start.
+    /// Files are compared by size and modification time, as in make. Reading hundreds of megabytes would take longer
+    /// than the start itself.
     fn inputs(&self) -> Result<String, Error> {
         let mut parts = vec![files::read(&self.containerfile)?];
         for (name, source) in &self.files {

@@ -1,4 +1,4 @@
-//! Images into a node's containerd, each under its tag and, as a pull would, under its digest.
+//! Imports images into a node's containerd. Each image gets its tag and, as after a pull, its digest.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::command::{command, run};
 
 const LIMIT: Duration = Duration::from_mins(2);
 
-/// Imports those of `archives` that the node does not have in this very state; returns their names.
+/// Imports the `archives` that are missing or outdated on the node, and returns their names.
 pub(super) async fn changed(
     paths: &Paths,
     node: Node,
@@ -54,7 +54,7 @@ async fn tag(paths: &Paths, node: Node, image: &str, name: &str) -> Result<(), E
 }
 
 impl LocalKube {
-    /// Has every node know an image by one more name, as if it had pulled it from a mirror.
+    /// Gives an image another name on every node, as if the node had pulled it from a mirror.
     pub async fn name_image(&self, image: &str, name: &str) -> Result<(), Error> {
         for node in self.nodes() {
             tag(&self.paths, node, image, name).await?;

@@ -56,7 +56,7 @@ impl Kubectl {
     }
 }
 
-/// When to give up waiting, and what to say then.
+/// The time limit of a wait, and the details for its error.
 pub(super) struct Late {
     pub(super) what: &'static str,
     pub(super) limit: Duration,

@@ -21,16 +21,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The most nodes a local Kubernetes can have.
 pub const MOST_NODES: u8 = 3;
 
-/// Network namespace of the switch that everything hangs on.
+/// Network namespace of the switch that connects all other namespaces.
 pub const SWITCH_NETNS: &str = "eto-net";
 /// Network namespace of the control plane, of kubectl and of the tests.
 pub const CONTROL_NETNS: &str = "eto-cp";
 /// The bridge inside [`SWITCH_NETNS`].
 pub const BRIDGE: &str = "br0";
-/// Whether pods, services and nodes have IPv6 addresses alone. The machine has one local Kubernetes, and so one answer.
+/// Whether pods, services and nodes have only IPv6 addresses. This is global because a machine has one local
+/// Kubernetes.
 static IS_IPV6: AtomicBool = AtomicBool::new(false);
 
-/// Chooses the address family: before a start, and as it was chosen then for a local Kubernetes that is up.
+/// Sets the address family. Call this before a start, or with the recorded family of a running local Kubernetes.
 pub fn use_ipv6(is_ipv6: bool) {
     IS_IPV6.store(is_ipv6, Ordering::Relaxed);
 }
@@ -81,7 +82,7 @@ fn host(number: u8) -> IpAddr {
 
 /// Parent of the nodes' control groups in every hierarchy.
 pub const CGROUP: &str = "eto";
-/// Who makes volumes, as storage classes name it.
+/// The name of the volume provisioner in storage classes.
 pub const PROVISIONER: &str = "etcd-operator.test/local";
 /// Name of the default storage class.
 pub const STORAGE_CLASS: &str = "local";
@@ -100,7 +101,7 @@ pub(super) const NETNS_DIR: &str = "/run/netns";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Node(u8);
 
-/// What was given is not the name of a node.
+/// The text is not the name of a node.
 #[derive(Debug, thiserror::Error)]
 #[error("`{0}` is not a node; the nodes are n1 to n{MOST_NODES}")]
 pub struct NotANode(String);
@@ -174,7 +175,7 @@ pub struct Paths {
 }
 
 impl Paths {
-    /// The machine's.
+    /// The folder of this machine.
     pub fn machine() -> Self {
         Self { base: PathBuf::from(STATE_DIR) }
     }
@@ -195,7 +196,7 @@ impl Paths {
         self.base.join("run")
     }
 
-    /// Who has it up, and how far it got.
+    /// The file that records which checkout started the local Kubernetes, and how far the start got.
     pub fn state(&self) -> PathBuf {
         self.run().join("state.json")
     }

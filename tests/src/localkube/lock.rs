@@ -1,4 +1,4 @@
-//! File locks with a deadline; the kernel lets go of them when the holder ends, however it ends.
+//! File locks with a deadline. The kernel releases a lock when its holder exits, even after a crash.
 
 use std::fs::{File, TryLockError};
 use std::path::Path;

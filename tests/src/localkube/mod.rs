@@ -43,8 +43,8 @@ pub use up::{down, load, up};
 
 use layout::{CONTROL_NETNS, Paths};
 
-/// The checkout that this runs for: cargo's word at run time, and where it was compiled without it.
-/// (Two checkouts may share a target folder and then share one compiled program.)
+/// The current checkout: the path that cargo sets at run time, or else the path at compile time. Two checkouts may
+/// share a target folder, and then share one compiled program.
 pub fn workspace() -> PathBuf {
     let compiled = || PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     let package = std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(compiled, PathBuf::from);
@@ -59,7 +59,7 @@ pub struct LocalKube {
 }
 
 impl LocalKube {
-    /// Finds it; [`Error::NotUp`] says how to start one.
+    /// Finds the running local Kubernetes. [`Error::NotUp`] says how to start one.
     pub fn attach() -> Result<Self, Error> {
         let paths = Paths::machine();
         match state::find(&paths) {
@@ -109,7 +109,7 @@ impl LocalKube {
         let mut command = std::process::Command::new("ip");
         command.args(["netns", "exec", CONTROL_NETNS]).arg(program).args(args);
         command.env("KUBECONFIG", self.kubeconfig());
-        // A folder on PATH that holds a colon cannot be joined; then it was no PATH before.
+        // Joining fails only if a folder contains a colon, and such a folder cannot be on PATH.
         command.env("PATH", path.unwrap_or_default());
         command
     }

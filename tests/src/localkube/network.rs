@@ -49,8 +49,8 @@ fn on_switch(address: IpAddr) -> String {
     }
 }
 
-/// Every host knows which node has which pods. A node sends service addresses nowhere in particular:
-/// kube-proxy rewrites them, but only once a route lets them into the output path.
+/// Gives every host a route to each node's pods. A node also needs some route for service addresses: kube-proxy
+/// rewrites them only after a route has let the packet into the output path.
 async fn route(nodes: &[Node]) -> Result<(), Error> {
     let to_pods = |node: &Node| format!("route add {} via {}", node.pod_range(), node.address());
     ip(Some(CONTROL_NETNS), &nodes.iter().map(to_pods).collect::<Vec<_>>()).await?;
@@ -62,8 +62,8 @@ async fn route(nodes: &[Node]) -> Result<(), Error> {
     service_route(nodes).await
 }
 
-/// Sends the control namespace's traffic to service addresses through the first node whose cable is
-/// whole; leaves it as it is when none is.
+/// Routes the control namespace's traffic to service addresses through the first connected node. The route is unchanged
+/// if no node is connected.
 pub(super) async fn service_route(nodes: &[Node]) -> Result<(), Error> {
     for node in nodes {
         if is_connected(*node).await? {

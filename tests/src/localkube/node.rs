@@ -9,15 +9,15 @@ use super::layout::{Node, Paths};
 use super::process::{self, Daemon};
 use crate::command::on_path;
 
-/// The node on which scenarios make a node's faults.
+/// The node on which scenarios inject node faults.
 pub const FAULTY: &str = "n3";
-/// The label of all other nodes, for what is to outlast those faults.
+/// The label of all other nodes, for pods that must survive those faults.
 pub const QUIET: (&str, &str) = ("tests.etcd.coreos.com/faults", "none");
 
 /// The node's daemons, in the order of their start.
 pub(super) const DAEMONS: [&str; 3] = ["containerd", "kubelet", "kube-proxy"];
 
-/// Under which the log and process id of a node's daemon are kept.
+/// The name under which the log and process id of a node's daemon are kept.
 pub(super) fn daemon_name(node: Node, daemon: &str) -> String {
     format!("{node}-{daemon}")
 }
@@ -32,7 +32,7 @@ pub(super) fn runs(paths: &Paths, node: Node) -> bool {
 pub(super) async fn start_containerd(paths: &Paths, node: Node) -> Result<(), Error> {
     const LIMIT: Duration = Duration::from_mins(1);
     let socket = paths.containerd_socket(node);
-    // A socket left by a killed one would be taken for the new one's.
+    // The socket of a killed containerd would be mistaken for that of the new one.
     std::fs::remove_file(&socket).ok();
     let program = on_path("containerd").unwrap_or_else(|| PathBuf::from("/usr/bin/containerd"));
     let args = vec!["--config".into(), paths.node(node).join("containerd.toml").into_os_string()];
@@ -52,7 +52,7 @@ pub(super) async fn start_containerd(paths: &Paths, node: Node) -> Result<(), Er
     Ok(())
 }
 
-/// Starts kubelet and kube-proxy; `program` tells where they are. The API server must answer.
+/// Starts kubelet and kube-proxy; `program` returns their paths. The API server must answer.
 pub(super) fn start_agents(
     paths: &Paths,
     node: Node,

@@ -104,7 +104,7 @@ fn kubelet(paths: &Paths, node: Node) -> Value {
         "podLogsDir": path_text(&dir.join("pods")),
         "volumePluginDir": path_text(&dir.join("volumeplugins")),
         "nodeStatusUpdateFrequency": "2s",
-        // The disk is the machine's: how full it is says nothing about this node.
+        // The node shares the machine's disk, so disk usage does not reflect the node's own data.
         "imageGCHighThresholdPercent": 100,
         "evictionHard": {
             "nodefs.available": "1%", "imagefs.available": "1%", "memory.available": "100Mi"},

@@ -55,7 +55,7 @@ async fn unpack(package: &str, folder: PathBuf) -> Result<(), Error> {
         run(apt.current_dir(&folder).args(["--quiet", "download", package]), LIMIT).await
     };
     if fetched().await.is_err() {
-        // Nobody has asked yet which packages there are.
+        // The package lists have not been downloaded yet.
         run(command("apt-get").arg("update"), LIMIT).await?;
         fetched().await?;
     }

@@ -22,7 +22,7 @@ use crate::command::{CommandError, command, line};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
     pid: i32,
-    /// Clock ticks from boot to its start, as the kernel tells them.
+    /// Clock ticks from boot to the start of the process, as the kernel reports them.
     started: u64,
 }
 
@@ -67,7 +67,7 @@ fn state_and_start(stat: &str) -> Option<(char, u64)> {
 
 /// A program that goes on after the command that starts it has ended.
 pub(super) struct Daemon<'a> {
-    /// Under which its log and process id are kept.
+    /// The name under which the daemon's log and process id are kept.
     pub(super) name: &'a str,
     /// Its network namespace.
     pub(super) netns: &'a str,
@@ -97,7 +97,7 @@ pub(super) fn start(paths: &Paths, daemon: Daemon<'_>) -> Result<Process, Error>
     starting.arg("nsenter").args(MountNamespace::of_daemons(paths).argument());
     starting.arg(format!("--net={NETNS_DIR}/{}", daemon.netns));
     starting.arg(daemon.program).args(daemon.args);
-    // All are Go programs. Two cores carry them and everything under test; memory there is enough.
+    // All daemons are Go programs. They share two cores with the tests, so they use more memory to save CPU.
     starting.env("GOGC", "400").env("KUBECONFIG", paths.kubeconfig());
     starting.kill_on_drop(false).stdout(Stdio::from(log)).stderr(Stdio::from(errors));
     let child = starting
@@ -114,7 +114,7 @@ pub(super) fn record(paths: &Paths, daemon: &str, process: Process) -> Result<()
     files::replace(&paths.pid(daemon), format!("{} {}\n", process.pid, process.started))
 }
 
-/// The error for a daemon that is no more.
+/// The error for a daemon that has exited.
 pub(super) fn ended(paths: &Paths, daemon: &str) -> Error {
     Error::DaemonEnded { daemon: daemon.to_owned(), log: paths.log(daemon) }
 }
@@ -129,7 +129,7 @@ pub(super) fn running(paths: &Paths, daemon: &str) -> Option<Process> {
 
 /// A mount namespace: the one that all daemons share, or this program's own while none runs.
 ///
-/// They differ where this program was started by `ip netns exec`, whose unmounting would reach nobody.
+/// The two differ if `ip netns exec` started this program. An unmount in its namespace would not affect the daemons.
 pub(super) struct MountNamespace(Option<Process>);
 
 impl MountNamespace {
