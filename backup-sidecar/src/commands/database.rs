@@ -146,7 +146,7 @@ fn rebuild(
     let new = new.with_context(failed)?;
     let written = new.try_clone().with_context(failed)?;
     let rebuilt = timeline::rebuild(file, size, pieces, revision, options, new);
-    let cannot = || format!("revision {revision} cannot be had");
+    let cannot = || format!("revision {revision} cannot be restored");
     let rebuilt = rebuilt
         .map_err(|error| match error {
             build::Error::Write(_) | build::Error::Snapshot(_) => error.into(),

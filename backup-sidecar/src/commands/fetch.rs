@@ -30,7 +30,7 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     let written = database::write(&opened, &found, &partial.path, options, args.store.json).await?;
     let Written { size, unknown_leases, other_users, .. } = written;
     if let Some(opened @ OtherUsers::Opened) = other_users {
-        bail!("revision {revision} cannot be had: {opened}");
+        bail!("revision {revision} cannot be restored: {opened}");
     }
     refuse_existing(&args)?;
     let hash = hash(&partial.path, size).await?;

@@ -78,7 +78,7 @@ enum Interruption {
     Watch(#[from] WatchEnd),
     #[error(transparent)]
     Log(#[from] archive::log::Error),
-    #[error("the queue for the store is full; the watch is closed until the queue has room")]
+    #[error("the queue for the store is full; the watch is closed until the queue is empty")]
     Full,
     #[error("the change log ends")]
     Closed,

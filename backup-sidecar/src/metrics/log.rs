@@ -32,7 +32,7 @@ impl LogMetrics {
         registry.register_with_unit("log_age", help, seconds(), self.age.clone());
         let help = "The last revision of the change log in the store";
         registry.register("log_revision", help, self.revision.clone());
-        let help = "Since when every revision can be had, in Unix time; 0: none can";
+        let help = "Since when every revision can be restored, in Unix time; 0: none can";
         registry.register_with_unit("log_since_timestamp", help, seconds(), self.since.clone());
         let bytes = || Unit::Bytes;
         let help = "Bytes of the change log that are not in the store yet";

@@ -88,9 +88,9 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
         archive.run(&words).await.fails(1).to_owned()
     };
     for (words, advice) in [
-        (&["--revision", "5"][..], "revision 5 cannot be had; the nearest is 6"),
-        (&["--revision", "11"], "revision 11 cannot be had; the nearest is 10"),
-        (&["--revision", "11", &id], "revision 11 cannot be had; the nearest is 10"),
+        (&["--revision", "5"][..], "revision 5 cannot be restored; the nearest is 6"),
+        (&["--revision", "11"], "revision 11 cannot be restored; the nearest is 10"),
+        (&["--revision", "11", &id], "revision 11 cannot be restored; the nearest is 10"),
         (&["--time", "2020-01-01T00:00:00Z"], "the first is from 20"),
     ] {
         let sentence = refused(words).await;

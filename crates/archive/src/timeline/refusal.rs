@@ -11,7 +11,7 @@ pub enum Refusal {
     #[error("there is no sound backup of that")]
     Nothing,
     /// No backup has the revision.
-    #[error("revision {wanted} cannot be had; {}", nearest(*before, *after))]
+    #[error("revision {wanted} cannot be restored; {}", nearest(*before, *after))]
     Revision {
         /// The requested revision.
         wanted: u64,

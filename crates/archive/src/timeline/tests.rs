@@ -42,15 +42,15 @@ fn a_revision_comes_from_the_next_backup_that_has_it() {
     one_damaged[1].is_sound = false;
     assert_eq!(chosen(&one_damaged, "650"), Ok((900, 650)));
     let refused = chosen(&one_damaged, "500").unwrap_err();
-    assert_eq!(refused, "revision 500 cannot be had; the nearest are 400 and 600");
+    assert_eq!(refused, "revision 500 cannot be restored; the nearest are 400 and 600");
 }
 
 #[test]
 fn what_cannot_be_had_is_answered_by_what_can() {
     let all = half_hours();
     let refused = |text| chosen(&all, text).unwrap_err();
-    assert_eq!(refused("99"), "revision 99 cannot be had; the nearest is 100");
-    assert_eq!(refused("901"), "revision 901 cannot be had; the nearest is 900");
+    assert_eq!(refused("99"), "revision 99 cannot be restored; the nearest is 100");
+    assert_eq!(refused("901"), "revision 901 cannot be restored; the nearest is 900");
     let first =
         "no backup is from 1970-01-01T00:29:59Z or before; the first is from 1970-01-01T00:30:00Z";
     assert_eq!(refused("1970-01-01T00:29:59Z"), first);
