@@ -66,13 +66,13 @@ spec:
           grows, shrinks and heals the cluster until it is as the spec says.
         properties:
           spec:
-            description: What the cluster should be.
+            description: The desired state of the cluster.
             properties:
               TLS:
-                description: "Encrypt and authenticate the traffic. Absent: plain HTTP. The condition TLSReady says how the certificates fare. It stays as it is once the cluster has members."
+                description: "Encrypt and authenticate the traffic. Absent: plain HTTP. The condition TLSReady reports the state of the certificates. The field cannot change once the cluster has members."
                 properties:
                   auto:
-                    description: "Certificates that the operator makes and renews: write auto: {}. Clients find theirs in the Secret that is named like the cluster with -client-tls behind it: ca.crt, tls.crt, tls.key."
+                    description: "Certificates that the operator creates and renews: write auto: {}. The certificate for clients is in the Secret CLUSTER-client-tls: ca.crt, tls.crt, tls.key."
                     type: object
                   static:
                     description: Certificates that you make and renew, in Secrets.
@@ -95,7 +95,7 @@ spec:
                             - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                               rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                           serverSecret:
-                            description: Another word for clientSecret, which later releases of the 2017 operator used.
+                            description: Alias of clientSecret, from later releases of the etcd operator of 2017.
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
@@ -121,10 +121,12 @@ spec:
                 - message: "operatorSecret and the members' clientSecret belong together: members that show clients a certificate ask them for one, and the operator is one of them"
                   rule: "!has(self.static) || !has(self.static.member) || (has(self.static.member.clientSecret) || has(self.static.member.serverSecret)) == has(self.static.operatorSecret)"
               adopt:
-                description: Take over a running etcd while its clients go on. Not together with restore.
+                description: >-
+                  Take over a running etcd while it serves clients. Cannot be combined with
+                  restore.
                 properties:
                   auth:
-                    description: "With mode Copy: the root user of the running etcd, if its authentication is on. Members that join it use that of spec.auth."
+                    description: "With mode Copy: the root user of the running etcd, if its authentication is on. Mode Join uses spec.auth."
                     properties:
                       rootSecret:
                         description: >-
@@ -140,8 +142,9 @@ spec:
                     type: object
                   endpoints:
                     description: >-
-                      Client URLs of its members, such as http://etcd-0.etcd.shop.svc:2379. One is
-                      enough if the operator can also reach the client URLs that the members announce.
+                      Client URLs of the running etcd's members, such as
+                      http://etcd-0.etcd.shop.svc:2379. One URL is enough if the operator can also reach the client URLs that the
+                      members advertise.
                     items:
                       maxLength: 2048
                       type: string
@@ -158,7 +161,7 @@ spec:
                     - message: endpoints must all be http or all be https, as the members of one etcd are
                       rule: self.all(url, url.startsWith('https:') == self[0].startsWith('https:'))
                   freeze:
-                    description: "With mode Copy: the running etcd refuses writes from before the snapshot, so that the copy holds all of them. That stays so when the new cluster serves; to delete the Cluster before that ends it."
+                    description: "With mode Copy: the running etcd is made to refuse writes before the snapshot, so that the copy has every write. The freeze remains when the new cluster serves. Deleting the Cluster before then ends the freeze."
                     type: boolean
                   freezeTimeout:
                     description: "With freeze: if the new cluster does not serve after this time, the running etcd accepts writes again and the copy has failed. Absent: 15m."
@@ -171,17 +174,17 @@ spec:
                         self.matches('[1-9]')
                   mode:
                     default: Join
-                    description: "How the data comes here. Join: new members join the running etcd while clients go on, and the old ones are removed when all new ones vote. Copy: the new cluster starts from a snapshot of it, for an etcd whose members and the new ones cannot reach each other both ways."
+                    description: "Join: new members join the running etcd while it serves clients. The old members are removed when all new ones vote. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
                     enum:
                     - Join
                     - Copy
                     type: string
                   removeOldMembers:
                     default: true
-                    description: "With mode Join: remove the old members when all new ones vote. With false they stay, so that you can check first and can still go back: to delete the Cluster takes the new members out again."
+                    description: "With mode Join: remove the old members when all new ones vote. False keeps them, so that you can check first and go back: deleting the Cluster removes the new members again."
                     type: boolean
                   tls:
-                    description: "With mode Copy: the certificate for the running etcd. Absent: it is reached without TLS. Members that join it use those of spec.TLS.static."
+                    description: "With mode Copy: the client certificate for the running etcd. Absent: no TLS. Mode Join uses spec.TLS.static."
                     properties:
                       operatorSecret:
                         description: >-
@@ -204,17 +207,18 @@ spec:
                 - message: "tls and auth need mode Copy: members that join a running etcd use spec.TLS.static and spec.auth"
                   rule: "!has(self.tls) && !has(self.auth) || has(self.mode) && self.mode == 'Copy'"
               auth:
-                description: Authentication in etcd, and who the operator and the backup sidecar are there.
+                description: >-
+                  Authentication in etcd, and the etcd user of the operator and the backup
+                  sidecar.
                 properties:
                   enabled:
-                    description: "True: the operator switches authentication on. Clients then need the certificate, or the user and password, in the Secret that is named like the cluster with -connection behind it. False: it is switched off again. Absent: the operator switches nothing."
+                    description: "True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the Secret CLUSTER-connection. False: the operator turns it off. Absent: the operator changes nothing."
                     type: boolean
                   rootSecret:
                     description: >-
-                      Secret of type kubernetes.io/basic-auth with the name and the password of
-                      etcd's user root. Not needed with TLS.auto, whose certificates are root's by
-                      themselves. With enabled it is made if it is missing; absent, it is named like the cluster
-                      with -root behind it.
+                      Secret of type kubernetes.io/basic-auth with the name and password of etcd's
+                      user root. Not needed with TLS.auto, whose certificates log in as root. With
+                      enabled, the operator creates a missing Secret, and the default name is CLUSTER-root.
                     maxLength: 253
                     type: string
                     x-kubernetes-validations:
@@ -222,7 +226,7 @@ spec:
                       rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                 type: object
               backup:
-                description: "Take backups, and where to. Absent: none are taken; backups that were taken before stay. The condition BackupHealthy says how they fare."
+                description: "The backup policy. Absent: no backups are taken, and existing ones stay. The condition BackupHealthy reports the state of backups."
                 properties:
                   azure:
                     description: The container, with storageType Azure.
@@ -260,17 +264,17 @@ spec:
                     - container
                     type: object
                   backupIntervalInSecond:
-                    description: "Seconds between backups. Absent or 0: 1800. A backup is left out when nothing changed since the last."
+                    description: "Seconds between backups. Absent or 0: 1800. A backup is skipped if nothing has changed since the last one."
                     format: int64
                     type: integer
                     x-kubernetes-validations:
                     - message: "backupIntervalInSecond must not be negative: write seconds, such as 1800, or leave it out for 1800"
                       rule: self >= 0
                   changeLog:
-                    description: "Every change of etcd is stored within seconds, beside the backups, so that hardly anything is lost and any moment can be restored. Absent: only the backups are."
+                    description: "Stores every change in etcd within seconds, in addition to the backups. Little data is lost, and any point in time can be restored. Absent: only backups are stored."
                     properties:
                       keep:
-                        description: "How far back any moment can be restored. What is deleted in etcd stays in the store for that long, Secrets too. Absent: 24h."
+                        description: "How far back any point in time can be restored. Data deleted in etcd, including Secrets, stays in the store for that long. Absent: 24h."
                         maxLength: 24
                         type: string
                         x-kubernetes-validations:
@@ -279,7 +283,7 @@ spec:
                             self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
                             self.matches('[1-9]')
                       maxLoss:
-                        description: "What may be lost at most when nothing is left but the store. Each half of it is an object while clients write. Absent: 2s."
+                        description: "The time within which a change is stored, while the sidecar and the store work. While clients write, the sidecar stores one object every maxLoss/2. Absent: 2s."
                         maxLength: 24
                         type: string
                         x-kubernetes-validations:
@@ -329,7 +333,7 @@ spec:
                     - bucket
                     type: object
                   maxBackups:
-                    description: "Backups that are kept; older ones are deleted. Absent: 5, or what retention says alone. 0: all are kept."
+                    description: "Number of backups to keep; older ones are deleted. Absent: 5, or only retention applies if it is set. 0: keep all."
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -339,7 +343,7 @@ spec:
                     description: The volume, with storageType PersistentVolume.
                     properties:
                       storageClassName:
-                        description: "Storage class of the volume's claim. Absent: the cluster's default class, or that of the operator's --pv-provisioner. A claim that is there already keeps its own."
+                        description: "StorageClass of the volume's claim. Absent: the default class, or that of the operator's --pv-provisioner. An existing claim keeps its class."
                         maxLength: 253
                         type: string
                       volumeSizeInMB:
@@ -353,7 +357,7 @@ spec:
                     - volumeSizeInMB
                     type: object
                   resources:
-                    description: "CPU and memory of the same pods. Absent: requests of 10m CPU (100m with a change log) and 64Mi memory, limits of 1 CPU and 256Mi; what the namespace's LimitRange says where that refuses these. {}: none asked for either."
+                    description: "CPU and memory of the backup sidecar and the pod that reads backups. Absent: requests of 10m CPU (100m with a change log) and 64Mi, limits of 1 CPU and 256Mi. If the namespace's LimitRange refuses these, its defaults apply. {}: no requests or limits."
                     properties:
                       claims:
                         description: |-
@@ -404,26 +408,32 @@ spec:
                         type: object
                     type: object
                   retention:
-                    description: "Backups that are kept for longer: a number for each span of time. A backup stays while any of these or maxBackups wants it. The newest always stays."
+                    description: >-
+                      Number of backups to keep for each period. A backup is kept if any of these
+                      rules or maxBackups selects it. The newest backup is always kept.
                     properties:
                       keepDaily:
-                        description: The last of each day (UTC), for this many days that have one.
+                        description: Keep the last backup of each day (UTC), for this many days that have a backup.
                         format: int32
                         type: integer
                       keepHourly:
-                        description: The last of each hour, for this many hours that have one.
+                        description: Keep the last backup of each hour, for this many hours that have a backup.
                         format: int32
                         type: integer
                       keepLast:
-                        description: The newest, this many.
+                        description: Number of newest backups to keep.
                         format: int32
                         type: integer
                       keepMonthly:
-                        description: The last of each month (UTC), for this many months that have one.
+                        description: >-
+                          Keep the last backup of each month (UTC), for this many months that have a
+                          backup.
                         format: int32
                         type: integer
                       keepWeekly:
-                        description: The last of each week (from Monday, UTC), for this many weeks that have one.
+                        description: >-
+                          Keep the last backup of each week (from Monday, UTC), for this many weeks that
+                          have a backup.
                         format: int32
                         type: integer
                     type: object
@@ -438,7 +448,7 @@ spec:
                         self.keepHourly > 0) && (!has(self.keepDaily) || self.keepDaily > 0) &&
                         (!has(self.keepWeekly) || self.keepWeekly > 0) && (!has(self.keepMonthly) || self.keepMonthly > 0)
                   rpo:
-                    description: "How much may be lost at most, such as 1h: once the newest backup is older than this, the condition BackupHealthy is False. Absent: three intervals, or two runs of the schedule."
+                    description: "Recovery point objective, such as 1h. The condition BackupHealthy is False once the newest backup is older than this. Absent: three intervals, or two runs of the schedule."
                     maxLength: 24
                     type: string
                     x-kubernetes-validations:
@@ -450,7 +460,7 @@ spec:
                     description: "The bucket, with storageType S3. Empty or absent: the bucket that the operator was started with."
                     properties:
                       awsSecret:
-                        description: The name of credentialsSecret in manifests of 2017.
+                        description: Alias of credentialsSecret, from the etcd operator of 2017.
                         maxLength: 253
                         type: string
                         x-kubernetes-validations:
@@ -461,24 +471,24 @@ spec:
                         maxLength: 63
                         type: string
                       caConfigMap:
-                        description: A ConfigMap with the same, instead of caSecret.
+                        description: A ConfigMap with the CA certificates, instead of caSecret.
                         maxLength: 253
                         type: string
                         x-kubernetes-validations:
                         - message: must be the name of a ConfigMap in the cluster's namespace, such as company-ca
                           rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                       caSecret:
-                        description: "A Secret in the cluster's namespace with the certificates of the authorities by which the store is known, under ca.crt or as its only key. Absent: those that the world knows."
+                        description: "A Secret in the cluster's namespace with the CA certificates of the store, under ca.crt or as its only key. Absent: the public CAs."
                         maxLength: 253
                         type: string
                         x-kubernetes-validations:
                         - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                           rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                       checksums:
-                        description: "Uploads carry checksums that the store compares (x-amz-checksum-sha256). Absent: true for stores that take them, which is found out."
+                        description: "Uploads carry checksums that the store verifies (x-amz-checksum-sha256). Absent: used if the store is found to support them."
                         type: boolean
                       conditionalWrites:
-                        description: "Objects are written only if their name is free (If-None-Match). Absent: true for stores that take that, which is found out."
+                        description: "Write an object only if its key does not exist (If-None-Match). Absent: used if the store is found to support it."
                         type: boolean
                       credentialsSecret:
                         description: "A Secret in the cluster's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with the files of ~/.aws under the keys credentials and config. Nothing else is tried then. Absent: the pod's own identity."
@@ -495,7 +505,7 @@ spec:
                         - message: endpoint must be a URL without a path, such as http://seaweedfs.storage.svc:8333
                           rule: self.matches('^https?://[^/?# ]+/?$')
                       forcePathStyle:
-                        description: "The bucket is a part of the URL's path and not of its host name, as most compatible stores want it. Absent: true with an endpoint, false without."
+                        description: "Put the bucket in the URL's path instead of the host name, as most compatible stores require. Absent: true with an endpoint, false without."
                         type: boolean
                       objectLock:
                         description: >-
@@ -520,7 +530,7 @@ spec:
                         - mode
                         type: object
                       prefix:
-                        description: "Folder in the bucket under which everything is kept. Absent: the bucket itself. Several clusters may share it: each has its own path below."
+                        description: "Key prefix of all objects. Absent: the root of the bucket. Several clusters may share a prefix: each cluster has its own path below it."
                         maxLength: 256
                         type: string
                         x-kubernetes-validations:
@@ -531,15 +541,15 @@ spec:
                             self.matches('^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*$') &&
                             !self.matches('(^|/)[.][.]?(/|$)')
                       region:
-                        description: "Region of the bucket. Absent: what the environment says, or us-east-1."
+                        description: "Region of the bucket. Absent: the region in the environment, or us-east-1."
                         maxLength: 64
                         type: string
                       s3Bucket:
-                        description: The name of bucket in manifests of 2017.
+                        description: Alias of bucket, from the etcd operator of 2017.
                         maxLength: 63
                         type: string
                       sse:
-                        description: "Encryption by the store. Absent: what the bucket does by itself."
+                        description: "Server-side encryption. Absent: the bucket's default."
                         properties:
                           kmsKeyId:
                             description: "ID or ARN of a KMS key. Absent: keys that the store manages (SSE-S3, AES256)."
@@ -575,7 +585,7 @@ spec:
                         self.matches('^ *([0-9A-Za-z*,/?-]+(
                         +[0-9A-Za-z*,/?-]+){4}|@(yearly|annually|monthly|weekly|daily|midnight|hourly)) *$')
                   serviceAccountName:
-                    description: "Service account of the backup sidecar, and of the pod that reads backups for a restore: the identity with which they open a bucket without credentialsSecret. Absent: that of spec.pod."
+                    description: "Service account of the backup sidecar and of the pod that reads backups for a restore. Without credentialsSecret, these pods access the bucket with this identity. Absent: the service account in spec.pod."
                     maxLength: 253
                     type: string
                     x-kubernetes-validations:
@@ -595,8 +605,8 @@ spec:
                       rule: self in ['', 'PersistentVolume', 'S3', 'GCS', 'Azure']
                   suspend:
                     description: >-
-                      Take no scheduled backups. Those that a Backup, an upgrade, a recovery or the
-                      deletion of the cluster orders are taken all the same.
+                      Take no scheduled backups. A Backup object, an upgrade, a recovery or the
+                      deletion of the cluster still triggers a backup.
                     type: boolean
                   timeZone:
                     description: "Time zone of schedule, such as Europe/Berlin. Absent: UTC."
@@ -618,20 +628,20 @@ spec:
                 - message: "timeZone belongs to schedule: add a schedule, such as 0 3 * * *, or leave timeZone out"
                   rule: "!has(self.timeZone) || has(self.schedule)"
               etcd:
-                description: "How etcd itself is set: the size of its database, how much history it keeps. Absent: good for most."
+                description: "Settings of etcd, such as the database quota and compaction. Absent: defaults that suit most clusters."
                 properties:
                   autoCompactionMode:
-                    description: "What autoCompactionRetention is: Periodic, a length of time, or Revision, a number of revisions. Absent: Periodic."
+                    description: "The unit of autoCompactionRetention: Periodic (a duration) or Revision (a number of revisions). Absent: Periodic."
                     enum:
                     - Periodic
                     - Revision
                     type: string
                   autoCompactionRetention:
-                    description: "How much of the keys' history is kept: a length of time such as 1h or 30m, with mode Revision a number of revisions such as 10000. What is older can no longer be read or watched, and its space is used again. 0: all of it, until a client compacts it. Absent: 1h."
+                    description: "How much history of the keys is kept: a duration such as 1h or 30m, or with mode Revision a number such as 10000. Older revisions cannot be read or watched, and their space is reused. 0: keep all history until a client compacts it. Absent: 1h."
                     maxLength: 24
                     x-kubernetes-int-or-string: true
                   quotaBackendBytes:
-                    description: "Size that the database may reach, 16Mi to 100Gi. At it etcd refuses writes until something is deleted. Absent: 2Gi, or half of the members' volumes if those are smaller. It has to fit on the volumes, or else on the nodes' disks, at least twice; etcd's authors recommend no more than 8Gi."
+                    description: "Maximum size of the database, 16Mi to 100Gi. At this size etcd refuses writes until data is deleted. Absent: 2Gi, or half of a member's volume if that is less. The volume, or else the node's disk, must hold at least twice this size. etcd's authors recommend at most 8Gi."
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -654,7 +664,10 @@ spec:
                 - message: "autoCompactionMode: Revision needs how many revisions to keep: write autoCompactionRetention: 10000"
                   rule: "!has(self.autoCompactionMode) || self.autoCompactionMode != 'Revision' || (has(self.autoCompactionRetention) && string(self.autoCompactionRetention).matches('^(0|[1-9][0-9]{0,8})$'))"
               hibernated:
-                description: "While true no member runs, and all data is kept: on the members' volumes, or without volumes in a last backup, for which spec.backup is needed. False brings the cluster back with the same data."
+                description: >-
+                  While true, no member runs and all data is kept on the members' volumes.
+                  Without volumes the data is kept in a last backup, which needs spec.backup. False
+                  starts the cluster again with the same data.
                 type: boolean
               paused:
                 default: false
@@ -664,14 +677,14 @@ spec:
                 type: boolean
               pod:
                 description: >-
-                  How the members' pods are made and placed. Members that run follow a change one
-                  after the other, each in a new pod; labels and annotations change in place.
+                  Settings and placement of the members' pods. A change recreates the pods one at
+                  a time. Labels and annotations change in place.
                 properties:
                   affinity:
                     description: >-
-                      Kubernetes' scheduling rules for the pods. The rule of antiAffinity is added to
-                      these. Of nodeSelector, tolerations and what is said here of nodes the backup
-                      sidecar is held to the same; what is said of other pods is for members only.
+                      Affinity of the pods. The rule of antiAffinity is added. The backup sidecar
+                      gets the same nodeAffinity, nodeSelector and tolerations. podAffinity and
+                      podAntiAffinity apply only to members.
                     properties:
                       nodeAffinity:
                         description: Describes node affinity scheduling rules for the pod.
@@ -1520,15 +1533,15 @@ spec:
                       rule: self.all(k, k != 'etcd.version' && !k.startsWith('etcd.coreos.com/'))
                   antiAffinity:
                     default: false
-                    description: "True: never run two members of this cluster on one node; a member for which no node is left stays Pending. False: they share a node only where there is no other."
+                    description: "True: two members of this cluster never run on one node, and a member without a free node stays Pending. False: members share a node only if no other node is available."
                     type: boolean
                   assignedUser:
                     description: "True: Kubernetes assigns the user and the groups, as OpenShift does from the range of each namespace. The operator then sets runAsUser, runAsGroup and fsGroup only where securityContext names them."
                     type: boolean
                   etcdEnv:
                     description: >-
-                      Settings of etcd's that have no field here, as variables of its environment,
-                      such as ETCD_HEARTBEAT_INTERVAL. What the operator sets itself is refused.
+                      Environment variables for etcd settings that have no field here, such as
+                      ETCD_HEARTBEAT_INTERVAL. Settings that the operator manages are refused.
                     items:
                       description: One variable of etcd's environment.
                       properties:
@@ -1673,7 +1686,7 @@ spec:
                     maxLength: 253
                     type: string
                   resources:
-                    description: "CPU and memory of every container in the pod. Absent: requests of 50m CPU and 128Mi memory, and no limits; what the namespace's LimitRange says where that refuses these. {}: none asked for either."
+                    description: "CPU and memory of every container in the pod. Absent: requests of 50m CPU and 128Mi memory, and no limits. If the namespace's LimitRange refuses these, its defaults apply. {}: no requests or limits."
                     properties:
                       claims:
                         description: |-
@@ -1724,7 +1737,7 @@ spec:
                         type: object
                     type: object
                   securityContext:
-                    description: "User, group and other security settings of the pods. What is absent here stays as the operator has it: runAsUser, runAsGroup and fsGroup 65532, runAsNonRoot, seccompProfile RuntimeDefault. Members never run as root, and their root file system is read-only."
+                    description: "Security context of the pods. Absent fields keep the operator's defaults: runAsUser, runAsGroup and fsGroup 65532, runAsNonRoot, seccompProfile RuntimeDefault. Members never run as root, and their root file system is read-only."
                     properties:
                       appArmorProfile:
                         description: >-
@@ -1930,7 +1943,7 @@ spec:
                         namespace, such as etcd-backup
                       rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                   tolerations:
-                    description: Taints of nodes that members bear.
+                    description: Tolerations of the pods.
                     items:
                       description: >-
                         The pod this Toleration is attached to tolerates any taint that matches the
@@ -2089,11 +2102,14 @@ spec:
                 default:
                   quorumLoss: Automatic
                   replaceAfter: 5m
-                description: What is done about members that fail.
+                description: How the operator handles failed members.
                 properties:
                   quorumLoss:
                     default: Automatic
-                    description: "When the data of a majority of members is gone: Automatic restores the newest backup, Manual changes nothing and waits for a person."
+                    description: >-
+                      Applies when the data of a majority of members is gone. Automatic restores the
+                      data of a remaining member, or else the newest backup and its change log. Manual
+                      changes nothing and waits for a person.
                     enum:
                     - Automatic
                     - Manual
@@ -2101,10 +2117,10 @@ spec:
                   replaceAfter:
                     default: 5m
                     description: >-
-                      How long a member may be failed, crash-looping or on a node that is away before
-                      another takes its place, such as 90s, 5m or 1h30m. It is replaced only while the
-                      others hold a healthy quorum. A member whose pod and data are gone is replaced
-                      at once.
+                      How long a member may be failed, crash-looping or on an unreachable node before
+                      it is replaced, such as 90s, 5m or 1h30m. A member is replaced only while the
+                      others have a healthy quorum. A member whose pod and data are gone is replaced at
+                      once.
                     maxLength: 24
                     type: string
                     x-kubernetes-validations:
@@ -2114,7 +2130,7 @@ spec:
                         self.matches('[1-9]')
                 type: object
               repository:
-                description: "Image repository of etcd, without tag. Absent: quay.io/coreos/etcd. The image of a member is this, a colon, v and the version: quay.io/coreos/etcd:v3.6.16. With a digest, as in quay.io/coreos/etcd@sha256:…, it is that very image, and version says what it holds. Members that run follow a change as they follow one of the version."
+                description: "Image repository of etcd, without tag. Absent: quay.io/coreos/etcd. The version gives the tag: quay.io/coreos/etcd:v3.6.16. With a digest, as in quay.io/coreos/etcd@sha256:…, exactly that image is used, and version must name its etcd version. A change is rolled out like a change of version."
                 maxLength: 255
                 type: string
                 x-kubernetes-validations:
@@ -2122,18 +2138,17 @@ spec:
                   rule: >-
                     self.matches('^([A-Za-z0-9.-]+(:[0-9]+)?/)?[a-z0-9]+([._-]+[a-z0-9]+)*(/[a-z0-9]+([._-]+[a-z0-9]+)*)*((:[A-Za-z0-9_][A-Za-z0-9_.-]*)?@sha256:[0-9a-f]{64})?$')
               restore:
-                description: "Create the cluster from a backup instead of empty. Needs backup too. Leave it until the cluster has a backup of its own: should all members be lost before, the same backup is restored again."
+                description: "Create the cluster from a backup. Needs spec.backup too. Keep this field until the cluster has its own backup: if all members are lost before then, the same backup is restored again."
                 properties:
                   backup:
-                    description: "Name of a Backup in this namespace: just this one is restored."
+                    description: Name of a Backup in this namespace. Only that backup is restored.
                     maxLength: 253
                     type: string
                   backupClusterName:
                     description: >-
-                      The cluster whose newest backup is restored. It may be this cluster's own name,
-                      for one that was deleted and is created again. Of several clusters that bore the
-                      name in this namespace, the one whose backup was finished last; the status says
-                      which.
+                      The cluster whose newest backup is restored. A recreated cluster may give its
+                      own name. If several clusters had the name in this namespace, the backup that
+                      finished last is used. The status names that backup.
                     maxLength: 48
                     type: string
                     x-kubernetes-validations:
@@ -2143,10 +2158,12 @@ spec:
                       rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
                   keepRevisions:
                     default: false
-                    description: "Go on from the backup's own revision. Absent: the restored cluster goes on more than a thousand million revisions further, so that no client that remembers a revision of the old cluster misses a change of the new one. Only for a copy that no client of the old cluster will use."
+                    description: "Continue from the backup's own revision. Absent: the revision is raised by more than a billion, so that a client that remembers an old revision misses no change. Set this only for a copy that no client of the old cluster will use."
                     type: boolean
                   location:
-                    description: A place with backups, of a cluster and of Backups that may be gone.
+                    description: >-
+                      A location with backups. The Cluster and its Backup objects need not exist any
+                      more.
                     properties:
                       azure:
                         description: A container of Azure.
@@ -2220,7 +2237,7 @@ spec:
                         - bucket
                         type: object
                       namespace:
-                        description: "Its namespace, perhaps in another Kubernetes. Absent: this one."
+                        description: "The namespace of that cluster, possibly in another Kubernetes. Absent: this namespace."
                         maxLength: 63
                         type: string
                       pv:
@@ -2228,8 +2245,8 @@ spec:
                         properties:
                           claimName:
                             description: >-
-                              Name of its claim, such as kv-pvc for the backups of the cluster kv. It is only
-                              read.
+                              Name of the PersistentVolumeClaim, such as kv-pvc for the backups of the
+                              cluster kv. The volume is only read.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -2242,7 +2259,7 @@ spec:
                           namespace.
                         properties:
                           awsSecret:
-                            description: The name of credentialsSecret in manifests of 2017.
+                            description: Alias of credentialsSecret, from the etcd operator of 2017.
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
@@ -2253,24 +2270,24 @@ spec:
                             maxLength: 63
                             type: string
                           caConfigMap:
-                            description: A ConfigMap with the same, instead of caSecret.
+                            description: A ConfigMap with the CA certificates, instead of caSecret.
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
                             - message: must be the name of a ConfigMap in the cluster's namespace, such as company-ca
                               rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                           caSecret:
-                            description: "A Secret in the cluster's namespace with the certificates of the authorities by which the store is known, under ca.crt or as its only key. Absent: those that the world knows."
+                            description: "A Secret in the cluster's namespace with the CA certificates of the store, under ca.crt or as its only key. Absent: the public CAs."
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
                             - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                               rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                           checksums:
-                            description: "Uploads carry checksums that the store compares (x-amz-checksum-sha256). Absent: true for stores that take them, which is found out."
+                            description: "Uploads carry checksums that the store verifies (x-amz-checksum-sha256). Absent: used if the store is found to support them."
                             type: boolean
                           conditionalWrites:
-                            description: "Objects are written only if their name is free (If-None-Match). Absent: true for stores that take that, which is found out."
+                            description: "Write an object only if its key does not exist (If-None-Match). Absent: used if the store is found to support it."
                             type: boolean
                           credentialsSecret:
                             description: "A Secret in the cluster's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with the files of ~/.aws under the keys credentials and config. Nothing else is tried then. Absent: the pod's own identity."
@@ -2287,7 +2304,7 @@ spec:
                             - message: endpoint must be a URL without a path, such as http://seaweedfs.storage.svc:8333
                               rule: self.matches('^https?://[^/?# ]+/?$')
                           forcePathStyle:
-                            description: "The bucket is a part of the URL's path and not of its host name, as most compatible stores want it. Absent: true with an endpoint, false without."
+                            description: "Put the bucket in the URL's path instead of the host name, as most compatible stores require. Absent: true with an endpoint, false without."
                             type: boolean
                           objectLock:
                             description: >-
@@ -2312,7 +2329,7 @@ spec:
                             - mode
                             type: object
                           prefix:
-                            description: "Folder in the bucket under which everything is kept. Absent: the bucket itself. Several clusters may share it: each has its own path below."
+                            description: "Key prefix of all objects. Absent: the root of the bucket. Several clusters may share a prefix: each cluster has its own path below it."
                             maxLength: 256
                             type: string
                             x-kubernetes-validations:
@@ -2323,15 +2340,15 @@ spec:
                                 self.matches('^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*$') &&
                                 !self.matches('(^|/)[.][.]?(/|$)')
                           region:
-                            description: "Region of the bucket. Absent: what the environment says, or us-east-1."
+                            description: "Region of the bucket. Absent: the region in the environment, or us-east-1."
                             maxLength: 64
                             type: string
                           s3Bucket:
-                            description: The name of bucket in manifests of 2017.
+                            description: Alias of bucket, from the etcd operator of 2017.
                             maxLength: 63
                             type: string
                           sse:
-                            description: "Encryption by the store. Absent: what the bucket does by itself."
+                            description: "Server-side encryption. Absent: the bucket's default."
                             properties:
                               kmsKeyId:
                                 description: "ID or ARN of a KMS key. Absent: keys that the store manages (SSE-S3, AES256)."
@@ -2352,7 +2369,7 @@ spec:
                         - message: "the store's authorities are in one place: write caSecret or caConfigMap, not both"
                           rule: "!has(self.caSecret) || !has(self.caConfigMap)"
                       uid:
-                        description: "Its UID, when several clusters bore the name. Absent: of these the one whose backup was finished last."
+                        description: "The UID of that cluster, if several clusters had the name. Absent: the cluster whose backup finished last."
                         maxLength: 64
                         type: string
                     required:
@@ -2363,7 +2380,7 @@ spec:
                       rule: "(has(self.pv) ? 1 : 0) + (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1"
                   storageType:
                     default: PersistentVolume
-                    description: "Where that backup is: PersistentVolume or S3, the same as backup.storageType. It says nothing with backup or location."
+                    description: "The store of that backup: PersistentVolume or S3, the same as backup.storageType. The field is ignored if backup or location is set."
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -2372,7 +2389,7 @@ spec:
                         PersistentVolume
                       rule: self in ['', 'PersistentVolume', 'S3', 'GCS', 'Azure']
                   target:
-                    description: "Which revision or time. Absent: the newest."
+                    description: "The revision or time to restore. Absent: the newest."
                     properties:
                       revision:
                         description: A revision of the cluster that was backed up.
@@ -2397,7 +2414,11 @@ spec:
                 - message: "backup names one backup already: leave target out"
                   rule: "!has(self.backup) || !has(self.target)"
               selfHosted:
-                description: "As in 2017: bootMemberClientEndpoint names a running etcd to take over, as adopt.endpoints does. Without it, the cluster would be the etcd of the surrounding Kubernetes, which this release does not run; the condition UnsupportedField says so."
+                description: >-
+                  A field of the etcd operator of 2017. bootMemberClientEndpoint names a running
+                  etcd to take over, like adopt.endpoints. Without an endpoint, the field asks for
+                  the etcd of the surrounding Kubernetes. This release does not support that, and
+                  sets the condition UnsupportedField.
                 properties:
                   bootMemberClientEndpoint:
                     default: ""
@@ -2407,8 +2428,8 @@ spec:
                 type: object
               service:
                 description: >-
-                  How clients outside of Kubernetes reach the cluster. Members that run follow a
-                  change without a restart.
+                  How clients outside of Kubernetes reach the cluster. A change needs no restart
+                  of members.
                 properties:
                   annotations:
                     additionalProperties:
@@ -2449,23 +2470,23 @@ spec:
                 type: object
               size:
                 description: >-
-                  Number of members, 1 to 7. 3 outlives the loss of one member, 5 of two; an even
-                  number outlives no more than the odd one below it. Members are added and removed
-                  one at a time.
+                  Number of members, 1 to 7. 3 members tolerate the loss of one, 5 of two. An
+                  even number tolerates no more than the odd number below it. Members are added and
+                  removed one at a time.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
                 - message: size must be 1 to 7; write 3 to outlive the loss of one member, 5 of two
                   rule: self >= 1 && self <= 7
               storage:
-                description: "Where members keep their data: each on a volume of its own, on which it returns when its pod is gone. Absent: in the pods, so that it goes with the pod. It stays as it is once the cluster has members."
+                description: "Gives each member its own volume, so that its data outlives its pod. Absent: the data is deleted with the pod. The field cannot change once the cluster has members."
                 properties:
                   keep:
                     default: false
-                    description: "Leave the claims when the cluster is deleted. False: they are deleted with it. The claim of a member that was removed from the cluster goes in any case."
+                    description: "Keep the claims when the cluster is deleted. False: the claims are deleted too. The claim of a member that was removed from the cluster is always deleted."
                     type: boolean
                   volumeClaimTemplate:
-                    description: A claim like this is made for each member, named data- and the member's name.
+                    description: Template of each member's PersistentVolumeClaim, named data-MEMBER.
                     properties:
                       metadata:
                         description: Labels and annotations of the claims, beside the operator's own.
@@ -2502,7 +2523,7 @@ spec:
                         description: Size, storage class and access modes.
                         properties:
                           accessModes:
-                            description: "How the volumes are mounted. Empty: ReadWriteOnce. It stays as it is once the cluster has served."
+                            description: "Access modes of the volumes. Empty: ReadWriteOnce. The field cannot change once the cluster has served."
                             items:
                               maxLength: 32
                               type: string
@@ -2536,7 +2557,7 @@ spec:
                                 type: object
                             type: object
                           storageClassName:
-                            description: "The StorageClass. Absent: the cluster's default class. It stays as it is once the cluster has served."
+                            description: "The StorageClass. Absent: the default class. The field cannot change once the cluster has served."
                             maxLength: 253
                             type: string
                         type: object
@@ -2555,7 +2576,7 @@ spec:
                     data in the pods
                   rule: has(self.volumeClaimTemplate)
               version:
-                description: "etcd version, such as 3.6.16; versions 3.5.11 to 3.7 are run. Absent: chosen when the cluster is created, recorded in status.currentVersion, and kept from then on. Another one is an upgrade: any patch, or one minor version up, never down; members follow one after the other, where they are. A version that cannot be run or reached is answered by the condition UnsupportedVersion."
+                description: "etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. Absent: chosen when the cluster is created, recorded in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to any patch, or one minor version up, never down. The condition UnsupportedVersion reports a version that cannot be run or reached."
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
@@ -2579,16 +2600,16 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: What the cluster is, as the operator last saw it.
+            description: The state of the cluster, as the operator last observed it.
             properties:
               adoption:
-                description: "The running etcd that is being taken over. Absent: none is."
+                description: "The running etcd that is being taken over. Absent: no adoption."
                 properties:
                   endpoints:
                     default: []
                     description: >-
-                      The client URLs of the spec at the beginning. They still count if the spec
-                      changes.
+                      The client URLs in the spec when the adoption began. They are still used if the
+                      spec changes.
                     items:
                       type: string
                     type: array
@@ -2596,10 +2617,10 @@ spec:
                     description: "With mode Copy and freeze: the running etcd that refuses writes."
                     properties:
                       policy:
-                        description: How it is reached, also if the spec changes.
+                        description: The policy for reaching the frozen etcd, even if the spec changes.
                         properties:
                           auth:
-                            description: "With mode Copy: the root user of the running etcd, if its authentication is on. Members that join it use that of spec.auth."
+                            description: "With mode Copy: the root user of the running etcd, if its authentication is on. Mode Join uses spec.auth."
                             properties:
                               rootSecret:
                                 description: >-
@@ -2615,8 +2636,9 @@ spec:
                             type: object
                           endpoints:
                             description: >-
-                              Client URLs of its members, such as http://etcd-0.etcd.shop.svc:2379. One is
-                              enough if the operator can also reach the client URLs that the members announce.
+                              Client URLs of the running etcd's members, such as
+                              http://etcd-0.etcd.shop.svc:2379. One URL is enough if the operator can also reach the client URLs that the
+                              members advertise.
                             items:
                               maxLength: 2048
                               type: string
@@ -2633,7 +2655,7 @@ spec:
                             - message: endpoints must all be http or all be https, as the members of one etcd are
                               rule: self.all(url, url.startsWith('https:') == self[0].startsWith('https:'))
                           freeze:
-                            description: "With mode Copy: the running etcd refuses writes from before the snapshot, so that the copy holds all of them. That stays so when the new cluster serves; to delete the Cluster before that ends it."
+                            description: "With mode Copy: the running etcd is made to refuse writes before the snapshot, so that the copy has every write. The freeze remains when the new cluster serves. Deleting the Cluster before then ends the freeze."
                             type: boolean
                           freezeTimeout:
                             description: "With freeze: if the new cluster does not serve after this time, the running etcd accepts writes again and the copy has failed. Absent: 15m."
@@ -2646,17 +2668,17 @@ spec:
                                 self.matches('[1-9]')
                           mode:
                             default: Join
-                            description: "How the data comes here. Join: new members join the running etcd while clients go on, and the old ones are removed when all new ones vote. Copy: the new cluster starts from a snapshot of it, for an etcd whose members and the new ones cannot reach each other both ways."
+                            description: "Join: new members join the running etcd while it serves clients. The old members are removed when all new ones vote. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
                             enum:
                             - Join
                             - Copy
                             type: string
                           removeOldMembers:
                             default: true
-                            description: "With mode Join: remove the old members when all new ones vote. With false they stay, so that you can check first and can still go back: to delete the Cluster takes the new members out again."
+                            description: "With mode Join: remove the old members when all new ones vote. False keeps them, so that you can check first and go back: deleting the Cluster removes the new members again."
                             type: boolean
                           tls:
-                            description: "With mode Copy: the certificate for the running etcd. Absent: it is reached without TLS. Members that join it use those of spec.TLS.static."
+                            description: "With mode Copy: the client certificate for the running etcd. Absent: no TLS. Mode Join uses spec.TLS.static."
                             properties:
                               operatorSecret:
                                 description: >-
@@ -2679,7 +2701,7 @@ spec:
                         - message: "tls and auth need mode Copy: members that join a running etcd use spec.TLS.static and spec.auth"
                           rule: "!has(self.tls) && !has(self.auth) || has(self.mode) && self.mode == 'Copy'"
                       since:
-                        description: Since when.
+                        description: When the freeze began.
                         format: date-time
                         type: string
                     required:
@@ -2695,7 +2717,7 @@ spec:
                           description: etcd's own ID of the member, in hexadecimal as etcdctl prints it.
                           type: string
                         name:
-                          description: Its name.
+                          description: The name of the member.
                           type: string
                       required:
                       - id
@@ -2720,7 +2742,7 @@ spec:
                 properties:
                   backupSize:
                     default: 0.0
-                    description: What they take together, in MB.
+                    description: Total size of the stored backups, in MB.
                     format: double
                     type: number
                   backups:
@@ -2732,24 +2754,24 @@ spec:
                     description: The change log, with spec.backup.changeLog.
                     properties:
                       holes:
-                        description: Revisions that cannot be restored, the newest three stretches.
+                        description: The newest three ranges of revisions that cannot be restored.
                         items:
                           description: Revisions that the change log does not have.
                           properties:
                             first:
-                              description: The first one.
+                              description: The first missing revision.
                               format: int64
                               type: integer
                             from:
-                              description: When the log ended before them.
+                              description: When the log stopped.
                               format: date-time
                               type: string
                             last:
-                              description: The last one.
+                              description: The last missing revision.
                               format: int64
                               type: integer
                             to:
-                              description: When it went on after them.
+                              description: When the log resumed.
                               format: date-time
                               type: string
                           required:
@@ -2760,23 +2782,23 @@ spec:
                           type: object
                         type: array
                       since:
-                        description: Any revision since then can be restored.
+                        description: Any revision since this time can be restored.
                         format: date-time
                         type: string
                       until:
-                        description: What was written later is not in the store yet. Absent while the log keeps up.
+                        description: Changes after this time are not in the store yet. Absent while the log keeps up.
                         format: date-time
                         type: string
                     type: object
                   earlierBackups:
                     default: 0
                     description: >-
-                      Backups of earlier clusters of this name that lie in the same place. They stay
-                      until a person prunes them.
+                      Number of backups in the same location from earlier clusters of this name. They
+                      stay until a person prunes them.
                     format: int64
                     type: integer
                   finalBackup:
-                    description: How far the backup before the deletion of the cluster is.
+                    description: Progress of the final backup before the cluster is deleted.
                     properties:
                       failures:
                         default: 0
@@ -2785,13 +2807,13 @@ spec:
                         type: integer
                       lastProgress:
                         description: >-
-                          When it was begun, or last came further. The deletion waits no longer than a
-                          minute beyond this.
+                          When the backup or clean-up began or last made progress. The deletion waits at
+                          most a minute beyond this time.
                         format: date-time
                         type: string
                       received:
                         default: 0
-                        description: Bytes of the database that have come.
+                        description: Bytes of the database received so far.
                         format: int64
                         type: integer
                       remaining:
@@ -2802,7 +2824,7 @@ spec:
                     - lastProgress
                     type: object
                   lastSuccess:
-                    description: "When the cluster was last found backed up: a backup was stored, or nothing had changed since the last."
+                    description: "The time of the last success: a backup was stored, or nothing had changed since the previous one."
                     format: date-time
                     type: string
                   next:
@@ -2814,25 +2836,25 @@ spec:
                     properties:
                       creationTime:
                         default: ""
-                        description: When it was complete.
+                        description: When the backup finished.
                         type: string
                       id:
                         default: ""
-                        description: Its name in the archive.
+                        description: The name of the backup in the store.
                         type: string
                       revision:
                         default: 0
-                        description: The last revision in it.
+                        description: The last revision in the backup.
                         format: int64
                         type: integer
                       size:
                         default: 0.0
-                        description: Size of what is stored, in MB.
+                        description: Size in the store, in MB.
                         format: double
                         type: number
                       timeTookInSecond:
                         default: 0
-                        description: Seconds that it took, rounded up.
+                        description: Duration of the backup in seconds, rounded up.
                         format: int64
                         type: integer
                       version:
@@ -2914,26 +2936,26 @@ spec:
                 type: string
               failedPods:
                 description: >-
-                  Members did not start in pods as spec.pod and spec.etcd say, so pods are made
-                  from provenPods until those say something else.
+                  Set if members did not start with the current spec.pod and spec.etcd. Pods are
+                  created from provenPods until those fields change.
                 properties:
                   message:
-                    description: Who did not start, and why.
+                    description: Which member did not start, and why.
                     type: string
                   policy:
-                    description: A hash of what the spec said of them.
+                    description: A hash of those settings in the spec.
                     type: string
                 required:
                 - message
                 - policy
                 type: object
               hibernation:
-                description: "The hibernation that has begun: how far it is, and which backup holds the data. Absent: none has."
+                description: "The progress of the hibernation, and the backup that holds the data. Absent: no hibernation."
                 properties:
                   authRevision:
                     description: >-
-                      The revision of etcd's users and roles before the last backup. A later one
-                      needs another backup.
+                      The revision of etcd's users and roles before the last backup. A higher
+                      revision requires another backup.
                     format: int64
                     type: integer
                   backup:
@@ -2943,26 +2965,26 @@ spec:
                         description: etcd's own ID of the cluster that it was taken from.
                         type: string
                       finishTime:
-                        description: When it was complete.
+                        description: When the backup finished.
                         format: date-time
                         type: string
                       id:
-                        description: Its name in the archive.
+                        description: The name of the backup in the store.
                         type: string
                       location:
-                        description: Where it is.
+                        description: The location of the backup.
                         type: string
                       manifestDigest:
                         description: SHA-256 of its manifest, by which it is pinned.
                         type: string
                       raftAppliedIndex:
                         description: >-
-                          The last entry of etcd's log in it. Users, leases and alarms change without a
+                          The last raft index in the backup. Users, leases and alarms change without a
                           new revision.
                         format: int64
                         type: integer
                       revision:
-                        description: The last revision in it.
+                        description: The last revision in the backup.
                         format: int64
                         type: integer
                     required:
@@ -2973,32 +2995,36 @@ spec:
                     - revision
                     type: object
                   began:
-                    description: When it began.
+                    description: When the hibernation began.
                     format: date-time
                     type: string
                   ending:
                     default: false
-                    description: The members end or have ended. Before, the last backup is stored.
+                    description: >-
+                      True once the members are stopping or have stopped. The last backup is stored
+                      before that.
                     type: boolean
                   order:
                     default: 0
-                    description: How often the last backup was ordered without success.
+                    description: Number of failed requests for the last backup.
                     format: int32
                     type: integer
                 required:
                 - began
                 type: object
               highestRevision:
-                description: "The highest revision that is known to have been used, as of the last restore: the next one goes on beyond it, so that no revision is used for two changes."
+                description: >-
+                  The highest revision known to have been used, as of the last restore. The next
+                  restore continues above it, so that no revision is used for two changes.
                 format: int64
                 type: integer
               lastRestore:
-                description: The restore that the data came from last.
+                description: The last completed restore.
                 properties:
                   backedUp:
                     description: >-
-                      A backup of this cluster was stored since. Before that, a cluster that loses
-                      everything goes back to the backup that it began with.
+                      True once the restored cluster has its own backup. Until then, a cluster that
+                      loses all data is restored from the original backup again.
                     type: boolean
                   backup:
                     description: The backup that was restored.
@@ -3007,26 +3033,26 @@ spec:
                         description: etcd's own ID of the cluster that it was taken from.
                         type: string
                       finishTime:
-                        description: When it was complete.
+                        description: When the backup finished.
                         format: date-time
                         type: string
                       id:
-                        description: Its name in the archive.
+                        description: The name of the backup in the store.
                         type: string
                       location:
-                        description: Where it is.
+                        description: The location of the backup.
                         type: string
                       manifestDigest:
                         description: SHA-256 of its manifest, by which it is pinned.
                         type: string
                       raftAppliedIndex:
                         description: >-
-                          The last entry of etcd's log in it. Users, leases and alarms change without a
+                          The last raft index in the backup. Users, leases and alarms change without a
                           new revision.
                         format: int64
                         type: integer
                       revision:
-                        description: The last revision in it.
+                        description: The last revision in the backup.
                         format: int64
                         type: integer
                     required:
@@ -3050,7 +3076,7 @@ spec:
                     format: int64
                     type: integer
                   time:
-                    description: When it began to serve clients.
+                    description: When the restored cluster began to serve clients.
                     format: date-time
                     type: string
                   upTo:
@@ -3072,8 +3098,9 @@ spec:
                   properties:
                     address:
                       description: >-
-                        Last IP address of the member's pod. Should the pod be deleted by force, the
-                        member is asked there whether it has ended before its data counts as gone.
+                        Last IP address of the member's pod. If the pod is deleted by force, the
+                        operator checks at this address that the member has stopped before its data counts as
+                        gone.
                       type: string
                     dbSizeBytes:
                       description: Size of the member's database file, in bytes.
@@ -3097,8 +3124,8 @@ spec:
                       type: string
                     lastError:
                       description: >-
-                        What was wrong when the member, having served, last did not. It serves again
-                        since the time in since, if it is healthy.
+                        The last error of the member after it first served. If the member is healthy,
+                        the field since gives the time of its recovery.
                       type: string
                     message:
                       description: Why the member is not healthy.
@@ -3125,7 +3152,7 @@ spec:
                       - Unknown
                       type: string
                     since:
-                      description: Since when health is what it is.
+                      description: When health last changed.
                       format: date-time
                       type: string
                     version:
@@ -3151,13 +3178,13 @@ spec:
                     type: array
                   unready:
                     default: []
-                    description: Members that do not.
+                    description: Members that do not serve clients.
                     items:
                       type: string
                     type: array
                 type: object
               message:
-                description: What happens at the moment, in a sentence that names who acts next.
+                description: The current activity, and whether the operator or a person acts next.
                 type: string
               nextMember:
                 default: 0
@@ -3167,7 +3194,9 @@ spec:
                 format: int32
                 type: integer
               observedGeneration:
-                description: "The metadata.generation that this status answers. Lower than the object's: the operator has not seen the last change yet."
+                description: >-
+                  The metadata.generation that this status describes. A lower value than the
+                  object's means that the operator has not seen the last change yet.
                 format: int64
                 type: integer
               phase:
@@ -3191,16 +3220,15 @@ spec:
                 type: string
               provenPods:
                 description: >-
-                  What spec.pod (but for its labels and annotations) and spec.etcd said when all
-                  members last ran in pods made from that.
+                  The last spec.pod and spec.etcd with which all members ran, without labels and
+                  annotations.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               reachedSize:
                 default: 0
                 description: >-
                   The last size that the cluster reached with every member healthy; 0 before the
-                  first time. It tells a cluster that heals from one that is still on its way to
-                  its size.
+                  first time. The operator uses it to distinguish healing from scaling.
                 format: int32
                 type: integer
               ready:
@@ -3211,10 +3239,12 @@ spec:
                 format: int32
                 type: integer
               restore:
-                description: "The restore that is under way: which backup, and how far it is. Absent: none is."
+                description: "The backup and progress of the running restore. Absent: no restore."
                 properties:
                   asked:
-                    description: "A hash of what spec.restore asked for when the backup was chosen: with another one it is chosen again, as long as no client has reached what was made from it."
+                    description: >-
+                      A hash of spec.restore when the backup was chosen. If the hash changes before a
+                      client has reached the restored cluster, the backup is chosen again.
                     type: string
                   backup:
                     description: The backup that is restored.
@@ -3223,26 +3253,26 @@ spec:
                         description: etcd's own ID of the cluster that it was taken from.
                         type: string
                       finishTime:
-                        description: When it was complete.
+                        description: When the backup finished.
                         format: date-time
                         type: string
                       id:
-                        description: Its name in the archive.
+                        description: The name of the backup in the store.
                         type: string
                       location:
-                        description: Where it is.
+                        description: The location of the backup.
                         type: string
                       manifestDigest:
                         description: SHA-256 of its manifest, by which it is pinned.
                         type: string
                       raftAppliedIndex:
                         description: >-
-                          The last entry of etcd's log in it. Users, leases and alarms change without a
+                          The last raft index in the backup. Users, leases and alarms change without a
                           new revision.
                         format: int64
                         type: integer
                       revision:
-                        description: The last revision in it.
+                        description: The last revision in the backup.
                         format: int64
                         type: integer
                     required:
@@ -3260,20 +3290,20 @@ spec:
                     type: string
                   firstMember:
                     description: >-
-                      Members with this number or a higher one are made by this restore; those below
-                      were there before.
+                      The number of the first member that this restore creates. Members with lower
+                      numbers existed before.
                     format: int32
                     type: integer
                   message:
-                    description: Which backup was chosen of which, with spec.restore.
+                    description: "With spec.restore: which backup was chosen, and from which candidates."
                     type: string
                   order:
                     default: 0
-                    description: How often that was ordered before, without success.
+                    description: Number of failed requests to back up the surviving member.
                     format: int32
                     type: integer
                   raisedBy:
-                    description: "How far beyond the backup's last revision the restored cluster goes on. Absent: it goes on from that revision."
+                    description: "The amount added to the backup's last revision. Absent: the cluster continues from that revision."
                     format: int64
                     type: integer
                   refused:
@@ -3286,32 +3316,32 @@ spec:
                     format: int64
                     type: integer
                   saved:
-                    description: The backup that holds what the surviving member held.
+                    description: The backup of the surviving member's data.
                     properties:
                       etcdClusterId:
                         description: etcd's own ID of the cluster that it was taken from.
                         type: string
                       finishTime:
-                        description: When it was complete.
+                        description: When the backup finished.
                         format: date-time
                         type: string
                       id:
-                        description: Its name in the archive.
+                        description: The name of the backup in the store.
                         type: string
                       location:
-                        description: Where it is.
+                        description: The location of the backup.
                         type: string
                       manifestDigest:
                         description: SHA-256 of its manifest, by which it is pinned.
                         type: string
                       raftAppliedIndex:
                         description: >-
-                          The last entry of etcd's log in it. Users, leases and alarms change without a
+                          The last raft index in the backup. Users, leases and alarms change without a
                           new revision.
                         format: int64
                         type: integer
                       revision:
-                        description: The last revision in it.
+                        description: The last revision in the backup.
                         format: int64
                         type: integer
                     required:
@@ -3322,7 +3352,7 @@ spec:
                     - revision
                     type: object
                   stage:
-                    description: "Saving: what a surviving member holds is being stored, and nothing was deleted. Restoring: the first member is made from the backup."
+                    description: "Saving: the data of a surviving member is being backed up, and nothing has been deleted. Restoring: the first member is being created from the backup."
                     enum:
                     - Saving
                     - Restoring
@@ -3341,9 +3371,9 @@ spec:
               served:
                 default: false
                 description: >-
-                  True once the cluster has served clients, and from then on. Until then it holds
-                  no data, so a first member that does not come up may be thrown away with its
-                  data; afterwards nothing that may be the last copy of the data is ever deleted.
+                  True once the cluster has served clients; never reset. Until then the cluster
+                  has no data, so a first member that does not start may be deleted with its data.
+                  Afterwards the operator never deletes what may be the last copy of the data.
                 type: boolean
               serviceName:
                 description: The Service that clients connect to, in the cluster's namespace.
@@ -3353,13 +3383,13 @@ spec:
                 format: int32
                 type: integer
               targetVersion:
-                description: "The etcd version that an upgrade is on the way to. Absent: no upgrade."
+                description: "The etcd version that the running upgrade leads to. Absent: no upgrade."
                 type: string
               upgrade:
-                description: "The upgrade that is under way: to what, and how far it is. Absent: none is."
+                description: "The target and progress of the running upgrade. Absent: no upgrade."
                 properties:
                   again:
-                    description: Members that were put back to what they ran before and are tried once more.
+                    description: Members that were rolled back and are tried once more.
                     items:
                       type: string
                     type: array
@@ -3367,17 +3397,17 @@ spec:
                     description: "The backup that was stored before the first member was changed. Absent: not yet, or there is no backup policy."
                     type: string
                   began:
-                    description: When it was begun.
+                    description: When the upgrade began.
                     format: date-time
                     type: string
                   from:
-                    description: What the members ran when it was begun.
+                    description: The image that the members ran when the upgrade began.
                     properties:
                       image:
-                        description: As pods name it.
+                        description: The image reference, as in a pod.
                         type: string
                       version:
-                        description: The etcd version in it, without v.
+                        description: The etcd version in the image, without v.
                         type: string
                     required:
                     - image
@@ -3385,14 +3415,16 @@ spec:
                     type: object
                   order:
                     default: 0
-                    description: How often a backup was ordered before, without success.
+                    description: Number of failed requests for the backup.
                     format: int32
                     type: integer
                   policy:
-                    description: A hash of what the spec says of pods, to which the members' pods are brought.
+                    description: A hash of the pod settings in the spec that the upgrade rolls out.
                     type: string
                   renewing:
-                    description: "The member whose turn it is to get another pod: it returns on its volume, or a new member takes its place."
+                    description: >-
+                      The member that is getting a new pod. The member restarts on its volume, or a
+                      new member replaces it.
                     type: string
                   replaced:
                     description: >-
@@ -3404,22 +3436,22 @@ spec:
                   rolling:
                     default: false
                     description: >-
-                      Members are changed from now on. Before, the image is tried on their nodes and
-                      a backup is stored.
+                      True once members are being changed. Before that, the image is tested on their
+                      nodes and a backup is stored.
                     type: boolean
                   stopped:
                     description: >-
-                      Why it stopped. It goes on only when another version or other pods are asked
-                      for.
+                      Why the upgrade stopped. The upgrade continues only after the version or the
+                      pod settings change.
                     type: string
                   to:
-                    description: What they are brought to.
+                    description: The target image.
                     properties:
                       image:
-                        description: As pods name it.
+                        description: The image reference, as in a pod.
                         type: string
                       version:
-                        description: The etcd version in it, without v.
+                        description: The etcd version in the image, without v.
                         type: string
                     required:
                     - image
@@ -3521,12 +3553,12 @@ spec:
           that a restore can name it.
         properties:
           spec:
-            description: "The backup that is wanted. The cluster cannot be changed: a new backup is a new object."
+            description: "The requested backup. The cluster cannot be changed: create a new object for a new backup."
             properties:
               clusterName:
                 description: >-
-                  The cluster, in the same namespace. It needs a backup policy, which says where
-                  to.
+                  Name of the cluster, in the same namespace. The cluster needs spec.backup,
+                  which names the store.
                 maxLength: 48
                 type: string
                 x-kubernetes-validations:
@@ -3542,7 +3574,7 @@ spec:
                 - Delete
                 type: string
               keep:
-                description: "True keeps the stored snapshot for good: no retention deletes it, also after the deletion of this object. False ends that. Absent: it stays as it is."
+                description: "True: retention never deletes the stored snapshot, even after this object is deleted. False removes that protection. Absent: the protection is unchanged."
                 type: boolean
             required:
             - clusterName
@@ -3553,12 +3585,12 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: What became of the backup.
+            description: The state of the backup.
             properties:
               clusterUid:
                 description: >-
-                  UID of the cluster that it is of. A cluster made again under the same name has
-                  another.
+                  UID of the cluster that was backed up. A cluster recreated under the same name
+                  has another UID.
                 type: string
               compactRevision:
                 description: >-
@@ -3621,26 +3653,26 @@ spec:
                 description: etcd version of the member that it was taken from.
                 type: string
               finishTime:
-                description: When it was complete.
+                description: When the backup finished.
                 format: date-time
                 type: string
               id:
-                description: "Its name in the archive: the revision in hexadecimal, a dash and the time of its start."
+                description: "The name of the backup in the store: the revision in hexadecimal, a dash and the start time."
                 type: string
               kept:
-                description: "It is kept for good: retention does not delete it."
+                description: True if retention never deletes the backup.
                 type: boolean
               location:
-                description: "Where it is: the store's URL with the path of the snapshot."
+                description: The store's URL with the path of the snapshot.
                 type: string
               manifestDigest:
                 description: SHA-256 of the manifest, by which a restore pins the backup.
                 type: string
               message:
-                description: What happens at the moment, or why it failed and what to do.
+                description: The current activity, or why the backup failed and what to do.
                 type: string
               observedGeneration:
-                description: The metadata.generation that this status answers.
+                description: The metadata.generation that this status describes.
                 format: int64
                 type: integer
               phase:
@@ -3661,21 +3693,21 @@ spec:
                 description: "Why it was taken: scheduled, on-demand, before-recovery, before-upgrade, before-hibernation or final."
                 type: string
               revision:
-                description: The last revision in it.
+                description: The last revision in the backup.
                 format: int64
                 type: integer
               size:
-                description: Size of the database for people, such as 1.1 GiB.
+                description: Human-readable size of the database, such as 1.1 GiB.
                 type: string
               startTime:
-                description: When it was begun.
+                description: When the backup started.
                 format: date-time
                 type: string
               store:
-                description: "The store that it is in: the store's URL, with the endpoint as its only option."
+                description: The store's URL, with the endpoint as its only option.
                 type: string
               storedSizeBytes:
-                description: Size of what is stored, compressed, in bytes.
+                description: Compressed size in the store, in bytes.
                 format: int64
                 type: integer
             type: object

@@ -57,12 +57,12 @@ spec:
           that a restore can name it.
         properties:
           spec:
-            description: "The backup that is wanted. The cluster cannot be changed: a new backup is a new object."
+            description: "The requested backup. The cluster cannot be changed: create a new object for a new backup."
             properties:
               clusterName:
                 description: >-
-                  The cluster, in the same namespace. It needs a backup policy, which says where
-                  to.
+                  Name of the cluster, in the same namespace. The cluster needs spec.backup,
+                  which names the store.
                 maxLength: 48
                 type: string
                 x-kubernetes-validations:
@@ -78,7 +78,7 @@ spec:
                 - Delete
                 type: string
               keep:
-                description: "True keeps the stored snapshot for good: no retention deletes it, also after the deletion of this object. False ends that. Absent: it stays as it is."
+                description: "True: retention never deletes the stored snapshot, even after this object is deleted. False removes that protection. Absent: the protection is unchanged."
                 type: boolean
             required:
             - clusterName
@@ -89,12 +89,12 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: What became of the backup.
+            description: The state of the backup.
             properties:
               clusterUid:
                 description: >-
-                  UID of the cluster that it is of. A cluster made again under the same name has
-                  another.
+                  UID of the cluster that was backed up. A cluster recreated under the same name
+                  has another UID.
                 type: string
               compactRevision:
                 description: >-
@@ -157,26 +157,26 @@ spec:
                 description: etcd version of the member that it was taken from.
                 type: string
               finishTime:
-                description: When it was complete.
+                description: When the backup finished.
                 format: date-time
                 type: string
               id:
-                description: "Its name in the archive: the revision in hexadecimal, a dash and the time of its start."
+                description: "The name of the backup in the store: the revision in hexadecimal, a dash and the start time."
                 type: string
               kept:
-                description: "It is kept for good: retention does not delete it."
+                description: True if retention never deletes the backup.
                 type: boolean
               location:
-                description: "Where it is: the store's URL with the path of the snapshot."
+                description: The store's URL with the path of the snapshot.
                 type: string
               manifestDigest:
                 description: SHA-256 of the manifest, by which a restore pins the backup.
                 type: string
               message:
-                description: What happens at the moment, or why it failed and what to do.
+                description: The current activity, or why the backup failed and what to do.
                 type: string
               observedGeneration:
-                description: The metadata.generation that this status answers.
+                description: The metadata.generation that this status describes.
                 format: int64
                 type: integer
               phase:
@@ -197,21 +197,21 @@ spec:
                 description: "Why it was taken: scheduled, on-demand, before-recovery, before-upgrade, before-hibernation or final."
                 type: string
               revision:
-                description: The last revision in it.
+                description: The last revision in the backup.
                 format: int64
                 type: integer
               size:
-                description: Size of the database for people, such as 1.1 GiB.
+                description: Human-readable size of the database, such as 1.1 GiB.
                 type: string
               startTime:
-                description: When it was begun.
+                description: When the backup started.
                 format: date-time
                 type: string
               store:
-                description: "The store that it is in: the store's URL, with the endpoint as its only option."
+                description: The store's URL, with the endpoint as its only option.
                 type: string
               storedSizeBytes:
-                description: Size of what is stored, compressed, in bytes.
+                description: Compressed size in the store, in bytes.
                 format: int64
                 type: integer
             type: object
