@@ -74,6 +74,9 @@ impl<'ast> Visit<'ast> for Named {
         flatten(&item.tree, &[], &mut self.0);
     }
 
+    /// `pub(super)` imports nothing.
+    fn visit_visibility(&mut self, _: &'ast syn::Visibility) {}
+
     /// syn does not parse the arguments of a macro.
     fn visit_macro(&mut self, call: &'ast syn::Macro) {
         let text = call.tokens.to_string().replace(" :: ", "::");
@@ -191,7 +194,7 @@ fn within_a_folder_no_files_import_one_another_in_a_circle() {
             let to = imports.iter().filter_map(|it| within(it)).filter(|to| names.contains(to));
             arrows.entry(from.clone()).or_default().extend(to.filter(|to| *to != from));
         }
-        let arrows = circles_of(arrows);
+        let arrows = circles_of(&arrows);
         if !arrows.is_empty() {
             circles.push(format!("in {}: {arrows:?}", folder.join("::")));
         }
@@ -199,19 +202,18 @@ fn within_a_folder_no_files_import_one_another_in_a_circle() {
     assert!(circles.is_empty(), "{}", circles.join("\n"));
 }
 
-/// Removes what imports nothing that is left, and what nothing imports. Circles stay.
-fn circles_of<T: Clone + Ord>(mut arrows: BTreeMap<T, BTreeSet<T>>) -> BTreeMap<T, BTreeSet<T>> {
-    let outermost = |arrows: &BTreeMap<T, BTreeSet<T>>| {
-        let is_imported = |one: &T| arrows.values().any(|to| to.contains(one));
-        arrows.iter().find(|(one, to)| to.is_empty() || !is_imported(one)).map(|it| it.0.clone())
-    };
-    while let Some(last) = outermost(&arrows) {
-        arrows.remove(&last);
-        for to in arrows.values_mut() {
-            to.remove(&last);
+/// The arrows that are part of a circle.
+fn circles_of<T: Ord>(arrows: &BTreeMap<T, BTreeSet<T>>) -> Vec<(&T, &T)> {
+    let reached = |from| {
+        let (mut open, mut seen) = (vec![from], BTreeSet::new());
+        while let Some(one) = open.pop() {
+            open.extend(arrows.get(one).into_iter().flatten().filter(|to| seen.insert(*to)));
         }
-    }
-    arrows
+        (from, seen)
+    };
+    let reached: BTreeMap<&T, BTreeSet<&T>> = arrows.keys().map(reached).collect();
+    let all = arrows.iter().flat_map(|(from, to)| to.iter().map(move |to| (from, to)));
+    all.filter(|(from, to)| reached.get(to).is_some_and(|it| it.contains(from))).collect()
 }
 
 /// From each file to the files that it imports. An import of an item counts for the file that defines or re-exports it.
@@ -228,7 +230,8 @@ fn files(all: &Imports) -> Imports {
 
 #[test]
 fn no_file_of_the_operator_imports_one_that_imports_it() {
-    let circles = circles_of(files(&imports("src", 100)));
+    let arrows = files(&imports("src", 100));
+    let circles = circles_of(&arrows);
     assert!(circles.is_empty(), "{circles:?}");
 }
 
@@ -241,6 +244,6 @@ fn no_file_of_the_planner_imports_one_that_imports_it() {
             parent.insert(child.clone());
         }
     }
-    let circles = circles_of(arrows);
+    let circles = circles_of(&arrows);
     assert!(circles.is_empty(), "{circles:?}");
 }

@@ -154,7 +154,8 @@ mod tests {
         assert_eq!(taken.difference(&listed).collect::<Vec<_>>(), [""; 0]);
     }
 
-    /// A test would wait in vain for a point that is listed and never reached.
+    /// A test would wait in vain for a point that is listed and never reached. This reads source text, since only a
+    /// soak of many hours reaches every point.
     #[test]
     fn every_point_that_is_listed_is_somewhere_in_the_operator() {
         let sources = [

@@ -53,7 +53,6 @@ const USES: &[Use] = &[
     ("persistentvolumeclaims", &["list", "watch"], WATCHES, "(claims, on_claims) = watch"),
     ("persistentvolumeclaims", &["get"], "src/apply/backup_volume.rs", "self.claims.get("),
     ("persistentvolumeclaims", &["create"], "src/apply/backup_volume.rs", "self.claims.create("),
-    ("persistentvolumeclaims", &["patch"], "src/apply/backup_volume.rs", "self.claims.patch"),
     ("persistentvolumeclaims", &["delete"], "src/apply/backup_volume.rs", "self.claims.delete("),
     ("persistentvolumeclaims", &["get", "list"], "src/observe/volumes.rs", "listing the claims"),
     (
@@ -145,6 +144,7 @@ fn in_one_namespace_the_rights_are_the_same_but_for_nodes_and_others_leases() {
     assert_eq!(granted(ROLE), used);
 }
 
+/// This reads source text, since only a run of all scenarios calls the API server with every right.
 #[test]
 fn the_code_that_uses_a_right_is_there() {
     for (resource, verbs, file, code) in [USES, LEASE_USES, AUTHORITY_USES].concat() {

@@ -54,8 +54,10 @@ async fn apply_to(object: Value, may_change: bool, table: &FakeApiServer) -> Bac
     let (client, _server) = table.serve();
     let (caches, triggers) = Caches::watch(&client, Some("shop"), false);
     let sidecars = triggers.deployments.for_each(|_| future::ready(()));
-    let _watch = AbortOnDropHandle::new(tokio::spawn(sidecars));
+    let claims = triggers.claims.for_each(|_| future::ready(()));
+    let _watch = AbortOnDropHandle::new(tokio::spawn(future::join(sidecars, claims)));
     caches.deployments.wait_until_ready().await.unwrap();
+    caches.claims.wait_until_ready().await.unwrap();
     let (watches, _triggers) = SidecarWatches::new();
     let defaults = BackupDefaults {
         namespace: "ops".into(),
