@@ -65,6 +65,11 @@ pub enum StepResult {
     Failed,
 }
 
+/// The creation of the pod that pulls an image is no step of a plan. Dashboards know it as one, by this name.
+pub const IMAGE_PULL_BEGUN: &str = "TryImage";
+/// The same for the deletion of that pod.
+pub const IMAGE_PULL_ENDED: &str = "EndTrial";
+
 /// The name of a step, as a metric label and in fault points. Dashboards read these names, so they never change.
 pub fn step_name(step: &Step) -> &'static str {
     match step {

@@ -15,6 +15,7 @@ use crate::k8s::delete::remove;
 use crate::k8s::objects::Objects;
 use crate::k8s::owner::is_owned;
 use crate::k8s::{is_unacceptable, message};
+use crate::metrics::{IMAGE_PULL_BEGUN, IMAGE_PULL_ENDED, Metrics, StepResult};
 use crate::observe::revisions::pulled_image;
 use crate::observe::state::ClusterState;
 use crate::resources::compute::IMAGE_PULL;
@@ -25,6 +26,7 @@ use crate::spec::ValidatedCluster;
 /// that pod, if so. `may_ask`: it has not refused such a pod a moment ago.
 pub async fn follow_plan(
     client: &Client,
+    metrics: &Metrics,
     cluster: &ValidatedCluster,
     current: &ClusterState,
     wanted: Option<&ImageToPull>,
@@ -44,7 +46,10 @@ pub async fn follow_plan(
         if !is_needed(number, pod) && pod.metadata.deletion_timestamp.is_none() {
             fault::point("before-end-trial");
             let name = objects::image_trial(&cluster.name.member(number));
-            remove::<Pod>(client, &cluster.name.namespace, &cluster.uid, &name).await?;
+            let removed = remove::<Pod>(client, &cluster.name.namespace, &cluster.uid, &name).await;
+            let result = if removed.is_ok() { StepResult::Done } else { StepResult::Failed };
+            metrics.step(IMAGE_PULL_ENDED, result);
+            removed?;
             fault::point("after-end-trial");
         }
     }
@@ -58,6 +63,14 @@ pub async fn follow_plan(
     let pods = Objects::new(client, &cluster.name.namespace);
     let created = create(&pods, &pod, IMAGE_PULL, false).await;
     fault::point("after-try-image");
+    let result = match &created {
+        Ok(()) => StepResult::Done,
+        Err(error) if matches!(error, Error::Conflict { .. }) || is_unacceptable(error) => {
+            StepResult::NotYet
+        }
+        Err(_) => StepResult::Failed,
+    };
+    metrics.step(IMAGE_PULL_BEGUN, result);
     match created {
         // The cache may lag behind an earlier attempt.
         Err(Error::Conflict { .. }) => {
@@ -125,11 +138,22 @@ mod tests {
         current: &ClusterState,
         image: Option<&str>,
     ) -> Result<Option<String>, Error> {
+        counted(table, current, image, &mut telemetry::Metrics::new("etcd_operator", "0")).await
+    }
+
+    async fn counted(
+        table: &FakeApiServer,
+        current: &ClusterState,
+        image: Option<&str>,
+        all: &mut telemetry::Metrics,
+    ) -> Result<Option<String>, Error> {
+        let metrics = Metrics::register(all.registry());
         let (client, _server) = table.serve();
         let version = "3.7.3".parse().unwrap();
         let image = image.map(|it| Image { reference: it.into(), version });
         let wanted = image.map(|image| ImageToPull { number: 2, image });
-        follow_plan(&client, &validate(&current.cluster), current, wanted.as_ref(), true).await
+        follow_plan(&client, &metrics, &validate(&current.cluster), current, wanted.as_ref(), true)
+            .await
     }
 
     #[tokio::test]
@@ -141,6 +165,18 @@ mod tests {
         let spec = &pod["spec"];
         assert_eq!((&spec["nodeName"], &spec["priorityClassName"]), (&json!("n1"), &json!("high")));
         assert_eq!(spec["tolerations"][0]["key"], "etcd");
+    }
+
+    #[tokio::test]
+    async fn pulls_are_counted_under_the_names_of_the_first_release() {
+        let mut all = telemetry::Metrics::new("etcd_operator", "0");
+        let table = FakeApiServer::default();
+        counted(&table, &current(&[1]), Some("etcd:v3.7.3"), &mut all).await.unwrap();
+        let text = all.encode().unwrap();
+        for step in ["TryImage", "EndTrial"] {
+            let line = format!("etcd_operator_steps_total{{step=\"{step}\",outcome=\"Done\"}} 1");
+            assert!(text.contains(&line), "{text}");
+        }
     }
 
     #[tokio::test]

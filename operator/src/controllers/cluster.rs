@@ -164,7 +164,9 @@ async fn pull_image(decided: &Decision, ctx: &Context, history: &mut History) ->
     let wanted = plan.image_to_pull.as_ref();
     let refused = &mut history.refused_pods;
     let may_ask = wanted.is_some_and(|it| refused.recent(&it.image.reference, now()).is_none());
-    let refusal = image_pull::follow_plan(&ctx.client, cluster, current, wanted, may_ask).await?;
+    let refusal =
+        image_pull::follow_plan(&ctx.client, &ctx.metrics, cluster, current, wanted, may_ask)
+            .await?;
     if let Some((why, wanted)) = refusal.zip(wanted) {
         refused.note(&wanted.image.reference, why, now());
     }
