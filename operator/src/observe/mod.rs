@@ -15,8 +15,6 @@ pub mod earlier_cluster;
 pub mod etcd;
 pub mod etcd_container;
 pub mod etcd_log;
-#[cfg(test)]
-mod first_release;
 pub mod history;
 pub mod last_address;
 pub mod last_authentication;

@@ -1,9 +1,10 @@
-//! Tests that compare the code with the manifests in `deploy` and the names in `docs`, and a test of the start.
+//! Tests that compare the code with the manifests in `deploy`, the names in `docs` and what the first release stored.
 //!
 //! They are not in the folder `tests`, since Cargo would build the whole program again for them.
 
 mod deployment;
 mod documents;
+mod first_release;
 mod monitoring;
 mod network;
 mod rights;
