@@ -90,7 +90,7 @@ async fn it_ends_with_etcd_and_when_its_time_is_over(version: Version) {
     assert!(said.contains("it does not answer any more"), "{said}");
 }
 
-/// The test sends no SIGTERM. After one etcd would run on for as long as a client watches.
+/// The test sends no SIGTERM. After SIGTERM etcd would keep running for as long as a client watches.
 async fn a_member_of_a_deleted_cluster_ends_at_once_and_keeps_what_it_acknowledged(
     version: Version,
 ) {

@@ -11,7 +11,7 @@ use tokio::process::Command;
 
 use crate::harness::{Archive, Run};
 
-/// Two unused user IDs, and the group of both.
+/// Two unused user IDs, and the group of both users.
 const FIRST: u32 = 54_321;
 const SECOND: u32 = 54_322;
 const GROUP: u32 = 54_300;

@@ -32,7 +32,7 @@ impl Followed {
         Self::new(Version::V3_6, Archive::in_a_folder()).await
     }
 
-    /// `follow`, with pieces that are closed soon.
+    /// The command `follow`, with a short `--max-loss`, so that it closes pieces soon.
     pub fn command(&self) -> Command {
         let url = &self.cluster.members[0].place.client_url;
         let words = ["follow", "--cluster=kv", "--max-loss=200ms", "--endpoints", url];
@@ -53,23 +53,23 @@ impl Followed {
         child
     }
 
-    /// Puts a key and waits until the log has it. Gives the revision.
+    /// Puts a key and waits until the log has the put. Returns the revision.
     pub async fn put(&self, key: &str, value: &str) -> i64 {
         let revision = self.client.put(key.as_bytes(), value.as_bytes()).await.unwrap();
-        // By `list`, since reading a backup keeps it from being pruned.
+        // The wait uses `list`, because reading a backup would protect the backup from pruning.
         let end = format!(" to {revision}\n");
         let has_it = async || self.archive.run(&["list"]).await.stdout.contains(&end).then_some(());
         until("the log has the put", has_it).await;
         revision
     }
 
-    /// The archive must give what etcd had at this revision.
+    /// Asserts that `fetch` returns the keys that etcd had at this revision.
     pub async fn check(&self, revision: i64) {
         let (_, file) = fetch(&self.archive, &["--revision", &revision.to_string()]).await;
         assert_eq!(keys(&file), keys_at(&self.client, revision).await.unwrap(), "{revision}");
     }
 
-    /// The sentence with which `fetch` refuses.
+    /// Runs `fetch`, which must fail, and returns its error message.
     pub async fn refusal(&self, words: &[&str]) -> String {
         let file = self.archive.scratch("refused.db");
         let run =
@@ -78,7 +78,8 @@ impl Followed {
         run.fails(1).to_owned()
     }
 
-    /// Replaces etcd by an empty one with the same cluster ID and no lower raft index, for which a backup is refused.
+    /// Replaces etcd by an empty one with the same cluster ID. Raises the new raft index to at least the old one,
+    /// because a backup of an etcd with a lower index is refused.
     pub async fn wipe(&mut self) {
         let index = async |client: &MemberClient| client.status().await.unwrap().raft_applied_index;
         let before = index(&self.client).await;

@@ -53,13 +53,13 @@ impl Archive {
         }
     }
 
-    /// As `--store` takes it.
+    /// The store's URL, for `--store`.
     #[allow(dead_code, reason = "some tests leave it to the environment")]
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// A path of a file beside the archive's.
+    /// The path of a scratch file next to the archive's files.
     pub fn scratch(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
@@ -77,7 +77,7 @@ impl Archive {
         }
     }
 
-    /// The one file whose name begins so.
+    /// The only file whose name begins with `name`.
     pub fn file(&self, name: &str) -> PathBuf {
         let is_meant =
             |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().starts_with(name);
@@ -90,7 +90,7 @@ impl Archive {
         self.command_of(Path::new(env!("CARGO_BIN_EXE_etcd-backup-sidecar")), words)
     }
 
-    /// Any program, with the store and its credentials in the environment.
+    /// A command for any program, with the store and its credentials in the environment.
     pub fn command_of(&self, program: &Path, words: &[&str]) -> Command {
         let mut command = Command::new(program);
         command
@@ -149,7 +149,7 @@ impl Archive {
         self.take_as("kv", cluster, more).await
     }
 
-    /// The same under another name of the cluster.
+    /// Like [`Self::take`], with another cluster name.
     pub async fn take_as(&self, name: &str, cluster: &Cluster, more: &[&str]) -> Manifest {
         let mut once = self.once_as(name, cluster, &[more, &["--json"]].concat());
         let run = Run::of(once.spawn().unwrap()).await;
@@ -173,7 +173,7 @@ impl Run {
         Self { code: status.code(), stdout: text(stdout), stderr: text(stderr) }
     }
 
-    /// Returns the sentence of a failure.
+    /// Asserts that the run failed with this exit code, and returns the error message.
     #[track_caller]
     pub fn fails(&self, code: i32) -> &str {
         assert_eq!(self.code, Some(code), "{self:?}");

@@ -7,7 +7,8 @@ use tokio::process::Child;
 
 use crate::harness::{Archive, Run, fill};
 
-/// More than the buffers of the connections and the program, so that the member has not sent everything yet.
+/// The database is larger than the buffers of the connections and the program, so the member is still sending when the
+/// test interrupts the backup.
 const MEGABYTES: usize = 64;
 
 /// Starts a backup and stops the member with SIGSTOP in the middle of the stream.

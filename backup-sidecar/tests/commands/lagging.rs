@@ -17,7 +17,7 @@ testbed::on_each_version!(
     a_named_member_that_is_cut_off_is_refused_while_others_have_a_leader
 );
 
-/// What the proxies hold back.
+/// The traffic that the proxies hold back.
 #[derive(Clone, PartialEq)]
 enum Held {
     Nothing,
@@ -50,7 +50,7 @@ async fn a_follower_that_lags_behind_gives_way_to_the_leader(version: Version) {
     assert_eq!((manifest.source.member, manifest.revision), (places[leader].name.clone(), 21));
     let by_name = ["--member", &places[lagging].client_url];
     let run = Run::of(archive.once(&cluster, &by_name).spawn().unwrap()).await;
-    // A warning with the reason comes before the sentence.
+    // A warning with the reason comes before the error message.
     assert_eq!(run.code, Some(1), "{run:?}");
     assert!(run.stderr.contains("can confirm that it has all writes"), "{run:?}");
 
@@ -84,7 +84,8 @@ async fn a_named_member_that_is_cut_off_is_refused_while_others_have_a_leader(ve
     assert_ne!(manifest.source.member, places[lone].name);
 }
 
-/// Three places, each with a proxy between the member and its peers that holds back what the sender names.
+/// The addresses of three members, each with a proxy between the member and its peers. The returned sender selects the
+/// traffic that the proxies hold back.
 async fn places() -> (Vec<Place>, watch::Sender<Held>) {
     let (held, what) = watch::channel(Held::Nothing);
     let mut places: Vec<_> = (0..3).map(|n| Place::new(&format!("quince-{n}"))).collect();
@@ -94,7 +95,7 @@ async fn places() -> (Vec<Place>, watch::Sender<Held>) {
     (places, held)
 }
 
-/// Puts a proxy between the member and its peers. It holds back what `held` names.
+/// Puts a proxy between the member and its peers. The proxy holds back the traffic that `held` selects.
 async fn stand_before(place: &mut Place, held: &watch::Receiver<Held>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     place.peer_url = format!("http://{}", listener.local_addr().unwrap());

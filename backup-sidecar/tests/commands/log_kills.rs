@@ -35,7 +35,7 @@ async fn killed_within_a_merge_nothing_is_lost_and_the_small_pieces_go_later() {
     let child = log.begin().await;
     let (first, second) = (log.put("/fig", "a").await, log.put("/plum", "b").await);
     stop(child).await;
-    // The pieces of another process are merged when it has written none for a while.
+    // The pieces of another process are merged only after that process has written no piece for a while.
     log.archive.age(1);
     die_at(&log, "mid-merge").await;
     assert_eq!(log.pieces(first).len(), 2);

@@ -20,7 +20,7 @@ async fn is_refused(log: &Followed, revision: i64, nearest: &[i64]) -> String {
     sentence
 }
 
-/// Writes and compacts three revisions. Gives the last one.
+/// Writes and compacts three revisions. Returns the last revision.
 async fn compact(log: &Followed) -> i64 {
     let mut last = 0;
     for value in 0..3 {
@@ -60,7 +60,8 @@ async fn a_damaged_piece_and_another_history_are_refused(version: Version) {
     let child = log.begin().await;
     let sound = log.put("/fig", "sound").await;
     stop(child).await;
-    // One piece, so large that revisions are read from it before its end shows the damage.
+    // These puts make one large piece. The program reads revisions from the piece before it finds the damage at the
+    // end.
     for _ in 0..5 {
         log.client.put(b"/plum", &vec![7; 200_000]).await.unwrap();
     }
@@ -73,7 +74,7 @@ async fn a_damaged_piece_and_another_history_are_refused(version: Version) {
     assert!(is_refused(&log, last, &[sound]).await.contains("is damaged"));
     std::fs::write(&piece, bytes).unwrap();
 
-    // The same keys and versions with other values.
+    // The new etcd gets the same keys and versions with other values.
     log.wipe().await;
     for key in ["/fig", "/fig", "/plum"] {
         log.client.put(key.as_bytes(), b"other").await.unwrap();

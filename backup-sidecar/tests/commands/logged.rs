@@ -1,4 +1,4 @@
-//! Any revision and any second while a change log was written.
+//! With a change log, the database can be fetched at any revision and any second that the log covers.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ async fn follow(archive: &Archive, cluster: &Cluster) -> Child {
     child
 }
 
-/// SIGTERM, which stores what has come.
+/// Sends SIGTERM, so that `follow` stores the changes that it has received, and waits for the exit.
 pub async fn stop(child: Child) {
     send_signal(child.id().unwrap(), "TERM");
     assert!(child.wait_with_output().await.unwrap().status.success());
@@ -42,7 +42,7 @@ pub async fn fetch(archive: &Archive, words: &[&str]) -> (Value, std::path::Path
     (archive.json(&words).await, file)
 }
 
-/// Seeded as the properties are.
+/// A random generator that uses `PROPTEST_RNG_SEED`, as the property tests do.
 fn random() -> fastrand::Rng {
     let seed = std::env::var("PROPTEST_RNG_SEED").ok().and_then(|seed| seed.parse().ok());
     let seed = seed.unwrap_or_else(|| fastrand::u64(..));
@@ -50,7 +50,7 @@ fn random() -> fastrand::Rng {
     fastrand::Rng::with_seed(seed)
 }
 
-/// Puts and deletions, of single keys and ranges, with leases that end and some that do not.
+/// Puts and deletes single keys and ranges. Some keys have leases, and some of the leases end.
 async fn work(version: Version, cluster: &Cluster, rounds: u32) -> i64 {
     let (client, url) = (cluster.client(0).await, &cluster.members[0].place.client_url);
     let etcdctl = |words: &[&str]| {
@@ -140,7 +140,8 @@ async fn any_revision(version: Version, archive: Archive) {
         client.hash_of_keys(last, LIMIT).await.unwrap()
     );
 
-    // etcd's own hash of all rows that a compaction leaves. Without a new start it would be that from before.
+    // Compares etcd's own hash of all rows that remain after a compaction. Without a restart etcd would return the hash
+    // from before the compaction.
     let (_, file) = fetch(&archive, &["--revision", &last.to_string()]).await;
     client.compact(last, LIMIT).await.unwrap();
     cluster.members[0].restart();
@@ -223,7 +224,7 @@ async fn the_backup_that_a_change_log_begins_with_is_listed_and_not_pruned() {
     assert_eq!(keys(&file)[&b"/fig"[..]].0, b"between");
 }
 
-/// Both runs begin right after their backup, so no row shows which belongs to which.
+/// Both runs begin right after their backup, so no row shows which run belongs to which backup.
 #[tokio::test]
 async fn of_two_histories_a_backup_goes_on_with_the_run_in_its_manifest() {
     let mut log = Followed::in_a_folder().await;
@@ -285,7 +286,7 @@ async fn the_changes_around_a_moment_are_shown_without_values() {
     assert!(!shown.to_string().contains("secret"));
 }
 
-/// The log lacks the second key of a revision, which no hash and no version shows.
+/// The log lacks the second key of a revision. Neither a hash nor a key's version reveals this gap.
 #[tokio::test]
 async fn a_change_that_the_log_lacks_is_found_by_the_next_backup() {
     let mut log = Followed::in_a_folder().await;

@@ -27,7 +27,7 @@ pub fn keys(file: &std::path::Path) -> Keys {
     keys
 }
 
-/// The same of a running etcd; `None` if it has compacted that revision.
+/// The keys of a running etcd at this revision; `None` if etcd has compacted the revision.
 pub async fn keys_at(client: &MemberClient, revision: i64) -> Option<Keys> {
     let keys = client.get_prefix_at(b"", revision).await.ok()?.into_iter();
     let number = |number: i64| u64::try_from(number).unwrap();

@@ -54,7 +54,7 @@ async fn after_a_restore_the_newest_is_first_and_pruning_goes_on() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
     let mut taken = Vec::new();
-    // By name `b` would be the newest.
+    // If the backups were sorted by UID, the backup of `b` would be the newest.
     for uid in ["a", "a", "b", "a-restored", "a-restored"] {
         cluster.client(0).await.put(b"plum", uid.as_bytes()).await.unwrap();
         taken.insert(0, archive.take(&cluster, &["--uid", uid]).await.id.to_string());
@@ -77,7 +77,7 @@ async fn after_a_restore_the_newest_is_first_and_pruning_goes_on() {
     assert_eq!(archive.ids().await, last_of_each, "{}", pruned.stdout);
 }
 
-/// For example two control planes with the same crontab.
+/// Two clusters can share a name, for example two control planes with the same crontab.
 #[tokio::test]
 async fn of_two_clusters_under_one_name_none_takes_the_place_of_the_others_backups() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
@@ -99,7 +99,7 @@ async fn of_two_clusters_under_one_name_none_takes_the_place_of_the_others_backu
     assert_eq!(archive.json(&["list"]).await[0]["isKept"], true);
 }
 
-/// As after a restore with only etcdutl: the revisions continue from the backup's last.
+/// etcd's revision goes back after a restore with only etcdutl: the revisions continue from the backup's last revision.
 #[tokio::test]
 async fn an_etcd_that_has_gone_back_does_not_go_on_under_its_uid() {
     let cluster = Cluster::start(Version::V3_6, 1).await;

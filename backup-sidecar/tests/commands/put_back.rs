@@ -1,4 +1,4 @@
-//! The keys of a running etcd become what they were.
+//! The program resets the keys of a running etcd to an earlier state.
 
 use testbed::{cluster::Cluster, programs::Version};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
@@ -22,7 +22,7 @@ async fn keys_become_what_they_were_and_others_are_left_alone(version: Version) 
         let words = [&["--endpoints", url], words].concat();
         String::from_utf8(output(version.program("etcdctl"), &words)).unwrap()
     };
-    // More than a transaction takes, by number and by size.
+    // The keys exceed the limits of one transaction, both in number and in size.
     for number in 0..250 {
         client.put(format!("/fig/{number:03}").as_bytes(), b"sweet").await.unwrap();
     }
@@ -69,7 +69,7 @@ async fn keys_become_what_they_were_and_others_are_left_alone(version: Version) 
 async fn what_is_changed_after_the_preview_is_left_alone_and_named() {
     let cluster = Cluster::start(V, 1).await;
     let (archive, client) = (Archive::in_a_folder(), cluster.client(0).await);
-    // The preview must be longer than a pipe takes: so the program waits until it is read.
+    // The preview must be larger than the buffer of a pipe, so that the program waits until the test reads the preview.
     let name = |number: u32| format!("/fig/{number:0200}").into_bytes();
     for number in 0..600 {
         client.put(&name(number), b"sweet").await.unwrap();

@@ -1,4 +1,4 @@
-//! The programs of the release before and of this one on the same archive.
+//! The programs of the previous release and of this release use the same archive.
 
 use serde_json::Value;
 use testbed::{
@@ -17,14 +17,15 @@ use crate::{
 const V: Version = Version::V3_6;
 const SIDECAR: &str = "etcd-backup-sidecar";
 
-/// Runs a program of the release before, which must succeed.
+/// Runs a program of the previous release, which must succeed.
 async fn old(archive: &Archive, program: &str, words: &[&str]) -> String {
     let run = Run::of(archive.command_of(&released(program), words).spawn().unwrap()).await;
     assert_eq!(run.code, Some(0), "{words:?}: {run:?}");
     run.stdout
 }
 
-/// A log with four backups, of which the second is kept for good. Gives the last revision, and the IDs of all but the third.
+/// Writes a log with four backups, of which the second is kept permanently. Returns the last revision, and the IDs of
+/// all backups except the third.
 async fn write(log: &Followed) -> (i64, Vec<String>) {
     let child = log.begin().await;
     for value in ["a", "b", "c"] {

@@ -1,4 +1,4 @@
-//! Which member is backed up.
+//! The choice of the member that is backed up.
 
 use testbed::{cluster::Cluster, member::Place, programs::Version, until};
 

@@ -112,7 +112,7 @@ async fn a_backup_of_a_larger_database_takes_no_more_memory() {
         let cluster = Cluster::start(Version::V3_6, 1).await;
         fill(&cluster, megabytes).await;
         let mut once = archive.once(&cluster, &["--uid", &megabytes.to_string()]);
-        // As in the image. Otherwise the allocator keeps memory for each thread.
+        // The image sets the same variables. Without them the allocator keeps memory for each thread.
         once.envs([("MALLOC_ARENA_MAX", "2"), ("MALLOC_TRIM_THRESHOLD_", "131072")]);
         let mut child = once.spawn().unwrap();
         let (id, mut peak) = (child.id().unwrap(), 0.0_f64);
@@ -149,7 +149,7 @@ async fn a_backup_goes_to_s3_and_comes_back() {
     let server = s3::Server::start().await;
     let archive = Archive::on(&server, "plums").await;
     let cluster = Cluster::start(Version::V3_6, 1).await;
-    // More than two parts of the upload.
+    // The backup is larger than two parts of a multipart upload.
     fill(&cluster, 20).await;
 
     let manifest = archive.take(&cluster, &[]).await;
@@ -163,7 +163,7 @@ async fn a_backup_goes_to_s3_and_comes_back() {
     let fetched = archive.run(&["fetch", &id, "-o", file.to_str().unwrap()]).await;
     assert_eq!(fetched.code, Some(0), "{}", fetched.stderr);
     assert_eq!(Digest::of(&std::fs::read(&file).unwrap()), manifest.raw.sha256);
-    // Without a terminal: a line for people, and the ID for scripts.
+    // Without a terminal the program prints a line for people, and the ID for scripts.
     let people = archive.once(&cluster, &[]).output().await.unwrap();
     let printed = String::from_utf8(people.stdout).unwrap();
     assert!(archive.ids().await.contains(&printed.trim().to_owned()), "{printed}");
@@ -182,7 +182,7 @@ async fn two_at_once_on_one_archive_are_two_whole_backups() {
     assert_eq!(archive.run(&["verify", "--all"]).await.code, Some(0));
 }
 
-/// As before members end for a hibernation.
+/// A cluster is frozen and backed up in this way before its members stop for a hibernation.
 #[tokio::test]
 async fn a_frozen_etcd_is_backed_up_with_its_last_write() {
     let cluster = Cluster::start(Version::V3_6, 3).await;

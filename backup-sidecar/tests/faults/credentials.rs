@@ -18,7 +18,7 @@ async fn a_bucket_that_was_removed_is_named_with_what_to_do() {
     archive.take(&cluster, &[]).await;
     server.remove_bucket("plums").await;
 
-    // This server creates a missing bucket at the first write. Amazon's answers with this error.
+    // This server creates a missing bucket at the first write. Amazon S3 answers with this error instead.
     let is_write = |head: &str| head.starts_with("put") || head.starts_with("post");
     let gone = Deed::Refuse(404, "NoSuchBucket");
     let proxy = Proxy::start(&server, move |head| if is_write(head) { gone } else { Deed::Pass });
@@ -58,7 +58,7 @@ async fn credentials_that_are_wrong_or_revoked_are_reported() {
     archive.take(&cluster, &[]).await;
 }
 
-/// During the upload, and between data and manifest.
+/// The credentials are revoked during the upload, and between the upload of the data and of the manifest.
 #[tokio::test]
 async fn credentials_that_are_revoked_in_mid_backup_leave_nothing_in_the_list() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());

@@ -6,7 +6,8 @@ use testbed::{cluster::Cluster, member::send_signal, programs::Version, until};
 
 use crate::harness::{Archive, Run, fill};
 
-/// More than the buffers of the connections and the program, so that the member has not sent everything yet.
+/// The database is larger than the buffers of the connections and the program, so the follower is still sending when
+/// the leader dies.
 const MEGABYTES: usize = 64;
 
 #[tokio::test]
@@ -34,7 +35,7 @@ async fn a_leader_that_is_killed_in_mid_stream_does_the_backup_no_harm() {
     let run = Run::of(child).await;
     assert_eq!(run.code, Some(0), "{}", run.stderr);
     assert_eq!(archive.run(&["verify", "--all"]).await.code, Some(0));
-    // And of two that are left, with a new leader.
+    // A backup of the two remaining members also works, with a new leader.
     let reachable = follower.as_str();
     let next = archive.json(&["once", "--cluster", "kv", "--endpoints", reachable]).await;
     assert_eq!(archive.ids().await[0], next["id"].as_str().unwrap());

@@ -103,7 +103,7 @@ async fn more_backups_than_s3_lists_at_once_are_listed_and_pruned() {
     are_listed_and_pruned(&archive, on_s3()).await;
 }
 
-/// The number of backups on S3. More than the default take long to write.
+/// The number of backups on S3. A number above the default makes the test slow to write them.
 fn on_s3() -> usize {
     std::env::var("FAULTS_TEST_MANY").map_or(ON_S3, |many| many.parse().unwrap())
 }

@@ -66,7 +66,7 @@ async fn a_store_with_an_authority_of_its_own_is_trusted_by_the_variable_of_ever
     assert_eq!(archive.ids().await.len(), 1);
 }
 
-/// As in a Secret created with `echo`, or in a file from Windows.
+/// Values end in a line break in a Secret created with `echo`, or in a file from Windows.
 #[tokio::test]
 async fn variables_with_line_ends_are_understood() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());

@@ -19,21 +19,21 @@ pub enum Deed {
     Pass,
     /// Answers with this status and S3 error code. The server does not get the request.
     Refuse(u16, &'static str),
-    /// A success, though the server hears nothing of it.
+    /// Answers with a success. The server does not get the request.
     Lie,
-    /// Half of its body goes on, then both connections break.
+    /// Passes on half of the request's body, then closes both connections.
     CutRequest,
-    /// Half of the answer's body comes back, rounded up, then both connections break.
+    /// Passes on half of the response's body, rounded up, then closes both connections.
     CutAnswer,
-    /// Nothing of the answer's body comes back, and no answer if it has none.
+    /// Drops the response's body. Drops the whole response if it has no body.
     DropAnswer,
-    /// The answer says that the object is one byte shorter than it is.
+    /// Makes the response's `Content-Length` one byte smaller than the object.
     Shorten,
-    /// Both bodies go on at this many bytes a second.
+    /// Passes on the bodies of the request and the response at this number of bytes a second.
     Slow(u64),
 }
 
-/// Lives as long as the test's runtime. Each connection takes one request.
+/// The proxy runs as long as the test's runtime. Each connection carries one request.
 pub struct Proxy {
     address: SocketAddr,
     heads: Arc<Mutex<Vec<String>>>,
@@ -46,7 +46,8 @@ impl Proxy {
     pub fn start(server: &Server, say: impl Fn(&str) -> Deed + Send + Sync + 'static) -> Self {
         let upstream = server.endpoint().trim_start_matches("http://").parse().unwrap();
         let socket = TcpSocket::new_v4().unwrap();
-        // What the system holds is not on its way to the server.
+        // The buffer is small, because bytes in the kernel's buffer look sent but are not yet on their way to the
+        // server.
         socket.set_recv_buffer_size(16 << 10).unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let listener = socket.listen(64).unwrap();
@@ -67,18 +68,18 @@ impl Proxy {
         format!("s3://{bucket}/backups?endpoint=http://{}", self.address)
     }
 
-    /// Whether such a request has come.
+    /// Whether the proxy has received a request for which `is_meant` is true.
     pub fn has_seen(&self, is_meant: impl Fn(&str) -> bool) -> bool {
         self.heads.lock().unwrap().iter().any(|head| is_meant(head))
     }
 }
 
-/// Whether it is a part of an upload.
+/// Whether the request uploads a part of a multipart upload.
 pub fn is_part(head: &str) -> bool {
     head.starts_with("put") && head.contains("partnumber=")
 }
 
-/// Whether it is of this method and about an object whose name begins so.
+/// Whether the request has this method and is for an object whose name begins with `object`.
 pub fn is(head: &str, method: &str, object: &str) -> bool {
     let path = head.split(' ').nth(1).unwrap_or_default();
     head.starts_with(method) && path.contains(&format!("/{object}"))
@@ -104,7 +105,7 @@ async fn serve(
         Deed::Lie => answer(client, &begun, body, 200, "").await,
         _ => {
             let mut server = TcpStream::connect(upstream).await?;
-            // So that the end of the answer is the end of the connection.
+            // This header makes the server close the connection at the end of the response.
             let head = format!("{head}\r\nConnection: close\r\n\r\n");
             server.write_all(head.as_bytes()).await?;
             let most = if matches!(deed, Deed::CutRequest) { body / 2 } else { body };
@@ -144,7 +145,7 @@ async fn hand_back(
     client.shutdown().await
 }
 
-/// Head without its empty line, and what came behind it.
+/// Reads an HTTP head. Returns the head without its empty line, and the bytes that were read after the head.
 async fn head_of(stream: &mut TcpStream) -> std::io::Result<(String, Vec<u8>)> {
     let mut bytes = Vec::new();
     loop {
@@ -164,7 +165,7 @@ fn length(head: &str) -> Option<u64> {
         .map(|length| length.parse().unwrap())
 }
 
-/// Hands on what was read already and then more, `most` bytes together.
+/// Forwards `begun`, the bytes that were already read, and then bytes from `from`: at most `most` bytes in total.
 async fn hand_on(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
@@ -189,7 +190,7 @@ async fn hand_on(
     }
 }
 
-/// Takes the request to its end and answers it.
+/// Reads the rest of the request and answers it.
 async fn answer(
     mut client: TcpStream,
     begun: &[u8],

@@ -1,4 +1,4 @@
-//! Retention that is killed between a manifest and its data.
+//! `prune` is killed after it deletes a manifest and before it deletes the backup's data.
 
 use std::sync::{
     Arc,
@@ -12,7 +12,8 @@ use crate::{
     proxy::{Deed, Proxy},
 };
 
-/// Whether it deletes many objects at once: the first of a prune has the manifests, the second the rest.
+/// Whether the request deletes many objects at once. The first such request of a prune deletes the manifests, the
+/// second deletes the other objects.
 fn is_batch(head: &str) -> bool {
     head.starts_with("post") && head.lines().next().is_some_and(|line| line.contains("?delete"))
 }

@@ -11,7 +11,7 @@ fn is_data(head: &str) -> bool {
     is(head, "get", "data.db.gz")
 }
 
-/// A backup, and how it is read through a proxy that does this to its data.
+/// A backup that tests read through a proxy. The proxy applies a fault to the requests for the backup's data.
 struct Place {
     server: Server,
     archive: Archive,
@@ -26,7 +26,7 @@ impl Place {
         Self { server, archive, id }
     }
 
-    /// Verified, and fetched.
+    /// Runs `verify` and `fetch` through a proxy with this fault.
     async fn read(&self, deed: Deed) -> [Run; 2] {
         let proxy =
             Proxy::start(&self.server, move |head| if is_data(head) { deed } else { Deed::Pass });
@@ -43,7 +43,8 @@ impl Place {
         [verified, fetched]
     }
 
-    /// Says why, has found nothing wrong with the backup, and has left no file.
+    /// Asserts that both commands fail with these words, do not mark the backup as damaged or verified, and leave no
+    /// file.
     async fn fails(&self, deed: Deed, words: &str) {
         for run in self.read(deed).await {
             let said = format!("{}{}", run.stdout, run.stderr);

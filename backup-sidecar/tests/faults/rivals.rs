@@ -40,7 +40,8 @@ async fn two_that_prune_and_back_up_at_once_do_each_other_no_harm() {
     let archive = Archive::on(&server, "plums").await;
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let client = cluster.client(0).await;
-    // Each is newer than the ones before, whatever second its folder got.
+    // Each backup has a higher revision than the ones before, so it is newer regardless of the second in its folder's
+    // name.
     for value in ["a", "b", "c", "d"] {
         client.put(b"plum", value.as_bytes()).await.unwrap();
         archive.take(&cluster, &[]).await;

@@ -1,4 +1,4 @@
-//! Slow is no failure; standing still is one.
+//! A slow transfer is not a failure. Only a transfer without progress fails.
 
 use std::time::{Duration, Instant};
 
@@ -13,8 +13,8 @@ use crate::{
 async fn a_slow_store_gets_its_backup_however_long_it_takes() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
-    // At 1 KiB/s a database of some kilobytes, and a larger one on a line that is faster, whose
-    // timeout is shorter than the whole.
+    // The first case is a database of some kilobytes at 1 KiB/s. The second case is a larger database on a faster
+    // connection, with a timeout that is shorter than the whole upload.
     for (pace, megabytes, timeout, at_least) in [(1 << 10, 0, 60, 2), (768 << 10, 8, 10, 10)] {
         fill(&cluster, megabytes).await;
         let proxy = Proxy::start(&server, move |_| Deed::Slow(pace));

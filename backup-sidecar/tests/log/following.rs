@@ -45,7 +45,7 @@ pub fn spawn(archive: &Archive, cluster: &Cluster, more: &[&str]) -> Child {
     command.spawn().unwrap()
 }
 
-/// SIGTERM, which stores what has come.
+/// Sends SIGTERM, so that `follow` stores the changes that it has received, and waits for the exit.
 pub async fn stop(mut child: Child) {
     send_signal(child.id().unwrap(), "TERM");
     assert_eq!(child.wait().await.unwrap().code(), Some(0));
@@ -59,7 +59,7 @@ pub async fn reaches(archive: &Archive, revision: u64) -> Log {
     .await
 }
 
-/// A row of etcd's database, from what is in it.
+/// Encodes a record as a row of etcd's database.
 fn row(record: &Record) -> Row {
     let mut value = Vec::new();
     text(&mut value, 0x0a, &record.key);
@@ -90,7 +90,7 @@ fn number(row: &mut Vec<u8>, tag: u8, mut number: u64) {
     row.push(number.to_le_bytes()[0]);
 }
 
-/// Writes a key with a lease of ten minutes, and gives the lease.
+/// Writes a key with a lease of ten minutes, and returns the lease ID.
 fn put_with_lease(version: Version, cluster: &Cluster, key: &str) -> i64 {
     let url = &cluster.members[0].place.client_url;
     let etcdctl = |words: &[&str]| {
@@ -186,7 +186,7 @@ async fn a_new_process_goes_on_without_a_gap_and_without_a_backup(version: Versi
     let last = writer.last();
     let log = reaches(&archive, last).await;
     drop(writer.stop());
-    // It has one way from its first piece, or the reader would have failed.
+    // The log has no gap after its first piece. Otherwise the reader would have failed.
     assert_eq!(log.runs.len(), 4);
     let goes_on = |run: &Run| run.info.as_ref().unwrap().continues.is_some();
     assert_eq!(log.runs.iter().map(goes_on).collect::<Vec<_>>(), [false, true, true, true]);
@@ -194,7 +194,7 @@ async fn a_new_process_goes_on_without_a_gap_and_without_a_backup(version: Versi
     stop(child).await;
 }
 
-/// As when a pod is replaced, or by mistake.
+/// Two processes write at once when a pod is replaced, or by mistake.
 #[tokio::test]
 async fn two_that_write_at_once_have_a_whole_log_each() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
@@ -241,7 +241,7 @@ async fn a_prune_leaves_the_log_alone() {
     archive.take(&cluster, &[]).await;
     let before = reading::read(archive.url()).await.revisions;
     let pruned = archive.run(&["prune", "--keep-last", "1"]).await;
-    // The log begins with the first backup.
+    // `prune` also keeps the first backup, because the log begins with that backup.
     assert_eq!((pruned.code, archive.ids().await.len()), (Some(0), 2), "{pruned:?}");
     assert_eq!(reading::read(archive.url()).await.revisions, before);
 }
@@ -262,7 +262,7 @@ async fn after_a_restore_the_log_restarts(version: Version) {
     cluster.members[0].restart();
     let client = cluster.client(0).await;
     until("the new etcd takes writes", async || client.put(b"/fig", b"x").await.ok()).await;
-    // As many revisions as before and more, with other values.
+    // The new cluster gets more revisions than the old one had, with other values.
     for value in ["y", "z", "other"] {
         client.put(b"/fig", value.as_bytes()).await.unwrap();
     }

@@ -1,4 +1,5 @@
-//! The change log with real etcd and real stores: what was acknowledged is in it, whatever is killed, slow or away.
+//! The change log with real etcd and real stores. The log contains every acknowledged write, also if a process is
+//! killed, slow or unreachable.
 
 #![allow(
     clippy::unwrap_used,

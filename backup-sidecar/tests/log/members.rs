@@ -1,4 +1,4 @@
-//! Three members, of which one is killed or stands still.
+//! Three members, of which one is killed or stopped with SIGSTOP.
 
 use etcd::{Endpoint, MemberClient, User};
 use testbed::{
@@ -22,7 +22,7 @@ async fn whichever_member_fails_the_log_goes_on_without_a_gap(version: Version) 
     let archive = Archive::in_a_folder();
     let child = follow(&archive, &cluster).await;
     for member in 0..3 {
-        // The one that is watched is among them, whichever it is.
+        // Each member fails in turn, so the watched member fails too.
         let others = [(member + 1) % 3, (member + 2) % 3];
         let clients = [cluster.client(others[0]).await, cluster.client(others[1]).await];
         let writer = Writer::start(clients.into());

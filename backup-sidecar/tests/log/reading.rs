@@ -28,7 +28,7 @@ impl Log {
     }
 }
 
-/// Nothing while the store fails, or has no backup.
+/// Opens the store and its first archive; `None` while the store fails or has no backup.
 pub async fn open(url: &str) -> Option<(Arc<dyn Store>, ArchivePath)> {
     let location: Location = url.parse().unwrap();
     let store: Arc<dyn Store> = location.open(Timeouts::default()).await.ok()?;
@@ -47,7 +47,8 @@ pub async fn read(url: &str) -> Log {
     try_to_read(url).await.expect("a log without a gap")
 }
 
-/// The same while pieces are written, of which a later one may be there first, and while the store may fail.
+/// Like [`read`], but returns `None` if the store fails or the log has a gap. A log that is being written can have a
+/// gap, because a later piece may be stored first.
 pub async fn try_to_read(url: &str) -> Option<Log> {
     let (store, archive) = open(url).await?;
     let runs = log::list(&*store, &archive).await.ok()?;

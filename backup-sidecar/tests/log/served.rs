@@ -58,7 +58,7 @@ async fn the_log_is_written_flushed_shown_and_deleted_with_the_archive() {
     assert_eq!(site.get("/v1/log/plum/fig").await.status, 400);
     let metrics = site.metrics().await;
     assert!(metrics.contains(&format!("etcd_backup_log_revision {revision}\n")), "{metrics}");
-    // The alert looks at this. A log without a stored mark has an infinite age.
+    // The alert uses this metric. A log without a stored mark has an infinite age.
     let age = metrics.lines().find_map(|line| line.strip_prefix("etcd_backup_log_age_seconds "));
     assert!(age.unwrap().parse::<f64>().unwrap().is_finite(), "{metrics}");
     assert_eq!(reading::read(archive.url()).await.last(), u64::try_from(revision).unwrap());

@@ -1,4 +1,4 @@
-//! The store is away, and comes back.
+//! The store is unreachable for a while.
 
 use std::{
     sync::atomic::{AtomicUsize, Ordering},

@@ -1,4 +1,4 @@
-//! Changes of etcd's users, which no watch brings.
+//! Changes of etcd's users, which a watch does not report.
 
 use etcd::{MemberClient, User};
 use serde_json::{Value, json};
@@ -16,7 +16,8 @@ testbed::on_each_version!(
     users_that_were_changed_while_no_log_was_written_are_reported,
 );
 
-/// Writes until the log has noted the users so often, and has a backup. Returns the last revision.
+/// Writes until the log has recorded the state of the users `times` times, and the archive has a backup. Returns the
+/// last revision.
 async fn until_noted(archive: &Archive, client: &MemberClient, times: usize) -> u64 {
     until("the users are noted", async || {
         let revision = put(client).await;
@@ -72,7 +73,7 @@ async fn data_that_was_behind_passwords_comes_back_behind_them(version: Version)
     let (cluster, archive) = (with_root(version).await, Archive::in_a_folder());
     let child = follow_with(&archive, &cluster, &["--user", "root:secret"]).await;
     until_noted(&archive, &cluster.client(0).await, 1).await;
-    // This change gets the one backup of five minutes.
+    // Changes of the users cause at most one backup in five minutes. This change uses up that limit.
     cluster.client(0).await.set_user(&User::new("fig", "leaf")).await.unwrap();
     until("a backup has the user", async || (archive.ids().await.len() == 2).then_some(())).await;
     // The sidecar notices the change only after these puts.

@@ -38,7 +38,7 @@ impl Writer {
         Self { acknowledged, tasks }
     }
 
-    /// Waits for so many more acknowledged writes.
+    /// Waits until `more` additional writes are acknowledged.
     pub async fn wait(&self, more: usize) {
         let count = || self.acknowledged.lock().unwrap().len();
         let before = count();

@@ -156,7 +156,7 @@ async fn a_reader_shows_everything_and_changes_nothing() {
     }
     assert_eq!(site.status().await.next, None);
     running.stop().await;
-    // Except the note that the backup is being read, which protects it from pruning.
+    // The only new file is the note that the backup is being read, which protects the backup from pruning.
     let is_note = |path: &std::path::PathBuf| path.to_string_lossy().contains("/wanted-");
     let (notes, others): (Vec<_>, Vec<_>) = archive.files().into_iter().partition(is_note);
     assert_eq!((notes.len(), others), (1, files));

@@ -81,7 +81,7 @@ impl Authority {
         self.trusted_by_the_client(NAME, own)
     }
 
-    /// The same with a certificate for this name.
+    /// Like [`Self::trusted_by`], with a certificate for this name.
     pub fn trusted_by_the_client(&self, name: &str, own: Option<&Self>) -> Arc<ClientConfig> {
         let mut roots = RootCertStore::empty();
         roots.add(self.0.der().clone()).unwrap();

@@ -8,7 +8,8 @@ use crate::{
     sidecar::{Running, Site},
 };
 
-/// More than the buffers of the connections and the program, so that the member has not sent everything yet.
+/// The database is larger than the buffers of the connections and the program, so the member is still sending when the
+/// test stops it.
 const MEGABYTES: usize = 64;
 
 /// A sidecar in the middle of its first backup: the member was stopped with SIGSTOP.

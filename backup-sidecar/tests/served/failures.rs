@@ -21,7 +21,7 @@ async fn a_store_that_dies_is_reported_with_since_and_why_and_backups_go_on_when
     cluster.client(0).await.put(b"/fig", b"leaf").await.unwrap();
 
     let attempts = |status: &SidecarStatus| status.failing.as_ref().map(|it| it.attempts);
-    // The first failed call may have been one for cleaning up.
+    // The test waits for two attempts, because the first failed call may have been part of a cleanup.
     let one = site.wait("it fails", |status| attempts(status) >= Some(2)).await;
     let two = site.wait("it fails again", |status| attempts(status) > attempts(&one)).await;
 
@@ -101,7 +101,7 @@ async fn an_etcd_with_another_id_than_configured_is_backed_up_only_if_the_order_
         let path = format!("/v1/requests/{name}?wait=30s");
         site.ask(Method::PUT, &path, &order.to_string()).await.json::<BackupRequest>()
     };
-    // For a survivor the configured cluster ID does not count, only the one in the order.
+    // For a backup of a survivor the sidecar ignores the configured cluster ID and checks only the ID in the order.
     let named = json!({"reason": "before-recovery", "member": url, "etcdClusterId": "beef"});
     let refused = order("refused", named).await;
     assert_eq!(format!("{:?}", refused.state), "Failed");

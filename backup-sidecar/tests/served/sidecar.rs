@@ -22,7 +22,7 @@ use crate::{
     harness::Archive,
 };
 
-/// Counts down the last byte of addresses; testbed's servers count up.
+/// The last byte of the next sidecar's address. This counter counts down, because testbed's servers count up.
 static ADDRESSES: AtomicU8 = AtomicU8::new(240);
 
 /// The configuration and addresses of a sidecar, which a test can start several times.
@@ -34,11 +34,11 @@ pub struct Site {
     pub authority: Authority,
 }
 
-/// A process; dropping it kills it.
+/// A sidecar process. Dropping this value kills the process.
 pub struct Running(Child);
 
 impl Site {
-    /// With this interval in seconds and this number of backups to keep.
+    /// Configures a sidecar with this backup interval in seconds and this number of backups to keep.
     pub fn new(archive: &Archive, endpoints: &[String], interval: u64, keep: u64) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let config = json!({
@@ -72,7 +72,7 @@ impl Site {
         std::fs::rename(next, path).unwrap();
     }
 
-    /// Of this cluster.
+    /// Like [`Self::new`], with the first member of this cluster as the endpoint.
     pub fn of(cluster: &Cluster, archive: &Archive, interval: u64, keep: u64) -> Self {
         Self::new(archive, &[cluster.members[0].place.client_url.clone()], interval, keep)
     }
@@ -84,7 +84,7 @@ impl Site {
         self.launch(archive, &[&listens, more].concat(), self.health).await
     }
 
-    /// The same with the default addresses.
+    /// Like [`Self::start`], with the default addresses.
     pub async fn start_with_defaults(&self, archive: &Archive) -> Running {
         let probes = (Ipv4Addr::LOCALHOST, api::ports::SIDECAR_HEALTH).into();
         self.launch(archive, &[], probes).await
@@ -136,7 +136,7 @@ impl Site {
         self.get("/v1/status").await.json()
     }
 
-    /// The list, newest first.
+    /// The stored backups, newest first.
     pub async fn backups(&self) -> Vec<StoredBackup> {
         self.get("/v1/backups").await.json::<BackupList>().backups
     }
@@ -173,13 +173,13 @@ impl Running {
         end.expect("the sidecar ends").unwrap().code()
     }
 
-    /// SIGTERM, as Kubernetes stops it.
+    /// Stops the sidecar with SIGTERM, as Kubernetes does.
     pub async fn stop(self) {
         self.signal("TERM");
         assert_eq!(self.end().await, Some(0));
     }
 
-    /// SIGKILL.
+    /// Kills the sidecar with SIGKILL.
     pub async fn kill(mut self) {
         self.0.kill().await.unwrap();
     }

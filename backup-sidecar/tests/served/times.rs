@@ -83,7 +83,7 @@ async fn a_restart_neither_doubles_nor_skips() {
     let pause = SignedDuration::try_from(pause).unwrap();
     assert!(pause >= SignedDuration::from_secs(5), "{pause}");
 
-    // One backup at once replaces all missed ones.
+    // The sidecar takes one backup at once in place of all missed backups.
     client.put(b"/fig", b"fruit").await.unwrap();
     let stopped = Instant::now();
     testbed::until("a run was missed", async || (stopped.elapsed() > MISSED).then_some(())).await;

@@ -99,7 +99,7 @@ impl AwsFile {
         self.sections.iter().map(|section| section.name.as_str())
     }
 
-    /// A setting; `None` if it is absent or empty. The last one counts.
+    /// The value of a setting; `None` if it is absent or empty. If the setting is repeated, the last value is used.
     pub fn get(&self, section: &str, name: &str) -> Result<Option<&str>, Unusable> {
         let Some(setting) = self.setting(section, name) else { return Ok(None) };
         let value = setting.value.as_deref().map_err(Unusable::clone)?;

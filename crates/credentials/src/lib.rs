@@ -9,7 +9,7 @@ mod text;
 pub use file::{AwsFile, Keys};
 pub use text::{argument, decode, line, word};
 
-/// An invalid value. The sentence says where it is and what to write instead.
+/// An invalid value. The error message says where the value is and what to write instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Unusable(String);

@@ -37,8 +37,8 @@ pub fn line(name: &str, text: &str) -> Result<String, Unusable> {
     Ok(value.to_owned())
 }
 
-/// The same for values in HTTP headers, such as key IDs, tokens and regions: only printable ASCII characters
-/// without spaces.
+/// Like [`line`], for values in HTTP headers, such as key IDs, tokens and regions. Accepts only printable ASCII
+/// characters without spaces.
 pub fn word(name: &str, text: &str) -> Result<String, Unusable> {
     let value = line(name, text)?;
     if value.contains(|c: char| !c.is_ascii_graphic()) {
@@ -48,7 +48,7 @@ pub fn word(name: &str, text: &str) -> Result<String, Unusable> {
     Ok(value)
 }
 
-/// The same for a command-line argument, whose name clap adds to the error.
+/// Like [`line`], for a command-line argument. clap adds the argument's name to the error.
 pub fn argument(text: &str) -> Result<String, Unusable> {
     line("it", text)
 }

@@ -1,6 +1,6 @@
 //! Switches etcd's authentication on and off, and sets the users that this needs.
 //!
-//! Every call can be repeated: what is so already is no error.
+//! Every call can be repeated: a call succeeds if its change has already been made.
 
 use etcd_client::Permission;
 
@@ -17,16 +17,16 @@ const REFUSED: &str = "authentication failed";
 /// etcd's answer to a name and a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Login {
-    /// They are right.
+    /// The name and the password are correct.
     Accepted,
-    /// One of them is wrong, or the user has no password.
+    /// The name or the password is wrong, or the user has no password.
     Refused,
-    /// Authentication is off, so etcd does not check them.
+    /// Authentication is off, so etcd does not check the name and the password.
     Off,
 }
 
 impl MemberClient {
-    /// Whether etcd accepts this user with this password. The connection stays the same user's as before.
+    /// Whether etcd accepts this user with this password. The call does not change the user of the connection.
     pub async fn try_login(&self, user: &User) -> Result<Login, Error> {
         let mut client = self.led.auth_client();
         let asking = client.authenticate(user.name.clone(), user.password.clone());
@@ -58,8 +58,8 @@ impl MemberClient {
         self.call("user grant-role", self.timeouts.change, granting).await.map(drop).map_err(unsure)
     }
 
-    /// Lets a user without a role read and write all keys, by a role of the same name. A user with a role keeps exactly
-    /// its rights, and so does that role if it has any.
+    /// Lets a user without a role read and write all keys, through a role with the user's name. A user that already has
+    /// a role is not changed. If the role with the user's name already has permissions, the role keeps exactly those.
     pub async fn grant_keys(&self, user: &str) -> Result<(), Error> {
         let mut client = self.led.auth_client();
         let limit = self.timeouts.change;

@@ -31,7 +31,7 @@ impl MemberClient {
         Self::open(endpoint, None, None, Window::Large, timeouts).await
     }
 
-    /// The same to an https endpoint. The member's certificate must be for the endpoint's
+    /// Like [`Self::connect`], for an https endpoint. The member's certificate must be for the endpoint's
     /// `server_name`, or for the URL's host if there is none.
     pub async fn connect_tls(
         endpoint: &Endpoint,
@@ -41,8 +41,8 @@ impl MemberClient {
         Self::open(endpoint, Some(tls), None, Window::Large, timeouts).await
     }
 
-    /// The same with or without TLS, and as a user if authentication is on. That needs a quorum. The token expires
-    /// after some minutes, so connect again for each piece of work.
+    /// Connects with or without TLS, and logs in as `user` if authentication is on. The login needs a quorum. The token
+    /// expires after some minutes, so connect again for each piece of work.
     pub async fn connect_as(
         endpoint: &Endpoint,
         tls: Option<&Tls>,
@@ -52,7 +52,8 @@ impl MemberClient {
         Self::open(endpoint, tls, Some(user), Window::Large, timeouts).await
     }
 
-    /// The same to a learner. A learner cannot authenticate users, so the member at `voter` does it.
+    /// Like [`Self::connect_as`], for a learner. A learner cannot authenticate users, so the login goes to the member
+    /// at `voter`.
     pub async fn connect_learner_as(
         endpoint: &Endpoint,
         voter: &Endpoint,
@@ -66,7 +67,7 @@ impl MemberClient {
         Self::on(endpoint, channel, timeouts).await
     }
 
-    /// The same with a chosen window for snapshots.
+    /// Connects with optional TLS, an optional user, and a chosen flow-control window for snapshots.
     pub async fn open(
         endpoint: &Endpoint,
         tls: Option<&Tls>,

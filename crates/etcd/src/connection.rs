@@ -8,15 +8,15 @@ use tonic::transport::{Channel, Uri};
 
 use crate::{Endpoint, Error, Timeouts, Tls, error::unreachable};
 
-/// How long sent bytes may stay unacknowledged before the kernel closes the connection. Without this limit all
-/// calls would use the dead connection to a deleted pod for a quarter of an hour. For a stopped process the kernel
-/// still acknowledges.
+/// How long sent bytes may stay unacknowledged before the kernel closes the connection. Without this limit all calls
+/// would use the dead connection to a deleted pod for a quarter of an hour. The limit does not detect a stopped
+/// process, because its kernel still acknowledges the bytes.
 const UNACKNOWLEDGED: Duration = Duration::from_secs(5);
 
 /// The HTTP/2 flow-control window: how many bytes a member sends before they are read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Window {
-    /// 2 MiB, for the highest speed on any line.
+    /// 2 MiB, for the highest speed on any network.
     #[default]
     Large,
     /// 128 KiB, for a snapshot with a rate limit: the member then works steadily and not in bursts. Enough for 100

@@ -11,9 +11,9 @@ use tonic::{Code, Status};
 /// Why a call to a member has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// No answer in time, from the member or from the majority. A change may have happened all the same, so read
-    /// the member list before the next change. etcd 3.5 also drops a change without an answer if it comes within
-    /// milliseconds of the previous one (fixed in 3.6, issue 15528 of etcd), so read something between two changes.
+    /// The member or the majority did not answer in time. A change may still have happened, so read the member list
+    /// before the next change. etcd 3.5 also drops a change without an answer if the change comes within milliseconds
+    /// of the previous one (fixed in 3.6, issue 15528 of etcd), so read something between two changes.
     #[error("the call timed out ({0})")]
     Timeout(String),
     /// No connection: nothing listens there, or the connection broke.
@@ -52,7 +52,7 @@ pub enum Error {
     BadEndpoint {
         /// The URL as given.
         endpoint: String,
-        /// What is wrong with it.
+        /// What is wrong with the URL.
         detail: String,
     },
     /// The cluster has no leader, or has lost it during the call.
@@ -104,7 +104,7 @@ pub enum Error {
     SnapshotIncomplete {
         /// The URL that was dialled.
         endpoint: String,
-        /// Bytes that came.
+        /// The number of bytes received.
         received: u64,
         /// Bytes that were announced.
         expected: u64,
@@ -139,7 +139,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the reason passes by itself, so that the same call may succeed later.
+    /// Whether the error is temporary, so that the same call may succeed later.
     pub fn is_wait(&self) -> bool {
         matches!(
             self,

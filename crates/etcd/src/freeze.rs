@@ -1,8 +1,9 @@
 //! Stops all writes to an etcd cluster, while reads, snapshots and changes of the membership go on.
 //!
-//! With a CORRUPT alarm etcd refuses every write, also deletions and leases, which it accepts with a NOSPACE alarm
-//! (`applierV3Corrupt` in server/etcdserver). The alarm names a member that does not exist, so nobody takes it for
-//! damaged data. Its data may be copied, and `etcdctl alarm disarm` ends the freeze, too.
+//! With a CORRUPT alarm etcd refuses every write (`applierV3Corrupt` in server/etcdserver). This includes deletions and
+//! leases, which etcd accepts with a NOSPACE alarm. The alarm names a member that does not exist, so the alarm is not
+//! mistaken for a report of damaged data. The data of a frozen cluster may be copied. `etcdctl alarm disarm` also ends
+//! the freeze.
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 
@@ -12,8 +13,8 @@ use crate::{Alarm, AlarmKind, Error, MemberClient, MemberId, error::unsure};
 pub const FREEZE: Alarm = Alarm { member_id: MemberId(0x6672_6565_7a65), kind: AlarmKind::Corrupt };
 
 impl MemberClient {
-    /// Makes all members refuse writes. Those that were acknowledged before are in every snapshot that is taken from
-    /// this member after this call. Succeeds if the cluster is frozen already.
+    /// Makes all members refuse writes. A snapshot that is taken from this member after this call contains every write
+    /// that was acknowledged before the call. Succeeds if the cluster is frozen already.
     pub async fn freeze(&self) -> Result<(), Error> {
         let mut client = self.led.maintenance_client();
         let mut of = AlarmOptions::new();

@@ -10,8 +10,8 @@ use tonic_prost::ProstCodec;
 use crate::{Error, MemberClient, error::translate};
 
 impl MemberClient {
-    /// Checks the health of a service, and gives whether the member has a service with this name. The empty name
-    /// means all.
+    /// Checks the health of a service, and returns whether the member has a service with this name. The empty name
+    /// means all services.
     pub async fn has_service(&self, name: &str) -> Result<bool, Error> {
         let limit = self.timeouts.read;
         match timeout(limit, check(self.channel(), name.to_owned())).await {
@@ -37,6 +37,6 @@ struct HealthCheckRequest {
     service: String,
 }
 
-/// Without the state of the service, which is not needed.
+/// The response of the health check. The state of the service is not needed, so that field is left out.
 #[derive(Clone, PartialEq, prost::Message)]
 struct HealthCheckAnswer {}

@@ -29,7 +29,7 @@ pub struct KeyValue {
 }
 
 impl MemberClient {
-    /// Writes a key and gives the new revision. The write is committed when this returns.
+    /// Writes a key and returns the new revision. The write is committed when this returns.
     pub async fn put(&self, key: &[u8], value: &[u8]) -> Result<i64, Error> {
         let mut client = self.etcd.kv_client();
         let answer = self
@@ -49,7 +49,7 @@ impl MemberClient {
         self.get_prefix_at(prefix, 0).await
     }
 
-    /// The same at an earlier revision that is not compacted; 0 means now.
+    /// Like [`Self::get_prefix`], at an earlier revision that is not compacted. 0 means the current revision.
     pub async fn get_prefix_at(
         &self,
         prefix: &[u8],
@@ -60,7 +60,7 @@ impl MemberClient {
         Ok(all)
     }
 
-    /// The same without having more than a page in memory.
+    /// Like [`Self::get_prefix_at`], but calls `visit` for each key and keeps at most one page in memory.
     pub async fn visit_prefix_at(
         &self,
         prefix: &[u8],
@@ -84,7 +84,7 @@ impl MemberClient {
         }
     }
 
-    /// Deletes a key. Gives whether it existed.
+    /// Deletes a key. Returns whether the key existed.
     pub async fn delete(&self, key: &[u8]) -> Result<bool, Error> {
         let mut client = self.etcd.kv_client();
         let answer = self
@@ -94,7 +94,7 @@ impl MemberClient {
         Ok(answer.deleted() > 0)
     }
 
-    /// Begins changes that happen together or not at all.
+    /// Begins a transaction: its changes happen together or not at all.
     pub fn transaction(&self) -> Transaction<'_> {
         Transaction { member: self, seen: Vec::new(), changes: Vec::new() }
     }
@@ -118,11 +118,11 @@ impl MemberClient {
     }
 }
 
-/// Changes of different keys that happen together, if none of the keys was changed since it was read. By default etcd takes
-/// 128 of them, and 1.5 MiB.
+/// Changes of different keys that happen together, if none of the keys was changed since it was read. By default etcd
+/// accepts at most 128 changes and 1.5 MiB in one transaction.
 pub struct Transaction<'a> {
     member: &'a MemberClient,
-    /// The keys, and the revisions that had changed them last.
+    /// Each key with its `mod_revision` at the time of the read.
     seen: Vec<(Vec<u8>, i64)>,
     changes: Vec<TxnOp>,
 }
@@ -140,7 +140,8 @@ impl Transaction<'_> {
         self.changes.push(TxnOp::delete(key, None));
     }
 
-    /// Gives the keys that were changed since. If there are any, nothing was done.
+    /// Commits the transaction. Returns the keys that were changed since they were read. If there are any such keys,
+    /// etcd has applied none of the changes.
     pub async fn commit(self) -> Result<Vec<Vec<u8>>, Error> {
         let Self { member, seen, changes } = self;
         let same = |(key, seen): &(Vec<u8>, i64)| {

@@ -16,7 +16,8 @@ use tonic::transport::Uri;
 
 use crate::{Endpoint, Error, Tls, connection::without_port};
 
-/// The reason, if the member sends it within `limit`. For an http endpoint the reason may be that the member uses TLS.
+/// The reason why the member refuses connections, if the member sends one within `limit`. For an http endpoint the
+/// reason may be that the member uses TLS.
 pub async fn refusal(endpoint: &Endpoint, tls: Option<&Tls>, limit: Duration) -> Option<Error> {
     let error = timeout(limit, ask(endpoint, tls)).await.ok()??;
     let fault = error.get_ref()?.downcast_ref::<TlsFault>()?;

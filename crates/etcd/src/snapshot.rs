@@ -16,8 +16,8 @@ use crate::{Error, error::translate};
 /// Bytes of the SHA-256 that etcd sends after the database.
 pub const SNAPSHOT_DIGEST_BYTES: u64 = 32;
 
-/// The same bytes as from `etcdctl snapshot save`: the database, then its SHA-256. Only their number is checked.
-/// Dropping the stream ends the call.
+/// The same bytes as from `etcdctl snapshot save`: the database, then its SHA-256. The stream checks only the number of
+/// bytes. Dropping the stream ends the call.
 pub struct SnapshotStream {
     endpoint: String,
     messages: Streaming<SnapshotMessage>,

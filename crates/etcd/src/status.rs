@@ -57,12 +57,12 @@ impl MemberStatus {
 }
 
 impl MemberStatus {
-    /// The alarms of all members that this member knows, without that of a freeze.
+    /// The alarms of all members that this member knows, except the alarm of a freeze.
     pub fn alarms(&self) -> impl Iterator<Item = Alarm> + '_ {
         self.all_alarms().filter(|alarm| *alarm != FREEZE)
     }
 
-    /// Whether the cluster refuses all writes since [`freeze`](crate::MemberClient::freeze).
+    /// Whether the cluster refuses all writes because of [`freeze`](crate::MemberClient::freeze).
     pub fn is_frozen(&self) -> bool {
         self.all_alarms().any(|alarm| alarm == FREEZE)
     }
@@ -78,7 +78,7 @@ impl MemberStatus {
             };
             let rest = text.split_once("memberID:").map_or("", |(_, rest)| rest.trim_start());
             let id = rest.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
-            // Without an ID (0 is left out) etcd does not know which member is corrupt.
+            // The text omits an ID of 0. That ID means that etcd does not know which member is corrupt.
             Some(Alarm { member_id: MemberId(id.parse().unwrap_or_default()), kind })
         })
     }
@@ -120,7 +120,7 @@ impl AlarmKind {
     }
 }
 
-/// The error for an answer without a header: it is not from etcd.
+/// The error for an answer without a header. Such an answer is not from etcd.
 pub(crate) fn no_header(call: &str) -> Error {
     Error::Other { code: "Internal".into(), message: format!("the answer to {call} has no header") }
 }

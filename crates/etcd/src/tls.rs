@@ -47,7 +47,7 @@ pub enum TlsError {
     Damaged {
         /// The file.
         what: String,
-        /// What is wrong with it.
+        /// What is wrong with the file.
         detail: String,
     },
     /// The file contains no private key.
@@ -73,7 +73,7 @@ struct Pem {
 }
 
 impl Tls {
-    /// From PEM texts: the CA certificates, and the chain and the key of the client certificate, if etcd requires one.
+    /// Reads PEM texts: the CA certificates, and the chain and the key of the client certificate, if etcd requires one.
     pub fn from_pem(authorities: &[u8], own: Option<(&[u8], &[u8])>) -> Result<Self, TlsError> {
         let pem = |what: &str, text: &[u8]| Pem { what: what.to_owned(), text: text.to_vec() };
         let own = own
@@ -81,7 +81,7 @@ impl Tls {
         Self::check(&pem("the CA bundle", authorities), own)
     }
 
-    /// The same from files, which are read only once.
+    /// Like [`Self::from_pem`], but from files. The files are read only once.
     pub fn from_files(authorities: &Path, own: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
         let own = own.map(|(chain, key)| Ok((Pem::read(chain)?, Pem::read(key)?))).transpose()?;
         Self::check(&Pem::read(authorities)?, own)
@@ -200,7 +200,7 @@ fn plain(
         }
         None => builder.with_no_client_auth(),
     };
-    // gRPC servers close connections without the protocol HTTP/2.
+    // A gRPC server closes a connection that does not negotiate HTTP/2.
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
 }

@@ -1,8 +1,8 @@
 //! Authentication by name and password.
 //!
-//! etcd gives a token for a name and a password, and every later call contains the token. etcd writes an entry into
-//! its log for that, so it needs a quorum, and it counts as a change of the cluster. A client certificate has none
-//! of these effects: its common name is the user (`--client-cert-auth`).
+//! etcd returns a token for a name and a password, and every later call contains the token. etcd writes an entry into
+//! its log for each login. So a login needs a quorum and counts as a change of the cluster. A client certificate has
+//! none of these effects: its common name is the user (`--client-cert-auth`).
 
 use std::fmt;
 
@@ -56,8 +56,8 @@ pub(crate) async fn sign_in(
     sign_in_at(endpoint, channel.clone(), channel, user, timeouts).await
 }
 
-/// The same for the connection `calls`, with a token from the member at `endpoint`, to which `asked` is connected.
-/// Every member accepts the token once it has applied the log entry.
+/// Like [`sign_in`], but gets the token over the connection `asked` to the member at `endpoint`, and adds the token to
+/// the connection `calls`. Every member accepts the token once the member has applied the log entry of the login.
 pub(crate) async fn sign_in_at(
     endpoint: &Endpoint,
     asked: Channel,

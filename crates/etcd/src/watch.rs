@@ -1,9 +1,10 @@
-//! One watch over all keys at one member: whole revisions in order, or why it ended.
+//! A watch over all keys at one member. The watch returns whole revisions in order, or the reason why it ended.
 //!
-//! The call `/etcdserverpb.Watch/Watch` is made here and not by `etcd-client`, so that a `KeyValue` stays as etcd sent
-//! it: those are the very bytes in etcd's database (`mvcc/watchable_store_txn.go`, `mvcc/kvstore_txn.go`).
+//! This module calls `/etcdserverpb.Watch/Watch` without `etcd-client`, so that a `KeyValue` stays as etcd sent it.
+//! etcd stores exactly these bytes in its database (`mvcc/watchable_store_txn.go`, `mvcc/kvstore_txn.go`).
 //!
-//! Answers are not to be sent in fragments: making these costs etcd the square of the number of events.
+//! The watch does not ask for fragmented responses: etcd's work to fragment a response grows with the square of the
+//! number of events.
 
 use bytes::Bytes;
 use etcd_client::Channel;
@@ -26,20 +27,21 @@ use answer::{CreateRequest, WatchAnswer, WatchRequest};
 pub use reads::Moment;
 pub use users::AuthState;
 
-/// A watch that is further behind is closed. While one is behind, etcd reads all revisions since then ten times a
-/// second, under the lock that every write needs (<https://github.com/etcd-io/etcd/issues/22264>).
+/// A watch is closed if it is more than this number of revisions behind. While a watch is behind, etcd reads all unsent
+/// revisions ten times a second, under the lock that every write needs
+/// (<https://github.com/etcd-io/etcd/issues/22264>).
 pub const MAX_BEHIND: u64 = 10_000;
 /// The largest answer. One revision can delete a million keys.
 const MAX_ANSWER_SIZE: usize = 32 << 20;
-/// All keys: from the first possible one to etcd's sign for "no end".
+/// The range of all keys: from the first possible key to etcd's marker for "no end".
 const ALL_KEYS: [&[u8]; 2] = [&[0], &[0]];
 
 /// All changes of one revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Revision {
-    /// Its number.
+    /// The revision number.
     pub revision: u64,
-    /// In the order in which etcd made them.
+    /// The changes, in the order in which etcd made them.
     pub changes: Vec<KeyChange>,
 }
 
@@ -57,7 +59,7 @@ pub struct KeyChange {
 /// Why a watch has ended.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WatchEnd {
-    /// etcd has not kept the revisions from which the watch was to begin.
+    /// etcd has compacted the revision at which the watch should begin.
     #[error("etcd has compacted all revisions before {oldest}; begin with a snapshot")]
     Compacted {
         /// The oldest revision that can be watched.
@@ -68,21 +70,21 @@ pub enum WatchEnd {
         "the watch is {behind} revisions behind and would slow down etcd's writers; begin with a snapshot"
     )]
     Behind {
-        /// How many are still to come.
+        /// The number of revisions that the member has not sent yet.
         behind: u64,
     },
     /// One revision is larger than an answer may be.
     #[error("a revision has more than {} MiB of changes; begin with a snapshot", MAX_ANSWER_SIZE >> 20)]
     TooLarge,
-    /// etcd has passed over revisions.
+    /// etcd has skipped revisions.
     #[error("revision {came} came where {expected} should; begin with a snapshot")]
     Missing {
         /// The revision that should have come.
         expected: u64,
-        /// The one that came.
+        /// The revision that came instead.
         came: u64,
     },
-    /// The connection or the member has failed, or it has lost its leader.
+    /// The connection or the member has failed, or the member has lost its leader.
     #[error(transparent)]
     Failed(#[from] Error),
 }
@@ -105,7 +107,7 @@ impl WatchEnd {
 pub struct Watch {
     endpoint: String,
     answers: Streaming<WatchAnswer>,
-    /// The call lives as long as this: a member that does not learn of the end would go on sending.
+    /// Dropping this sender ends the call. A member that does not learn of the end would continue to send.
     _requests: mpsc::Sender<WatchRequest>,
     next: u64,
 }
@@ -128,14 +130,14 @@ impl MemberClient {
 }
 
 impl Watch {
-    /// The next revisions, at least one. Waits as long as nothing changes: whether the member still works is shown by
-    /// [`MemberClient::moment`]. Nothing is lost if the future is dropped before its end.
+    /// The next revisions, at least one. Waits as long as no key changes, so use [`MemberClient::moment`] to check that
+    /// the member still works. No revision is lost if the future is dropped before it completes.
     pub async fn next(&mut self) -> Result<Vec<Revision>, WatchEnd> {
         loop {
             let answer = self.answer().await?;
             let present = answer.revision();
             let mut revisions = answer.revisions()?;
-            // etcd may send again what came before (etcd 20286).
+            // etcd may send earlier revisions again (etcd 20286).
             revisions.retain(|one| one.revision >= self.next);
             for one in &revisions {
                 if one.revision != self.next {
@@ -158,7 +160,7 @@ impl Watch {
         let answer = match self.answers.message().await {
             Ok(Some(answer)) => answer,
             Ok(None) => return Err(self.closed("the member has ended the watch")),
-            // tonic's word for an answer above the limit.
+            // tonic returns this code for an answer above the size limit.
             Err(status) if status.code() == Code::OutOfRange => return Err(WatchEnd::TooLarge),
             Err(status) => return Err(translate(&self.endpoint, &status).into()),
         };

@@ -9,7 +9,7 @@ use super::VARIABLE;
 /// The prefix of an address.
 pub(crate) const ASK: &str = "tcp://";
 const CONNECT: Duration = Duration::from_secs(2);
-/// Long, because the test may do other things before it answers.
+/// The timeout is long, because the test may do other things before it answers.
 const ANSWER: Duration = Duration::from_mins(2);
 
 pub(crate) fn point(name: &str) {
@@ -20,12 +20,13 @@ pub(crate) fn point(name: &str) {
         None => value == name,
     };
     if ends {
-        // Not by a signal: the kernel ignores signals of process 1 of a container to itself.
+        // The program does not kill itself by a signal: the kernel ignores signals that process 1 of a container sends
+        // to itself.
         std::process::abort();
     }
 }
 
-/// The address that this program asks.
+/// The address that this program contacts at each fault point.
 pub(crate) fn asks_at() -> Option<String> {
     std::env::var(VARIABLE).ok()?.strip_prefix(ASK).map(str::to_owned)
 }
@@ -34,7 +35,7 @@ fn ask(address: &str, name: &str) -> Option<String> {
     let address: SocketAddr = address.parse().ok()?;
     let mut stream = TcpStream::connect_timeout(&address, CONNECT).ok()?;
     stream.set_read_timeout(Some(ANSWER)).ok()?;
-    // The pod's name, in a container.
+    // In a container, the host name is the pod's name.
     let host = std::env::var("HOSTNAME").unwrap_or_default();
     stream.write_all(format!("{name} {host}\n").as_bytes()).ok()?;
     let mut answer = String::new();

@@ -96,7 +96,7 @@ pub enum Program {
 }
 
 impl Program {
-    /// All of them.
+    /// All programs.
     pub const ALL: [Self; 3] = [Self::Operator, Self::Sidecar, Self::RestoreInit];
 
     /// The name without the common prefix.
@@ -108,7 +108,7 @@ impl Program {
         }
     }
 
-    /// The names of its points. No two programs share one.
+    /// The names of the program's points. No two programs share a name.
     pub fn points(self) -> Vec<String> {
         let all = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         match self {

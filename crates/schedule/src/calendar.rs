@@ -5,7 +5,7 @@
 //!
 //! - A run at a local time that a change skips happens directly after the change.
 //! - A run at a local time that occurs twice happens only the first time.
-//! - A schedule with runs in all 24 hours has no such exceptions: it keeps its distances over the change.
+//! A schedule with runs in all 24 hours has no such exceptions: it keeps its intervals across the change.
 
 use std::str::FromStr;
 
@@ -21,7 +21,7 @@ const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// A cron schedule in a time zone.
 #[derive(Clone, Debug)]
 pub struct Cron {
-    /// The earliest run of all counts.
+    /// The next run is the earliest run of any of these schedules.
     schedules: Vec<cron::Schedule>,
     is_hourly: bool,
     zone: TimeZone,
@@ -29,12 +29,12 @@ pub struct Cron {
 
 /// A span in which the zone's offset from UTC stays the same.
 struct Span {
-    /// Its first second, unless it has always been like this.
+    /// The first second of the span; `None` if the offset has never changed before.
     start: Option<Timestamp>,
     /// The offset before [`Self::start`].
     before: Offset,
     offset: Offset,
-    /// The second after its last.
+    /// The first second after the span.
     end: Option<Timestamp>,
 }
 
@@ -70,10 +70,10 @@ impl Cron {
         }
     }
 
-    /// The next run after one that began at `last`. In the past if that run was missed.
+    /// The next run after the run that began at `last`. The result is in the past if the next run was missed.
     ///
-    /// If `last` is in the future, the clock was set back since. Then the next run may be the same one again, so
-    /// runs within half a distance from now are skipped.
+    /// If `last` is in the future, the clock was set back since. Then the next run may repeat the last run. So runs are
+    /// skipped if they are within half the interval between two runs from now.
     pub(super) fn due(&self, last: Timestamp, now: Timestamp) -> Option<Timestamp> {
         let next = self.next_after(last)?;
         if last <= now {
@@ -82,8 +82,8 @@ impl Cron {
         self.next_after(now.checked_add(next.duration_since(last) / 2).ok()?)
     }
 
-    /// The first run at or after `from`, in a span that holds `from`; an instant behind the span's end
-    /// if there is none in it.
+    /// The first run at or after `from`, which must be in `span`. The result is at or after the end of the span if the
+    /// span has no such run.
     fn next_within(&self, span: &Span, from: Timestamp) -> Option<Timestamp> {
         let mut clock = shift(from, span.offset)?;
         if let (Some(start), false) = (span.start, self.is_hourly) {

@@ -11,7 +11,7 @@ use super::ScheduleError;
 struct Field {
     /// Bit `n` is set if the number `n` is allowed.
     bits: u64,
-    /// Whether the field is a star. Then only the other one of the two day fields counts.
+    /// Whether the field is a star. If one of the two day fields is a star, only the other day field selects days.
     is_star: bool,
 }
 
@@ -77,13 +77,14 @@ impl Fields {
         })
     }
 
-    /// Whether it runs in each of the 24 hours.
+    /// Whether the schedule runs in each of the 24 hours.
     pub(super) fn is_hourly(&self) -> bool {
         self.hour.bits.count_ones() == 24
     }
 
-    /// The expressions for the crate `cron`; the earliest run of all counts. There are two if both day fields are
-    /// restricted: then one match is enough, while `cron` needs both.
+    /// The expressions for the crate `cron`. The next run is the earliest run of any of them. There are two expressions
+    /// if both day fields are restricted: Kubernetes then needs only one of the fields to match, while `cron` needs
+    /// both.
     pub(super) fn expressions(&self) -> Vec<String> {
         let both = !self.day.is_star && !self.weekday.is_star;
         let expression = |day: &str, weekday: &str| {
@@ -119,7 +120,7 @@ impl Kind {
         Ok(field)
     }
 
-    /// `*`, `n`, `a-b`, each with `/step`.
+    /// Parses `*`, `n` or `a-b`, each with an optional `/step`.
     fn item(&self, text: &str) -> Option<Field> {
         let (range, step) = match text.split_once('/') {
             Some((range, step)) => (range, Some(number(step).filter(|step| *step > 0)?)),

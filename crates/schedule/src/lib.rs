@@ -20,13 +20,13 @@ const DEFAULT_INTERVAL: i64 = 1800;
 /// When backups are taken.
 #[derive(Clone, Debug)]
 pub enum Schedule {
-    /// The time after the last success.
+    /// A backup is due this long after the last success.
     Interval(SignedDuration),
     /// The times of a cron schedule.
     Cron(Cron),
 }
 
-/// An invalid schedule. The sentence says what to write instead.
+/// An invalid schedule. The error message says what to write instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ScheduleError(String);
@@ -78,8 +78,8 @@ impl Schedule {
     /// When the next backup is due. The first backup is due at once, whatever the schedule is, because the cluster
     /// has none.
     ///
-    /// A last success in the future means that the clock was set back since; it counts as now. The wait is never
-    /// longer than one and a half times the distance between two runs.
+    /// A last success in the future means that the clock was set back since. That success is treated as if it happened
+    /// now. The wait is never longer than one and a half times the interval between two runs.
     pub fn due(&self, last: Option<Last>, now: Timestamp) -> Due {
         let Some(last) = last else { return Due::Now };
         let next = match self {

@@ -1,4 +1,4 @@
-//! Checks a snapshot file as if it streamed by: `check FILE`.
+//! Checks a snapshot file in pieces, as if it came from a stream: `check FILE`.
 
 use std::{env, error::Error, fs::File, io::Read, time::Instant};
 
@@ -7,7 +7,7 @@ use snapshot::Checker;
 fn main() -> Result<(), Box<dyn Error>> {
     let path = env::args().nth(1).ok_or("name a snapshot file")?;
     let mut file = File::open(path)?;
-    // As large as etcd's messages.
+    // A piece is as large as a message of etcd's snapshot stream.
     let mut piece = vec![0; 32 << 10];
     let (start, mut checker, mut most) = (Instant::now(), Checker::new(), 0);
     loop {

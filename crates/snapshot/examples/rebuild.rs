@@ -9,7 +9,7 @@ use snapshot::{
 };
 
 const PAGE_SIZE: u32 = 4096;
-/// So many revisions after the first a key is written again.
+/// The number of keys. Each key is written again after this number of revisions.
 const KEYS: u64 = 50_000;
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -1,4 +1,4 @@
-//! Alarms are read, and removed without another change.
+//! Alarms are read from a database, and are removed without any other change to the database.
 
 #![allow(
     clippy::unwrap_used,
@@ -34,7 +34,7 @@ fn open(bytes: &[u8]) -> Database<&[u8]> {
 
 #[test]
 fn alarms_that_are_over_are_gone_and_all_else_is_as_it_was() {
-    // Within the root's page, and in one of their own.
+    // A few alarms are stored inline in the root's page. Many alarms get a page of their own.
     for members in [1, 2, 5, 20] {
         let mut bytes = with_alarms(members, &mut Random(u64::from(members)));
         let (before, all) = (open(&bytes).contents().unwrap(), open(&bytes).alarms().unwrap());

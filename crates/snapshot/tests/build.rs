@@ -63,7 +63,7 @@ fn open(bytes: &[u8]) -> Database<&[u8]> {
     Database::open(bytes, bytes.len().try_into().unwrap()).unwrap()
 }
 
-/// etcdutl's hash is of all buckets, keys and values.
+/// etcdutl's hash, which covers all buckets, keys and values.
 fn hash(bytes: &[u8]) -> u32 {
     open(bytes).status().unwrap().hash
 }
@@ -89,7 +89,7 @@ proptest! {
 
     #[test]
     fn any_tree_is_whole_and_holds_every_row(mut buckets in buckets(), power in 10u32..17, seed: u64) {
-        // Without these two it would be no database of etcd.
+        // Every etcd database has these two buckets.
         buckets.extend([(b"key".to_vec(), Vec::new()), (b"meta".to_vec(), Vec::new())]);
         let bytes = write(&buckets, 1 << power);
         let checked = checked(&bytes, 4096).unwrap();
@@ -161,7 +161,7 @@ proptest! {
             1 if later.contains(&(at + 1)) => log.swap(at, at + 1),
             2 => log.insert(at, log[at].clone()),
             _ => {
-                // The last change of a revision shows by the next put of its key.
+                // If the last change of a revision is missing, only the next put of the same key reveals the gap.
                 let next = log[at + 1..].iter().find(|next| key(next) == key(&log[at]));
                 prop_assume!(next.is_some_and(|next| is_later(next) && !next.deletes));
                 drop(log.remove(at));
@@ -179,7 +179,7 @@ proptest! {
             .collect();
         prop_assume!(!both.is_empty());
         let row = &mut log[both[at.index(both.len())]];
-        // The last byte of the key or the value.
+        // Changes the last byte of the key or the value.
         *row.value.last_mut().unwrap() ^= 1;
         prop_assert!(rebuilt(&snapshot, &log, target, COMPACT).is_err());
     }
@@ -229,7 +229,7 @@ fn key(change: &Change) -> &[u8] {
     &change.value[2..7]
 }
 
-/// bbolt cannot remove anything from such a branch.
+/// Counts the branch pages with only one child. bbolt cannot remove anything from such a branch.
 fn branches_with_one_child(bytes: &[u8], page_size: usize) -> usize {
     let is_branch = |page: &&[u8]| page[8..12] == [1, 0, 1, 0];
     let mut pages = bytes.chunks_exact(page_size);

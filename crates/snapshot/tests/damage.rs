@@ -73,7 +73,7 @@ fn any_changed_byte_is_found_by_the_digest_at_least() {
 fn each_byte_of_a_meta_page_is_guarded() {
     for page in 0..2 {
         for at in 0..80 {
-            // The count and overflow of a meta page mean nothing.
+            // The fields `count` and `overflow` of a meta page are not used.
             if (10..16).contains(&at) {
                 continue;
             }
@@ -111,7 +111,7 @@ fn each_byte_of_an_element_table_is_guarded() {
     let good = good();
     for flag in [1, 2] {
         let page = page_with(&good, flag);
-        // Not the last: only the end of the page limits it.
+        // The last element is left out, because only the end of the page limits that element.
         let guarded = usize::from(good[page * PAGE + 10]) - 1;
         for at in 16..16 + guarded.min(10) * 16 {
             let mut bytes = good.clone();
@@ -159,13 +159,13 @@ fn a_page_with_the_bytes_of_another_is_out_of_place() {
     let mut leaves = (2..pages(&good)).filter(|&page| leaf(&good, page));
     let (one, other) = (leaves.next().unwrap(), leaves.next().unwrap());
     let mut bytes = good.clone();
-    // All but the number in its header.
+    // Copies the whole page except the page number in its header.
     bytes.copy_within(other * PAGE + 8..(other + 1) * PAGE, one * PAGE + 8);
     let error = refused(bytes);
     assert!(matches!(error, Error::Misplaced { .. } | Error::Page { .. }), "{error}");
 }
 
-/// The element of a branch that names its child.
+/// The bytes of a branch element that hold the page number of the child.
 fn child_at(page: usize, element: usize) -> std::ops::Range<usize> {
     let start = page * PAGE + 16 + element * 16 + 8;
     start..start + 8
@@ -197,7 +197,7 @@ fn a_child_named_twice_or_in_a_circle_or_outside_is_refused() {
 #[test]
 fn two_buckets_in_one_tree_are_refused() {
     let good = good();
-    // The roots of the buckets with trees of their own stand in the root's leaf: `key` and `lease`.
+    // The root's leaf holds the root page numbers of the buckets that have their own trees: `key` and `lease`.
     let root = u64::from_le_bytes(good[32..40].try_into().unwrap());
     let start = usize::try_from(root).unwrap() * PAGE;
     let element = |name: &[u8]| {
@@ -231,7 +231,8 @@ fn an_unlikely_meta_is_refused_in_words() {
     }
 }
 
-/// A file of etcd's data directory, not a stream. The second meta's root is wrong, which shows which meta was used.
+/// The file is as in etcd's data directory, not as in a snapshot stream. The root in the second meta page is wrong, so
+/// the result shows which meta page was used.
 #[test]
 fn the_newer_meta_counts_and_of_equals_the_first() {
     let good = good();

@@ -22,7 +22,7 @@ const PAGES: usize = 262_144;
 /// Makes a page from its number.
 type Make = fn(usize, &mut Random) -> Vec<u8>;
 
-/// The memory after all pages, in bytes for each page.
+/// The checker's memory after all pages, in bytes per page.
 fn memory(make: Make) -> Result<usize, Error> {
     let (mut checker, mut random) = (Checker::new(), Random(7));
     for page in 0..2 {
@@ -67,7 +67,8 @@ fn revision(number: usize) -> Vec<u8> {
     [&u64::try_from(number).unwrap().to_be_bytes()[..], b"_", &[0; 8]].concat()
 }
 
-/// A leaf of that many records, of which some are births; revisions as after a billion writes.
+/// A leaf with this number of records. Some records are the first version of their key. The revisions are as high as
+/// after a billion writes.
 fn leaf(id: usize, records: usize, value: usize) -> Vec<u8> {
     let first = 1_000_000_000 + id * records;
     let elements: Vec<_> = (first..first + records)

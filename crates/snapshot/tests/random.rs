@@ -75,7 +75,8 @@ proptest! {
         let mut bytes = Writer::new(1024, 3).write(&history.buckets(), &mut Random(seed));
         let pages = bytes.len() / 1024;
         for (page, at, value) in changes {
-            // Not in the meta pages: their checksum shows all damage. They have their own tests.
+            // The changes spare the meta pages, because their checksum detects all damage. Meta pages have their own
+            // tests.
             let page = page.index(pages).max(2).min(pages - 1);
             bytes[page * 1024 + at] = value;
         }

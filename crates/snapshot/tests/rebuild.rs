@@ -92,7 +92,7 @@ async fn any_revision_since_the_compaction_comes_back_as_it_was(version: Version
     }
 }
 
-/// It takes puts, deletions, compactions and a defragmentation, and starts again.
+/// Checks that the restored etcd handles puts, deletions, compactions, a defragmentation and a restart.
 async fn is_as_good_as_any(mut restored: Restored) {
     let keys = restored.client.get_prefix(b"").await.unwrap();
     let mut last = 0;

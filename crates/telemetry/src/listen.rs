@@ -60,7 +60,7 @@ fn bind(socket: Socket, address: SocketAddr) -> io::Result<TcpListener> {
 mod tests {
     use super::*;
 
-    /// What the kernel says of IPv6, by number.
+    /// Calls `either` as if the kernel refused IPv6 with this error number.
     fn refusing(number: i32) -> io::Result<String> {
         either(7, |address| {
             if address.is_ipv6() {
@@ -71,7 +71,7 @@ mod tests {
         })
     }
 
-    /// Both families at once are seen in `backup-sidecar/tests/served`, where no other machine comes in.
+    /// `backup-sidecar/tests/served` tests IPv4 and IPv6 together, in a network that no other machine can reach.
     #[test]
     fn a_kernel_without_ipv6_listens_on_ipv4_alone() {
         // EAFNOSUPPORT, as with `ipv6.disable=1`, and EADDRNOTAVAIL.

@@ -19,7 +19,7 @@ pub enum LogFormat {
     /// One readable line per event; coloured on a terminal.
     #[default]
     Text,
-    /// One JSON object per event, its fields and those of its spans kept apart.
+    /// One JSON object per event. The fields of the event are separate from the fields of its spans.
     Json,
 }
 
@@ -32,9 +32,9 @@ pub enum LoggingError {
          list such as info,etcd_operator=debug"
     )]
     BadLevel {
-        /// As given.
+        /// The level as given.
         level: String,
-        /// What is wrong with it.
+        /// The error of the parser.
         source: ParseError,
     },
     /// A word is not a level. `tracing` would use it as the name of a target, and log nothing else.

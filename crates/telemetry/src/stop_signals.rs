@@ -30,7 +30,7 @@ pub fn stop_on_signal() -> io::Result<CancellationToken> {
 pub struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
-    /// `None` below `nohup`, which makes the process ignore the signal.
+    /// `None` if the program runs under `nohup`, which makes the process ignore SIGHUP.
     hangup: Option<Signal>,
 }
 
@@ -46,7 +46,7 @@ impl StopSignals {
         })
     }
 
-    /// Waits for the next signal and gives its number.
+    /// Waits for the next signal and returns its number.
     pub async fn next(&mut self) -> u8 {
         let hangup = async {
             match &mut self.hangup {

@@ -9,7 +9,7 @@ use crate::TIMEOUT;
 /// This variable is set in the child.
 const CHILD: &str = "TESTBED_ALONE";
 
-/// A loopback for this process only, and `/etc` and `/mnt` empty.
+/// Gives the child its own loopback interface, and an empty `/etc` and `/mnt`.
 const SCRIPT: &str = r#"ip link set lo up && mount -t tmpfs tmpfs /etc && mount -t tmpfs tmpfs /mnt && exec "$0" "$@""#;
 
 /// Runs the test of this name again in a child with its own network and file system, and fails if the child fails.

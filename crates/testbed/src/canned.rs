@@ -1,4 +1,4 @@
-//! A server with prepared answers, for what real servers do rarely.
+//! An HTTP server with prepared answers, for responses that real servers rarely send.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -71,7 +71,7 @@ impl Server {
     }
 }
 
-/// One request; a client that goes away in the middle is fine.
+/// Serves one request. The client may disconnect in the middle of the request.
 async fn serve(
     mut stream: TcpStream,
     heads: &Mutex<Vec<String>>,

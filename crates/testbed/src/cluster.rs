@@ -33,13 +33,13 @@ impl Cluster {
         Self::start_with(version, size, &[]).await
     }
 
-    /// The same with more flags for each member.
+    /// Like [`Self::start`], with more flags for each member.
     pub async fn start_with(version: Version, size: usize, more: &[&str]) -> Self {
         let places: Vec<_> = (0..size).map(|n| Place::new(&format!("quince-{n}"))).collect();
         Self::start_at(version, &places, more).await
     }
 
-    /// The same at places that the test chose before.
+    /// Like [`Self::start_with`], at addresses that the test has chosen.
     pub async fn start_at(version: Version, places: &[Place], more: &[&str]) -> Self {
         let initial = initial_cluster(places);
         let flags = [&["--initial-cluster", &initial], more].concat();
@@ -67,13 +67,13 @@ impl Cluster {
         self.client_within(index, TIMEOUTS).await
     }
 
-    /// The same with other limits.
+    /// Like [`Self::client`], with other timeouts.
     pub async fn client_within(&self, index: usize, timeouts: Timeouts) -> MemberClient {
         let url = self.members[index].place.client_url.clone();
         connect(&url, timeouts).await
     }
 
-    /// Index of the leader, as the member `index` sees it.
+    /// The index of the member that reports itself as the leader.
     pub async fn leader(&self) -> usize {
         for index in 0..self.members.len() {
             let status = self.client(index).await.status().await.unwrap();
@@ -92,7 +92,8 @@ impl Cluster {
                 list.members.iter().all(|member| !member.name.is_empty()).then_some(())
             })
             .await;
-            // A new member may have the layout of 3.5 for four seconds, and a change log takes its change for an upgrade.
+            // A new member may have the storage version of 3.5 for four seconds. A change log would mistake the change
+            // of that version for an upgrade.
             until("the member has the storage version of its etcd", async || {
                 let stored = client.status().await.ok()?.storage_version;
                 let minor = self.version.minor();

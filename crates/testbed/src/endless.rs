@@ -26,7 +26,7 @@ use tokio::{
 const WHOLE: usize = 5;
 const FRAME_HEADER: usize = 9;
 const MESSAGE_HEADER: usize = 5;
-/// `SnapshotResponse` of which 64 KiB are still to come, and no blob.
+/// A `SnapshotResponse` without a blob that announces 64 KiB of remaining bytes.
 const EMPTY: [u8; 9] = [0, 0, 0, 0, 4, 0x10, 0x80, 0x80, 0x04];
 
 /// Starts a proxy for each member and returns the proxies' URLs. The first snapshot through any of them never ends;

@@ -1,7 +1,8 @@
-//! Real servers for tests, as child processes on loopback, ended by their own process id.
+//! Real servers for tests. Each server is a child process on loopback and is killed by its process ID.
 //!
-//! Each etcd member gets a loopback address of its own, made of the test process's id and a counter, and
-//! ports by binding 0 there: no other test and no outgoing connection can take them in between.
+//! Each etcd member gets its own loopback address, made of the test process's ID and a counter. The member's ports are
+//! chosen by binding port 0 on that address. So no other test and no outgoing connection can take the ports before the
+//! member starts.
 
 #![allow(
     missing_docs,

@@ -20,14 +20,15 @@ pub struct Place {
     pub client_url: String,
     /// The URL that the member announces to other members.
     pub peer_url: String,
-    /// The URL on which the member listens for other members: the same, unless a test puts a proxy between them.
+    /// The URL on which the member listens for other members. It equals `peer_url`, unless a test puts a proxy between
+    /// the members.
     pub peer_listener: String,
 }
 
 impl Place {
     pub fn new(name: &str) -> Self {
-        // Process ids of one test run are close together, so their low bytes differ. The first of
-        // the two may be 0, as in 127.0.0.1.
+        // Process IDs of one test run are close together, so their two low bytes differ. The first of these bytes may
+        // be 0, as in 127.0.0.1.
         let [.., high, low] = std::process::id().to_be_bytes();
         let number = MEMBERS.fetch_add(1, Ordering::Relaxed);
         let address = IpAddr::from(Ipv4Addr::new(127, high, low, number));
@@ -87,12 +88,12 @@ impl Process {
         self.folder.join(&self.place.name)
     }
 
-    /// The running process.
+    /// The process ID; `None` after a kill.
     pub fn id(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
 
-    /// SIGKILL, and waits for the end.
+    /// Sends SIGKILL and waits for the process to end.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().unwrap();
@@ -124,7 +125,7 @@ pub fn send_signal(id: u32, name: &str) {
     }
 }
 
-/// The state follows the command's name in `stat`: stopped, or ended.
+/// Whether all threads are stopped or have ended. A thread's state follows the command's name in `stat`.
 fn is_stopped(id: u32) -> bool {
     let threads = std::fs::read_dir(format!("/proc/{id}/task")).into_iter().flatten().flatten();
     let mut stats = threads.filter_map(|it| std::fs::read_to_string(it.path().join("stat")).ok());

@@ -11,7 +11,7 @@ pub enum Version {
 }
 
 impl Version {
-    /// As in file names: `3.6`.
+    /// The version as in file names: `3.6`.
     pub fn minor(self) -> &'static str {
         match self {
             Self::V3_5 => "3.5",
@@ -41,7 +41,7 @@ impl Version {
     }
 }
 
-/// A program of the release before. Panics with instructions if it is missing.
+/// The path of a program of the previous release. Panics with instructions if the program is missing.
 pub fn released(name: &str) -> PathBuf {
     let path = cache().join("release-dbf227e").join(name);
     assert!(path.is_file(), "{} is missing: run `cargo xtask test --all`", path.display());

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::{member::send_signal, programs, until};
 
-/// The folder in the cache that `cargo xtask test` installs it into.
+/// The version of `SeaweedFS`. It names the cache folder into which `cargo xtask test` installs the server.
 pub const VERSION: &str = "4.48";
 pub const ACCESS_KEY: &str = "testbed";
 pub const SECRET_KEY: &str = "testbed-secret";
@@ -32,7 +32,7 @@ pub const FLAGS: [&str; 8] = [
     "-master.volumePreallocate=false",
 ];
 
-/// The file of `-s3.config`, by which [`ACCESS_KEY`] may do everything.
+/// The contents of the file for `-s3.config`, which gives [`ACCESS_KEY`] all permissions.
 pub fn identities() -> String {
     format!(
         r#"{{"identities": [{{"name": "testbed", "actions": ["Admin", "Read", "Write", "List", "Tagging"],
@@ -40,7 +40,7 @@ pub fn identities() -> String {
     )
 }
 
-/// Below the ports that the system gives to outgoing connections.
+/// The servers use ports below those that the system gives to outgoing connections.
 const FIRST_PORT: u16 = 20_000;
 const BLOCKS: u16 = 1200;
 const PORTS: u16 = 10;
@@ -158,7 +158,7 @@ impl Server {
         ]
     }
 
-    /// SIGKILL, and waits for the end.
+    /// Sends SIGKILL and waits for the process to end.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().unwrap();
@@ -166,7 +166,7 @@ impl Server {
         }
     }
 
-    /// The running process.
+    /// The process ID; `None` after a kill.
     pub fn id(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }

@@ -1,9 +1,10 @@
 //! Accepts the certificates that etcd accepts.
 //!
-//! etcd accepts a certificate that an authority in its bundle has signed, and one that is in the bundle itself. So users
-//! can encrypt a cluster with a single self-signed certificate, which is its own authority. rustls refuses this one, since
-//! webpki lets no authority serve. [`Bundle`] accepts it if the bundle holds the same bytes. Name, time and the proof of
-//! the private key are checked as for any other certificate.
+//! etcd accepts a certificate that a CA in its bundle has signed. etcd also accepts a certificate that is in the bundle
+//! itself. So users can encrypt a cluster with a single self-signed certificate, which is its own CA. rustls refuses
+//! such a certificate, because webpki does not accept a CA certificate as a server certificate. [`Bundle`] accepts the
+//! certificate if the bundle holds the same bytes. The name, the validity period and the proof of the private key are
+//! checked as for any other certificate.
 
 #[cfg(test)]
 mod tests;
@@ -26,7 +27,7 @@ pub struct Bundle {
 }
 
 impl Bundle {
-    /// Trusts these certificates. Those that cannot be read are left out. If none is left, this is an error.
+    /// Trusts these certificates. Certificates that cannot be parsed are left out. Fails if no certificate is left.
     pub fn new(trusted: Vec<CertificateDer<'static>>) -> Result<Self, Error> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(trusted.iter().cloned());
@@ -50,8 +51,8 @@ impl Bundle {
         self.unless_pinned(own, clients.verify_client_cert(own, between, now).map(drop))
     }
 
-    /// Accepts a certificate that was refused only for its issuer, if the bundle holds it. webpki checks the time before
-    /// the issuer.
+    /// Accepts a certificate that was refused only because of its issuer, if the bundle holds the certificate. webpki
+    /// checks the validity period before the issuer.
     fn unless_pinned(
         &self,
         own: &CertificateDer<'_>,

@@ -36,7 +36,7 @@ fn its_own_authority_serves_and_connects_if_it_is_in_the_bundle() {
     bundle.accepts_client(&own, &[], at(2025)).unwrap();
 }
 
-/// The same names, the same subject, and another key.
+/// The other certificate has the same names and the same subject, but another key.
 #[test]
 fn one_that_only_looks_like_it_is_refused() {
     let (own, other) = (self_signed(HOST), self_signed(HOST));

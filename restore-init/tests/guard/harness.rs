@@ -1,4 +1,4 @@
-//! A pod's view of the guard: folders, files, the process and how it ended.
+//! Runs the guard as in a pod: with the pod's folders and files, and with access to the process and its result.
 
 use std::{
     fs,
@@ -162,7 +162,7 @@ impl Waiting {
         line.expect("the guard says something").unwrap().expect("the guard has not ended")
     }
 
-    /// The exit code when it ends.
+    /// Waits for the guard to end and returns its exit code.
     pub(crate) async fn end(&mut self) -> i32 {
         let status = timeout(TIMEOUT, self.child.wait()).await.expect("the guard ends").unwrap();
         status.code().expect("the guard ends by itself")

@@ -185,7 +185,7 @@ async fn a_signal_ends_the_wait_at_once() {
     for (signal, code) in [("TERM", 143), ("INT", 130)] {
         let peer = Peer::start(Manner::Deaf).await;
         let mut guard = Pod::joiner(&[&peer.url]).start();
-        // Also during a call.
+        // The signal also ends the guard during a call to a peer.
         until("it asks", async || (peer.asked() > 0).then_some(())).await;
 
         let start = Instant::now();

@@ -70,7 +70,7 @@ async fn a_full_etcd_is_reported_with_how_to_make_room(version: Version) {
     .await;
 }
 
-/// Clusters without volumes return so from hibernation.
+/// A cluster without volumes resumes from hibernation with the backup of a frozen etcd.
 async fn an_etcd_that_was_frozen_has_every_write_and_takes_new_ones(version: Version) {
     let cluster = Cluster::start(version, 1).await;
     let client = cluster.client(0).await;

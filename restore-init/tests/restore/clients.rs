@@ -113,7 +113,7 @@ async fn a_watch_from_before_a_restore_gets_the_error_that_revisions_are_compact
     }
 }
 
-/// The reason why revisions are raised: otherwise clients miss changes without an error.
+/// This test shows why a restore bumps the revision: otherwise clients miss changes without an error.
 #[tokio::test]
 async fn with_kept_revisions_a_watch_misses_changes_in_silence() {
     let version = Version::V3_6;

@@ -1,4 +1,4 @@
-//! Restores of a backup with the change log that follows on it.
+//! Restores of a backup together with the change log that continues the backup.
 
 use std::{fs::File, os::unix::process::ExitStatusExt, path::PathBuf};
 
@@ -24,7 +24,7 @@ const V: Version = Version::V3_6;
 
 on_each_version!(what_was_written_after_the_backup_comes_back_too);
 
-/// A backup, and all changes after it and some before in its change log.
+/// A backup with a change log. The log has all changes after the backup, and some changes before the backup.
 struct Logged {
     original: Original,
     backup: Stored,
@@ -115,7 +115,7 @@ async fn put(store: &Files, run: RunId, writer: Writer) -> String {
     key.as_str().to_owned()
 }
 
-/// A row of etcd's database, from what is in it.
+/// Encodes a record as a row of etcd's database.
 fn row(record: &Record) -> Row {
     let mut value = Vec::new();
     let mut put = |tag: u8, mut number: u64, bytes: &[u8]| {
@@ -148,7 +148,7 @@ async fn what_was_written_after_the_backup_comes_back_too(version: Version) {
         let target = Target::new();
         let program = match to {
             Some(last) if last % 2 == 0 => {
-                // As the operator pins what it restores.
+                // The operator also pins the backup by its ID and its manifest digest.
                 let (tls, digest) =
                     (sidecar.tls.path().to_str().unwrap(), backup.digest.to_string());
                 let words =

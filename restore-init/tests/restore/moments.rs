@@ -56,7 +56,7 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
     assert_eq!(target.files(), Vec::<std::path::PathBuf>::new());
     let program = Program::new(&backup, &target, V).args(["--to", "2026-11-22T17:00:00Z"]);
     assert_eq!(program.run().await.restored().revision, Some(last));
-    // It is another target, so what is there was not made for it.
+    // `--to` has another value, so the existing data directory is not the result of this restore.
     let program = Program::new(&backup, &target, V).args(["--to", &last.to_string()]);
     program.run().await.failed(3, "DataDirNotEmpty");
 }

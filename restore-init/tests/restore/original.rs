@@ -30,7 +30,7 @@ impl Original {
             answered(async || client.put(key.as_bytes(), value.as_bytes()).await).await.unwrap();
         }
         for number in 0..4_u64 {
-            // Random, so that the compressed backup is large too.
+            // The values are random, so that the compressed backup is large too.
             let value: Vec<u8> =
                 std::iter::repeat_with(|| fastrand::u8(..)).take(300_000).collect();
             let key = format!("/large/{number}");
@@ -60,7 +60,7 @@ impl Original {
         etcdctl(self.version, self.place(), args)
     }
 
-    /// What `etcdctl snapshot save` writes.
+    /// The bytes that `etcdctl snapshot save` writes.
     pub(crate) fn snapshot(&self) -> Vec<u8> {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("saved.db");
@@ -103,7 +103,7 @@ pub(crate) fn contents(version: Version, place: &Place, more: &[&str]) -> Conten
     (keys, leases.into_iter().map(lease).collect())
 }
 
-/// Where a restored member will run.
+/// The addresses and the folder of a restored member.
 pub(crate) struct Target {
     pub(crate) place: Place,
     pub(crate) folder: TempDir,

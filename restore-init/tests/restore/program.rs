@@ -37,21 +37,22 @@ impl Program {
         Self::from(&backup.url(), target, version).args(["--namespace=orchard", "--cluster=quince"])
     }
 
-    /// The same with any URL, without the other flags of a store.
+    /// Like [`Self::new`], with any URL and without `--namespace` and `--cluster`.
     pub(crate) fn from(url: &str, target: &Target, version: Version) -> Self {
         Self::with_etcdutl(url, target, &version.program("etcdutl"))
     }
 
-    /// The same with any etcdutl.
+    /// Like [`Self::from`], with any etcdutl.
     pub(crate) fn with_etcdutl(url: &str, target: &Target, etcdutl: &Path) -> Self {
         let name = format!("--name={}", target.place.name);
         let url_of_peers = format!("--initial-advertise-peer-urls={}", target.place.peer_url);
         Self::for_anybody(url, target, etcdutl).args([name, url_of_peers])
     }
 
-    /// The same without the flags for the member.
+    /// Like [`Self::with_etcdutl`], without the flags for the member's name and peer URL.
     pub(crate) fn for_anybody(url: &str, target: &Target, etcdutl: &Path) -> Self {
-        // Not in the target's folder: tests check that it is empty after a failure.
+        // The termination log is outside the target's folder, because tests check that the folder is empty after a
+        // failure.
         let termination_log = NamedTempFile::new().unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_etcd-restore-init"));
         command.args(["run", "--from", url, "--json"]);

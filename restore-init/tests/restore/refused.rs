@@ -100,7 +100,7 @@ async fn large_and_damaged() -> Stored {
     Stored::of_other_bytes(&raw().await, &noise, "3.6.16", |_| {}).await
 }
 
-/// As in Kubernetes, where backups always come from a sidecar.
+/// The backup comes from a sidecar, as it always does in Kubernetes.
 #[tokio::test]
 async fn a_large_backup_that_was_rewritten_behind_a_sidecar_is_read_again_at_once() {
     let (backup, target) = (large_and_damaged().await, Target::new());

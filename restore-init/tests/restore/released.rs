@@ -1,4 +1,4 @@
-//! Backups of the release before.
+//! Backups that the previous release has taken.
 
 use archive::manifest::Manifest;
 use testbed::{

@@ -76,7 +76,7 @@ impl Sidecar {
         Self { url, tls, asked, served: shown }
     }
 
-    /// This number of requests fails, except requests for data.
+    /// Makes the next `times` requests fail. Requests for data are not affected.
     pub(crate) fn ail(&self, times: u32) {
         *self.served.refusals.lock().unwrap() = times;
     }

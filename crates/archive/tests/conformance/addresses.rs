@@ -100,7 +100,7 @@ async fn a_port_without_tls_is_reported() {
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
-            // Servers answer so if a request is not HTTP.
+            // An HTTP server sends this response to a request that is not HTTP.
             let _gone = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
         }
     });
@@ -120,7 +120,7 @@ async fn an_endpoint_from_the_environment_has_the_bucket_in_its_path() {
     }
     for name in ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"] {
         let server = Server::start(|_| answer(200, "Content-Length: 7\r\n", "")).await;
-        // With a host name. With an IP address the SDK always puts the bucket into the path.
+        // The endpoint needs a host name: with an IP address the SDK always puts the bucket into the path.
         let endpoint = server.endpoint.replace("127.0.0.1", "localhost");
         let endpoint = format!("\"{endpoint}\"\r\n");
         child::run(

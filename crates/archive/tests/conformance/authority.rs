@@ -66,7 +66,7 @@ async fn a_bucket_behind_an_authority_of_ones_own_is_reached_by_each_way_to_name
     ] {
         child::run(test, &format!("{url} {expected}"), &[&KEYS, more].concat());
     }
-    // Without TLS there are no certificates.
+    // The CA bundle is not used for an endpoint without TLS.
     let plain = format!("s3://plums?endpoint={} ", server.endpoint);
     child::run(test, &plain, &[&KEYS[..], &[("AWS_CA_BUNDLE", "/nowhere.crt")]].concat());
 }

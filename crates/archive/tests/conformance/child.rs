@@ -12,7 +12,7 @@ pub fn inside() -> Option<String> {
     std::env::var(INSIDE).ok()
 }
 
-/// Runs the test of this name again with `value` and these variables; fails as it fails.
+/// Runs the test of this name again in a child, with `value` and these variables. Fails if the child fails.
 pub fn run(test: &str, value: &str, variables: &[(&str, &str)]) {
     let mut child = Command::new(std::env::current_exe().unwrap());
     for (name, _) in std::env::vars_os() {

@@ -82,7 +82,7 @@ async fn a_web_identity_is_changed_for_keys_that_sign_the_requests() {
         ("AWS_EC2_METADATA_DISABLED", "true"),
     ];
     let url = format!("s3://plums/p?endpoint={}", server.endpoint);
-    // The child blocks this thread; the server has others.
+    // Waiting for the child blocks this thread. The server runs on other threads.
     child::run(test, &url, &variables);
 
     let asked = server.bodies().into_iter().find(|body| body.contains("AssumeRole")).unwrap();

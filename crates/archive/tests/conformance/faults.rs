@@ -416,7 +416,7 @@ async fn no_older_version_comes_to_light_when_the_newest_is_deleted() {
     store.delete(&key("x")).await.unwrap();
     assert_eq!(deletes(&server).len(), 2, "hidden, where versions must not be removed");
 
-    // With object lock, a refusal without a reason may be because of the lock.
+    // With object lock, the lock may be the cause of a refusal that gives no reason.
     let (server, store) = versions(1, true, "&lock=governance&lockDays=3").await;
     assert_eq!(store.delete(&key("x")).await.unwrap_err().reason(), "Locked");
     assert_eq!(deletes(&server).len(), 1);

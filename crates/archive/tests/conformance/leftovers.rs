@@ -67,7 +67,7 @@ async fn thousands_go(endpoint: &str) {
     other.abort().await.unwrap();
 }
 
-/// The test's real server returns all uploads in one response, Amazon's a thousand at a time.
+/// The real server of the tests returns all uploads in one response. Amazon S3 returns a thousand at a time.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_page_of_unfinished_uploads_begins_where_the_last_ended() {
     let test = "leftovers::the_next_page_of_unfinished_uploads_begins_where_the_last_ended";

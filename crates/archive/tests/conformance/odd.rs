@@ -1,4 +1,5 @@
-//! Stores that refuse checksums or conditions in different ways. The client notices it once and remembers.
+//! Stores that refuse checksums or conditional writes in different ways. The client detects a refusal once and
+//! remembers it.
 
 use archive::store::{PART, Put};
 use bytes::Bytes;
@@ -71,7 +72,7 @@ async fn a_store_that_refuses_checksums_gets_its_uploads_without() {
     }
 }
 
-/// Some proxies do so.
+/// Some proxies close the connection if a request has a checksum.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_closes_the_connection_on_checksums_gets_its_uploads_without() {
     if !is_inside("odd::a_store_that_closes_the_connection_on_checksums_gets_its_uploads_without") {

@@ -48,7 +48,7 @@ pub async fn read(store: &Arc<dyn Store>, key: &Key) -> Bytes {
     store.get(key, Span::ALL).await.unwrap().bytes(u64::MAX).await.unwrap()
 }
 
-/// Bytes that change with any shift or swap of parts.
+/// Random bytes, so that a comparison detects shifted or swapped parts.
 pub fn made(length: usize) -> Bytes {
     let mut random = fastrand::Rng::with_seed(7);
     std::iter::repeat_with(|| random.u8(..)).take(length).collect()

@@ -32,7 +32,7 @@ pub(super) struct WatchAnswer {
     pub(super) compact_revision: i64,
     #[prost(string, tag = "6")]
     pub(super) cancel_reason: String,
-    /// Each is an [`Event`]. One answer may have a million, so they are read one after the other.
+    /// Each element is an encoded [`Event`]. One answer may have a million events, so they are decoded one at a time.
     #[prost(bytes = "bytes", repeated, tag = "11")]
     events: Vec<Bytes>,
 }
@@ -48,12 +48,12 @@ struct Event {
     /// 0: written, 1: deleted.
     #[prost(int32, tag = "1")]
     kind: i32,
-    /// A `KeyValue`, kept as it came.
+    /// An encoded `KeyValue`, exactly as etcd sent it.
     #[prost(bytes = "bytes", tag = "2")]
     kv: Bytes,
 }
 
-/// What must be known of a `KeyValue`.
+/// The fields of a `KeyValue` that the watch needs.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Known {
     #[prost(bytes = "bytes", tag = "1")]
@@ -94,7 +94,8 @@ impl Event {
     }
 }
 
-/// A `KeyValue` with this key alone. As a rule the one that came begins with it, so that nothing is copied.
+/// An encoded `KeyValue` with only this key. The received `kv` usually begins with these bytes, and then nothing is
+/// copied.
 fn alone(kv: &Bytes, key: Bytes) -> Bytes {
     let known = Known { key, mod_revision: 0, lease: 0 };
     let start = kv.slice(..known.encoded_len().min(kv.len()));

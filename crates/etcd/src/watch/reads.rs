@@ -1,4 +1,4 @@
-//! What a change log needs to know beside the changes. None of these calls writes into etcd's log.
+//! The reads that a change log needs in addition to the watch. None of these calls writes into etcd's log.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::{ClusterId, Error, MemberClient, MemberId, status::no_header};
 /// The state of a cluster at the moment of a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
-    /// Everything that was acknowledged before the read was begun is in this revision.
+    /// This revision includes every write that was acknowledged before the read began.
     pub revision: u64,
     /// The cluster that answered.
     pub cluster_id: ClusterId,
@@ -18,11 +18,11 @@ pub struct Moment {
 }
 
 impl MemberClient {
-    /// The present revision (linearizable). Fails if the member cannot reach a majority within `limit`, or has not applied
-    /// all that is committed.
+    /// The current revision (linearizable). Fails if the member cannot reach a majority within `limit`, or has not
+    /// applied all committed entries.
     pub async fn moment(&self, limit: Duration) -> Result<Moment, Error> {
         let mut client = self.led.kv_client();
-        // One key that hardly exists, and only its number: an answer of some bytes.
+        // The read only counts one key, which is unlikely to exist. So the answer has just a few bytes.
         let asking = client.get(&[0][..], Some(GetOptions::new().with_count_only()));
         let answer = self.call("a read", limit, asking).await?;
         let header = answer.header().ok_or_else(|| no_header("Range"))?;

@@ -1,4 +1,4 @@
-//! Whether etcd's users have changed, which no watch reports.
+//! Reads the state of etcd's authentication, because a watch does not report changes of users.
 
 use etcd_client::Channel;
 use tokio::time::timeout;
@@ -10,7 +10,7 @@ use crate::{Error, MemberClient, error::translate};
 /// The state of etcd's authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AuthState {
-    /// The revision of the users and roles, which counts on its own.
+    /// The revision of the users and roles. etcd counts it separately from the revision of the keys.
     pub revision: u64,
     /// Whether etcd asks for passwords.
     pub is_enabled: bool,

@@ -57,7 +57,7 @@ async fn a_peer_url_is_not_added_twice(version: Version) {
     let client = cluster.client(0).await;
     client.add_learner(PHANTOM).await.unwrap();
 
-    // Within the same second etcd's text is "member ID already exist", later it is the other one.
+    // Within the same second etcd answers "member ID already exist". Later etcd answers "Peer URLs already exists".
     let start = Instant::now();
     while start.elapsed() < Duration::from_millis(1200) {
         let again = answered(async || client.add_learner(PHANTOM).await).await;
@@ -125,7 +125,8 @@ async fn a_learner_joins_answers_status_alone_and_is_promoted(version: Version) 
     knows_of_the_vote_without_a_quorum(&mut cluster, &client).await;
 }
 
-/// The operator needs this if it has lost the record of a promotion.
+/// A member without a quorum still lists the promoted learner as a voter. The operator needs this if it has lost the
+/// record of a promotion.
 async fn knows_of_the_vote_without_a_quorum(cluster: &mut Cluster, left: &MemberClient) {
     cluster.members[1].kill();
     until("the one that is left sees no leader", async || {

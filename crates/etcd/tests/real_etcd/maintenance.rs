@@ -42,7 +42,7 @@ async fn a_full_database_takes_writes_again_once_it_is_compacted_defragmented_an
     assert!(ready.ends_with(" 200 OK"), "{ready}");
 
     answered(async || client.compact(full.revision, LIMIT).await).await.unwrap();
-    // The size in use may stay, too: etcd counts the pages as free only after later writes.
+    // The size in use may not shrink either: etcd counts the pages as free only after later writes.
     assert!(client.status().await.unwrap().db_size >= full.db_size);
     client.defragment(LIMIT).await.unwrap();
     let after = client.status().await.unwrap();
@@ -69,7 +69,7 @@ async fn an_alarm_that_is_disarmed_too_early_is_back_with_the_next_write(version
     fill(&client).await;
     let alarms = client.alarms().await.unwrap();
     client.disarm(alarms[0]).await.unwrap();
-    // As large as the refused value: a small one may still fit.
+    // The value is as large as the refused one, because a small value may still fit.
     assert_eq!(client.put(b"k", &vec![1; VALUE]).await, Err(Error::NoSpace));
     assert_eq!(client.alarms().await.unwrap(), alarms);
 }

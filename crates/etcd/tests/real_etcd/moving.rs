@@ -46,7 +46,7 @@ async fn no_put_fails_twice_if_its_client_waits_a_moment(version: Version) {
         let moves = moving.write().await;
         cluster.client(leader).await.move_leader(successor).await.unwrap();
         drop(moves);
-        // Time for writers to go on.
+        // The pause lets the writers continue.
         sleep(AGAIN).await;
     }
 

@@ -1,4 +1,4 @@
-//! A watch over all keys brings every revision as etcd has stored it, or says why it ended.
+//! A watch over all keys returns every revision as etcd has stored it, or the reason why the watch ended.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ testbed::on_each_version!(
     the_member_forgets_a_watch_that_is_dropped,
 );
 
-/// A `KeyValue` of etcd's.
+/// etcd's message `KeyValue`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct KeyValue {
     #[prost(bytes = "vec", tag = "1")]
@@ -54,7 +54,7 @@ async fn next(watch: &mut Watch) -> Result<Vec<Revision>, WatchEnd> {
     timeout(TIMEOUT, watch.next()).await.expect("the watch brings something")
 }
 
-/// Everything up to this revision.
+/// Reads all revisions up to `last`.
 async fn read(watch: &mut Watch, last: u64) -> Vec<Revision> {
     let mut all: Vec<Revision> = Vec::new();
     while all.last().is_none_or(|one| one.revision < last) {
@@ -115,7 +115,7 @@ async fn a_watch_from_before_the_compaction_ends_as_compacted(version: Version) 
     assert_eq!(read(&mut client.watch(5).await.unwrap(), 5).await.len(), 1);
 }
 
-/// In fragments etcd would work on them for many seconds.
+/// etcd would need many seconds to split these deletions into fragments.
 async fn fifty_thousand_deletions_of_one_revision_come_together(version: Version) {
     let cluster = Cluster::start_with(version, 1, &["--unsafe-no-fsync"]).await;
     let (client, mut raw) = (cluster.client(0).await, raw(&cluster).await);
@@ -152,7 +152,7 @@ async fn a_watch_that_is_far_behind_ends_with_its_first_answer(version: Version)
     let mut watch = client.watch(2).await.unwrap();
     let end = next(&mut watch).await.unwrap_err();
     assert!(matches!(end, WatchEnd::Behind { behind } if behind > MAX_BEHIND), "{end:?}");
-    // Just near enough.
+    // This watch is less than `MAX_BEHIND` revisions behind.
     let mut watch = client.watch(5000).await.unwrap();
     assert_eq!(next(&mut watch).await.unwrap()[0].revision, 5000);
 }
@@ -201,7 +201,7 @@ async fn watches(cluster: &Cluster) -> u64 {
     answer.lines().find_map(|line| line.strip_prefix(name)).unwrap().parse().unwrap()
 }
 
-/// One that nobody reads would fall behind and slow down its writers.
+/// A watch that no client reads would fall behind and slow down the writes to the member.
 async fn the_member_forgets_a_watch_that_is_dropped(version: Version) {
     let cluster = Cluster::start(version, 1).await;
     let client = cluster.client(0).await;

@@ -84,7 +84,7 @@ proptest! {
         let [last, now] = [last, now].map(|second| Timestamp::from_second(second).unwrap());
         if let Due::At(time) = schedule.due(Some(Last { started: last, finished: last }), now) {
             prop_assert!(time > now);
-            // An hour more: the clock change makes one distance longer.
+            // The limit has an extra hour, because a clock change makes one interval longer.
             let most = SignedDuration::from_mins(minutes + minutes / 2 + 61);
             prop_assert!(time.duration_since(now) <= most, "{time}");
         }
@@ -101,7 +101,7 @@ proptest! {
     }
 }
 
-/// Ten days, minute by minute. A restart forgets everything but the last success.
+/// Simulates ten days, minute by minute. A restart loses all state except the last success.
 fn simulate(schedule: &Schedule, start: Timestamp, restarts: &[i64]) -> Vec<Timestamp> {
     let mut runs = vec![start];
     let mut planned = None;

@@ -4,7 +4,7 @@
 //! - Next to a change of the clock, schedules that are neither one clock time a day nor run in every
 //!   hour. croner calls `0,30 2 * * *` an interval: it leaves it out where the clock skips the hour and
 //!   runs it twice where the hour comes twice. A backup must not be left out, and need not be doubled.
-//! - croner takes neither `5/15` (Kubernetes does) nor a gap of more than two hours; none is generated.
+//! - croner supports neither `5/15` (Kubernetes does) nor a gap of more than two hours. The test generates neither.
 
 use std::str::FromStr;
 
@@ -50,7 +50,7 @@ fn expression() -> impl Strategy<Value = String> {
     })
 }
 
-/// Half of them within two days of a change of the clock in that zone.
+/// A time zone and a time. Half of the times are within two days of a clock change in that zone.
 fn instant() -> impl Strategy<Value = (&'static str, Timestamp)> {
     let zone = prop::sample::select(&ZONES[..]);
     (zone, 1_700_000_000_i64..2_000_000_000, any::<bool>(), -172_800_i64..172_800).prop_map(
@@ -64,7 +64,7 @@ fn instant() -> impl Strategy<Value = (&'static str, Timestamp)> {
     )
 }
 
-/// Whether the clock changed between these two, or within three hours of them.
+/// Whether the clock changed between `from` and `to`, or within three hours of them.
 fn changes_between(zone: &TimeZone, from: Timestamp, to: Timestamp) -> bool {
     let slack = SignedDuration::from_hours(3);
     zone.following(from - slack).next().is_some_and(|change| change.timestamp() <= to + slack)

@@ -6,7 +6,7 @@ use snapshot::build;
 
 use super::writer::Buckets;
 
-/// What one revision does: to which key, a put of that many bytes or a deletion.
+/// One change in a revision: the key, and the size of the value for a put or `None` for a deletion.
 pub type Change = (u8, Option<u16>);
 
 struct Row {
@@ -26,7 +26,7 @@ pub struct History {
 }
 
 impl History {
-    /// Each revision is one or several changes, of each key at most one.
+    /// Each revision has one or several changes, and changes each key at most once.
     pub fn new(revisions: &[Vec<Change>], compact: u64) -> Self {
         let (mut rows, mut alive) = (Vec::new(), BTreeMap::<u8, (u64, u64)>::new());
         let mut main = 1;
@@ -82,7 +82,8 @@ impl History {
         self
     }
 
-    /// Up to the compaction stays the last record of each key, unless it is an earlier deletion.
+    /// A compaction keeps the last record of each key up to the compacted revision, unless that record is a deletion
+    /// before the compacted revision.
     fn remove_compacted(&mut self) {
         let compact = self.compact;
         let mut last = BTreeMap::new();
@@ -111,7 +112,7 @@ impl History {
         buckets.insert(b"meta".to_vec(), meta);
         let member = br#"{"id":255,"peerURLs":["http://quince"],"name":"quince"}"#;
         buckets.insert(b"members".to_vec(), vec![(b"ff".to_vec(), member.to_vec())]);
-        // Looks like a revision at first.
+        // The first two names look like revision keys: they have 17 bytes, and the ninth byte is `_`.
         let users = ["operator_12345678", "operator_12345679", "quince"].map(|name| {
             (
                 name.into(),

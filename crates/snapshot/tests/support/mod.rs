@@ -44,7 +44,7 @@ pub fn live(bytes: &[u8]) -> BTreeMap<Vec<u8>, Record> {
     live
 }
 
-/// A cluster, its client, and how etcdctl talks to it.
+/// A cluster, its client, and the settings for etcdctl.
 pub struct Etcd {
     pub version: Version,
     pub cluster: Cluster,

@@ -116,7 +116,7 @@ impl Writer {
         self.nodes.len() - 1
     }
 
-    /// As bbolt does: at least two elements on a page, more as long as they fit.
+    /// Splits elements into pages as bbolt does: a page gets at least two elements, and more as long as they fit.
     fn split<T>(&self, elements: Vec<T>, size: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
         let mut parts: Vec<Vec<T>> = Vec::new();
         let mut used = 0;
@@ -144,7 +144,8 @@ impl Writer {
         bytes
     }
 
-    /// Zeros, noise, and pages that were in use once: their header is right, their overflow may be too.
+    /// Fills pages with zeros, random bytes, or copies of used pages. Such a copy has a valid header, and its overflow
+    /// may be valid too.
     fn free_pages(&self, total: usize, ids: &[usize], random: &mut Random) -> Vec<u8> {
         let mut file = Vec::new();
         for id in 0..total {
