@@ -144,8 +144,7 @@ impl Writer {
         bytes
     }
 
-    /// Fills pages with zeros, random bytes, or copies of used pages. Such a copy has a valid header, and its overflow
-    /// may be valid too.
+    /// Fills pages with zeros, random bytes, or copies of used pages. A copy can have a valid header and overflow.
     fn free_pages(&self, total: usize, ids: &[usize], random: &mut Random) -> Vec<u8> {
         let mut file = Vec::new();
         for id in 0..total {
