@@ -69,7 +69,7 @@ spec:
             description: The desired state of the cluster.
             properties:
               TLS:
-                description: "Encrypt and authenticate the traffic. Absent: plain HTTP. The condition TLSReady reports the state of the certificates. The field cannot change once the cluster has members."
+                description: "Encrypt and authenticate the traffic. Absent: plain HTTP. The condition TLSReady reports the state of the certificates. The field cannot be added or removed once the cluster has members. The size can grow."
                 properties:
                   auto:
                     description: "Certificates that the operator creates and renews: write auto: {}. The certificate for clients is in the Secret CLUSTER-client-tls: ca.crt, tls.crt, tls.key."
@@ -212,7 +212,7 @@ spec:
                   sidecar.
                 properties:
                   enabled:
-                    description: "True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the Secret CLUSTER-connection. False: the operator turns it off. Absent: the operator changes nothing."
+                    description: "True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the Secret CLUSTER-connection. A change from true to false turns it off. Absent: the operator changes nothing."
                     type: boolean
                   rootSecret:
                     description: >-
@@ -2108,8 +2108,8 @@ spec:
                     default: Automatic
                     description: >-
                       Applies when the data of a majority of members is gone. Automatic restores the
-                      data of a remaining member, or else the newest backup and its change log. Manual
-                      changes nothing and waits for a person.
+                      data of a remaining member, or else the newest backup and its change log; it
+                      needs spec.backup. Manual changes nothing and waits for a person.
                     enum:
                     - Automatic
                     - Manual

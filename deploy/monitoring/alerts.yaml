@@ -97,8 +97,8 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "The operator cannot log in to etcd of {{ $labels.namespace }}/{{ $labels.name }}."
-            description: "The Secret with the etcd user is missing or incomplete, or etcd rejects the login. See the condition AuthReady. While authentication is on, the operator cannot heal or back up the cluster."
+            summary: "Authentication of {{ $labels.namespace }}/{{ $labels.name }} is not as spec.auth says, or the operator cannot log in."
+            description: "The condition AuthReady says why: a change waits, the Secret is missing or incomplete, or etcd rejects the login. Without a login to an etcd that requires one, the operator cannot heal or back up the cluster."
         - alert: EtcdOperatorAbsent
           # Each namespace has at most one operator, which manages all namespaces or only its own.
           expr: max by (namespace) (etcd_operator_leader) == 0 or absent(etcd_operator_leader)

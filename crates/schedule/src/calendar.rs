@@ -5,6 +5,7 @@
 //!
 //! - A run at a local time that a change skips happens directly after the change.
 //! - A run at a local time that occurs twice happens only the first time.
+//!
 //! A schedule with runs in all 24 hours has no such exceptions: it keeps its intervals across the change.
 
 use std::str::FromStr;

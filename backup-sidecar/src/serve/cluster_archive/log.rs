@@ -41,7 +41,8 @@ impl ClusterArchive {
         Ok(log::staying(&runs, &self.bases(listed, now), now, keep))
     }
 
-    /// Deletes a change log that was removed from the policy, once its retention has expired.
+    /// Deletes a change log that was removed from the policy, a day after its last write, if a backup has its last
+    /// revision.
     pub(super) async fn delete_discontinued_log(
         &self,
         listed: &[Listed],

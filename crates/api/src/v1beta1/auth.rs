@@ -11,7 +11,7 @@ use super::rules;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct AuthPolicy {
     /// True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the
-    /// Secret CLUSTER-connection. False: the operator turns it off. Absent: the operator changes nothing.
+    /// Secret CLUSTER-connection. A change from true to false turns it off. Absent: the operator changes nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
 

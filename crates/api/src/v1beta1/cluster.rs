@@ -144,7 +144,7 @@ pub struct ClusterSpec {
     pub self_hosted: Option<SelfHostedPolicy>,
 
     /// Encrypt and authenticate the traffic. Absent: plain HTTP. The condition TLSReady reports the state of the
-    /// certificates. The field cannot change once the cluster has members.
+    /// certificates. The field cannot be added or removed once the cluster has members. The size can grow.
     #[serde(rename = "TLS", default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsPolicy>,
 

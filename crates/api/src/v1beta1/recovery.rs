@@ -10,7 +10,7 @@ use crate::duration::Duration;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct RecoveryPolicy {
     /// Applies when the data of a majority of members is gone. Automatic restores the data of a remaining member, or
-    /// else the newest backup and its change log. Manual changes nothing and waits for a person.
+    /// else the newest backup and its change log; it needs spec.backup. Manual changes nothing and waits for a person.
     pub quorum_loss: QuorumLossPolicy,
 
     /// How long a member may be failed, crash-looping or on an unreachable node before it is replaced, such as 90s, 5m
@@ -29,7 +29,7 @@ impl Default for RecoveryPolicy {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub enum QuorumLossPolicy {
-    /// Restores the data of a remaining member, or else the newest backup and its change log.
+    /// Restores the data of a remaining member, or else the newest backup and its change log. Needs spec.backup.
     #[default]
     Automatic,
     /// Nothing is changed until a person decides.
