@@ -30,7 +30,8 @@ pub(crate) struct InstallArgs {
     pub certificates: PathBuf,
 }
 
-/// Without fsync: after a power failure the kubelet runs the init containers again.
+/// Copies the program and the CA bundle. No fsync is needed: after a power failure the kubelet runs the init containers
+/// again.
 pub(crate) fn run(args: &InstallArgs) -> anyhow::Result<()> {
     copy(&args.to, &args.certificates)
 }
@@ -53,7 +54,7 @@ fn copy(folder: &Path, certificates: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Does not copy a file that is already there: the volume may be full by now.
+/// Does not copy a file that is already there with the same content: the volume may be full by now.
 fn copy_file(from: &Path, to: &Path, mode: u32) -> anyhow::Result<()> {
     if is_same(from, to).unwrap_or_default() {
         return Ok(());

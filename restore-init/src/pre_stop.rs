@@ -1,8 +1,8 @@
 //! The preStop hook of a member's pod: delays the end of etcd until the cluster does not need this member.
 //!
-//! The operator decides that. It sends health checks to this etcd, etcd counts them in its metrics, and this
-//! program reads the counters ([`api::leaving`]). Without an operator the member would not be replaced, so the hook
-//! does not wait.
+//! The operator decides that, and signals its decision by health checks to this etcd. etcd counts the health checks in
+//! its metrics, and this program reads the counters ([`api::leaving`]). Without an operator the member would not be
+//! replaced. So the hook ends if no signal comes within [`FIRST_SIGNAL`], or no further signal within [`NEXT_SIGNAL`].
 //!
 //! A member of a deleted cluster ends at once. A normal shutdown of etcd takes seven seconds while a client watches. It
 //! also takes seven seconds if a leader and its followers stop together (`stopServers` and
@@ -127,7 +127,7 @@ pub(crate) async fn end_etcd(args: &EndEtcdArgs) -> anyhow::Result<()> {
     Ok(kill_process(process, Signal::HUP)?)
 }
 
-/// `None` if etcd has ended.
+/// `None` if the request fails, which is taken to mean that etcd has ended.
 async fn read_signals(metrics: &str) -> Option<OperatorSignals> {
     let stream = TcpStream::connect(metrics).await.ok()?;
     let text = http::get(stream, metrics, "/metrics", MAX_METRICS_SIZE).await.ok()?;
@@ -147,7 +147,7 @@ fn parse(metrics: &str) -> OperatorSignals {
         });
         lines.next().unwrap_or("0").to_owned()
     };
-    // Only numbers from a million on have an exponent.
+    // etcd writes a counter with an exponent only from a million on. So a counter that cannot be parsed is very large.
     let end = number(leaving::END_CODE).parse().unwrap_or(u32::MAX);
     OperatorSignals { stay: number(leaving::STAY_CODE), end }
 }

@@ -31,7 +31,7 @@ testbed::on_each_version!(
     a_learner_has_no_vote,
 );
 
-/// Longer than the wait for the operator's first signal.
+/// How long the test sends signals to stay.
 const LONG: Duration = Duration::from_secs(7);
 
 fn program(words: &[&str]) -> Command {
@@ -74,7 +74,7 @@ async fn it_stays_as_long_as_an_operator_asks_and_ends_when_it_may(version: Vers
 async fn it_ends_when_no_operator_asks_it_to_stay(version: Version) {
     let cluster = Cluster::start(version, 1).await;
     let client = cluster.client(0).await;
-    // The signals to stay so far are old, or were for another member.
+    // A signal to stay that came before the hook began does not count.
     client.has_service(STAY).await.unwrap();
     let said = end(leave(&cluster, "60")).await;
     assert!(said.contains("no operator asks it to stay"), "{said}");
@@ -90,7 +90,7 @@ async fn it_ends_with_etcd_and_when_its_time_is_over(version: Version) {
     assert!(said.contains("it does not answer any more"), "{said}");
 }
 
-/// The test sends no SIGTERM. After SIGTERM etcd would keep running for as long as a client watches.
+/// The test sends no SIGTERM. After SIGTERM etcd would keep running for seconds while a client watches.
 async fn a_member_of_a_deleted_cluster_ends_at_once_and_keeps_what_it_acknowledged(
     version: Version,
 ) {

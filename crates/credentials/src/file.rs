@@ -131,8 +131,8 @@ impl AwsFile {
         }
     }
 
-    /// Fails if the profile exists in the file `credentials` but contains no credentials. The error names the line
-    /// with the mistake: an unknown setting, or a heading as in the file `config`.
+    /// Looks for the mistake in a profile of the file `credentials` that has given no keys. Fails if the heading is
+    /// `[profile NAME]`, as in the file `config`, or if the name of a setting contains `key`. The error names the line.
     pub fn check_keys_of(&self, profile: &str) -> Result<(), Unusable> {
         let headed = format!("profile {profile}");
         if let Some(section) = self.sections.iter().find(|section| section.name == headed) {
@@ -166,7 +166,7 @@ impl AwsFile {
     }
 }
 
-/// After a space, a value that begins with a comment character would be a comment.
+/// Writes no space before a value that begins with a comment character: after a space the value would be a comment.
 fn setting_line(name: &str, value: &str) -> String {
     let space = if value.starts_with(COMMENT) { "" } else { " " };
     format!("{name} ={space}{value}\n")

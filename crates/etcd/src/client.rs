@@ -19,8 +19,8 @@ pub struct MemberClient {
     pub(crate) timeouts: Timeouts,
     /// For calls that also work without a leader.
     pub(crate) etcd: Client,
-    /// Sends `hasleader`: a member without a leader refuses the call at once. Otherwise the change could still
-    /// happen after the caller has stopped waiting.
+    /// For calls that need a leader. This client sends `hasleader`, so a member without a leader refuses the call at
+    /// once. Otherwise the change could still happen after the caller has stopped waiting.
     pub(crate) led: Client,
     channel: AnyChannel,
 }
@@ -158,7 +158,7 @@ impl MemberClient {
     }
 
     /// The database of the member, in the format of `etcdctl snapshot save`. Works without quorum and on learners.
-    /// `idle` is the timeout for more bytes; the whole call has none.
+    /// `idle` is the timeout for the next bytes. The whole call has no timeout.
     pub async fn snapshot(&self, idle: Duration) -> Result<SnapshotStream, Error> {
         snapshot::open(&self.url, self.channel.clone(), idle).await
     }

@@ -19,7 +19,8 @@ pub struct Timeouts {
     pub connect: Duration,
     /// Reading: status, member list, alarms.
     pub read: Duration,
-    /// Changing the membership or the leader. Longer than a read, because a majority must write to disk.
+    /// Changing the membership, the leader, alarms or users, and logging in. Longer than a read, because a majority
+    /// must write to disk.
     pub change: Duration,
     /// Reading and writing keys, per request.
     pub kv: Duration,

@@ -94,7 +94,7 @@ pub enum Error {
     /// The new leader is not a voter, or is not connected.
     #[error("the chosen member cannot take leadership; choose a healthy voter")]
     BadLeaderTransferee,
-    /// Authentication is on, and the user does not have the permission.
+    /// Authentication is on, and the login has failed, the token is invalid, or the user lacks the permission.
     #[error("etcd's authentication refuses the call ({0}); give a user that may")]
     AuthRequired(String),
     /// The member sent fewer or more bytes of its snapshot than it had announced.
@@ -106,7 +106,7 @@ pub enum Error {
         endpoint: String,
         /// The number of bytes received.
         received: u64,
-        /// Bytes that were announced.
+        /// The number of bytes that the member announced.
         expected: u64,
     },
     /// The member cannot read its own database completely.

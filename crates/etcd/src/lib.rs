@@ -1,14 +1,15 @@
 //! A client of etcd **per member**, never balanced over several.
 //!
 //! The operator reads the status of each member and changes the membership through one that it has chosen, so every
-//! call must reach exactly that member. Each call ends within its limit in [`Timeouts`]. The member list for
-//! decisions is linearizable ([`MemberClient::member_list`]). Each kind of error of etcd is a variant of [`Error`].
-//! No call is retried here: the caller decides about a retry after reading the present state.
+//! call must reach exactly that member. A call ends within its limit in [`Timeouts`], or within a limit that the caller
+//! passes. Only [`Watch::next`] waits without a limit. The member list for decisions is linearizable
+//! ([`MemberClient::member_list`]). Each kind of error of etcd is a variant of [`Error`]. No call is retried here: the
+//! caller decides about a retry after reading the present state.
 //!
 //! ```text
 //! MemberClient ── etcd-client ──┐
-//!      └── own MemberList and ──┴── one HTTP/2 connection ── one member
-//!          Snapshot calls           (plain, or TLS)
+//!      └── own gRPC calls ──────┴── one HTTP/2 connection ── one member
+//!          (such as Snapshot)       (plain, or TLS)
 //! ```
 
 mod authentication;

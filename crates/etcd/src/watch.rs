@@ -137,7 +137,7 @@ impl Watch {
             let answer = self.answer().await?;
             let present = answer.revision();
             let mut revisions = answer.revisions()?;
-            // etcd may send earlier revisions again (etcd 20286).
+            // etcd may send earlier revisions again (issue 20286 of etcd).
             revisions.retain(|one| one.revision >= self.next);
             for one in &revisions {
                 if one.revision != self.next {
@@ -155,7 +155,7 @@ impl Watch {
         }
     }
 
-    /// The next answer of etcd, unless it ends the watch.
+    /// The next answer of etcd. Fails if the answer ends the watch.
     async fn answer(&mut self) -> Result<WatchAnswer, WatchEnd> {
         let answer = match self.answers.message().await {
             Ok(Some(answer)) => answer,

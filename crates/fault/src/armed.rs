@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::VARIABLE;
 
-/// The prefix of an address.
+/// A value of [`VARIABLE`] with this prefix is an address. Any other value is the name of a point.
 pub(crate) const ASK: &str = "tcp://";
 const CONNECT: Duration = Duration::from_secs(2);
 /// The timeout is long, because the test may do other things before it answers.

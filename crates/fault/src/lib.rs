@@ -30,7 +30,8 @@ pub fn point(name: &str) {
 #[cfg(not(debug_assertions))]
 pub fn point(_name: &str) {}
 
-/// The value of [`VARIABLE`] for child programs, so that they ask the same address. `None` without an address.
+/// The name and the value of [`VARIABLE`] for other programs, so that they ask the same address. `None` if the variable
+/// holds no address.
 #[cfg(debug_assertions)]
 pub fn environment() -> Option<(&'static str, String)> {
     armed::asks_at().map(|address| (VARIABLE, format!("{}{address}", armed::ASK)))

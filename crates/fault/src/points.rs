@@ -41,7 +41,7 @@ const STEPS: [&str; 37] = [
     "unfreeze-source",
 ];
 
-/// Points between the calls of a step, around other work of the operator, and around the server for restores.
+/// Points between the calls of a step, around other work of the operator, and around the restore server.
 const BETWEEN: [&str; 15] = [
     "reserved",
     "pod-gone",

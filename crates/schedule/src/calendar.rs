@@ -1,7 +1,8 @@
 //! A cron schedule in a time zone.
 //!
-//! The crate `cron` computes local times as if they were UTC; this module converts them. Between two changes of the
-//! offset local time and UTC run in parallel, so the search goes from one such span to the next.
+//! The crate `cron` computes local times as if they were UTC; this module converts them. "Clock time" below means such
+//! a local time. Between two changes of the offset local time and UTC run in parallel, so the search goes from one such
+//! span to the next.
 //!
 //! - A run at a local time that a change skips happens directly after the change.
 //! - A run at a local time that occurs twice happens only the first time.
@@ -73,8 +74,8 @@ impl Cron {
 
     /// The next run after the run that began at `last`. The result is in the past if the next run was missed.
     ///
-    /// If `last` is in the future, the clock was set back since. Then the next run may repeat the last run. So runs are
-    /// skipped if they are within half the interval between two runs from now.
+    /// If `last` is in the future, the clock was set back since. The next run could then repeat the last run. So the
+    /// search begins half an interval after `now`. The interval is the time from `last` to the run after `last`.
     pub(super) fn due(&self, last: Timestamp, now: Timestamp) -> Option<Timestamp> {
         let next = self.next_after(last)?;
         if last <= now {

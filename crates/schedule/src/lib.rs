@@ -1,7 +1,7 @@
 //! Computes when backups are due: after an interval, or by a schedule as in a Kubernetes `CronJob`.
 //!
-//! All functions get the time as an argument. The sidecar uses the schedule; the operator only checks the policy,
-//! so that users see errors before the sidecar gets it. The next time depends only on the last success. So a
+//! All functions get the time as an argument. The sidecar uses the schedule; the operator only checks the policy, so
+//! that users see errors before the sidecar gets the policy. The next time depends only on the last success. So a
 //! restart neither skips nor repeats a backup, and after missed runs one backup is taken.
 
 mod calendar;
@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 
 pub use calendar::Cron;
 
-/// The interval in seconds without a policy.
+/// The interval in seconds if the policy has neither an interval nor a schedule.
 const DEFAULT_INTERVAL: i64 = 1800;
 
 /// When backups are taken.
@@ -78,8 +78,8 @@ impl Schedule {
     /// When the next backup is due. The first backup is due at once, whatever the schedule is, because the cluster
     /// has none.
     ///
-    /// A last success in the future means that the clock was set back since. That success is treated as if it happened
-    /// now. The wait is never longer than one and a half times the interval between two runs.
+    /// A last success in the future means that the clock was set back since. An interval then counts from now. The wait
+    /// is never longer than one and a half times the interval between two runs.
     pub fn due(&self, last: Option<Last>, now: Timestamp) -> Due {
         let Some(last) = last else { return Due::Now };
         let next = match self {

@@ -5,8 +5,9 @@
 //!      └─▶ pages: each read once and noted in a few bytes ─▶ finish: from the root down by the notes
 //! ```
 //!
-//! Only the notes stay in memory: about 20 bytes for each page, on average at most 32, and 4 MB more. Pages
-//! that the newer meta page does not lead to are neither checked nor counted: etcd has freed them.
+//! A note is the summary of one page. Only the notes stay in memory, usually about 20 bytes for each page. The limit is
+//! 32 bytes for each page of 4 KiB, plus 4 MiB. Pages that the newer meta page does not lead to are neither checked nor
+//! counted: etcd has freed them.
 
 mod children;
 mod content;
@@ -61,7 +62,7 @@ impl Checker {
         Self::default()
     }
 
-    /// Takes the next bytes, in any number. After an error the caller stops.
+    /// Takes the next piece, which may have any size. After an error the caller must not push more bytes.
     pub fn push(&mut self, bytes: &[u8]) -> Result<()> {
         self.size = self.size.saturating_add(u64::try_from(bytes.len()).unwrap_or(u64::MAX));
         let mut rest = bytes;

@@ -57,7 +57,7 @@ pub struct Record {
     pub is_deletion: bool,
 }
 
-/// A database that is read in place. Only the current page is in memory.
+/// A database that is read in place. Only the pages from the root to the current leaf are in memory.
 #[derive(Debug)]
 pub struct Database<S> {
     source: S,

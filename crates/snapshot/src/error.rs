@@ -153,7 +153,7 @@ pub enum Flaw {
     /// A page of another kind, for example the free list.
     #[error("it is neither a branch nor a leaf")]
     Kind,
-    /// The overflow goes beyond the end of the database.
+    /// The overflow goes beyond the end of the database, or is longer than the page's elements need.
     #[error("it is said to go on beyond the end of the database")]
     Overflow,
     /// The element table is too long, or empty where it must not be.

@@ -110,7 +110,8 @@ pub(crate) struct Slots<'a> {
 }
 
 impl<'a> Slots<'a> {
-    /// `first` has at least the element table; `end` is the size of the page with its overflow.
+    /// `first` is the beginning of the page and must include the element table; `end` is the size of the page with its
+    /// overflow.
     pub(crate) fn new(first: &'a [u8], kind: Kind, count: u16, end: usize) -> Result<Self, Flaw> {
         let table = HEADER + ELEMENT * usize::from(count);
         let rows = first.get(HEADER..table).ok_or(Flaw::Count(count))?;

@@ -11,10 +11,10 @@
 //!      └─▶ key: every revision of every key that no compaction has removed
 //! ```
 //!
-//! The root's entries are buckets. Each is a tree of its own, or a single leaf within the root's, as long
-//! as it is small. [`Checker`] needs the bytes once and in order, [`Database`] reads by random access.
-//! Neither panics, whatever the bytes, and neither uses the network or a clock. Errors never contain a key, value
-//! or password of users.
+//! The root's entries are buckets. A bucket is a tree of its own. A small bucket is inline instead: a single leaf
+//! within the root's leaf. An entry of the bucket `key` is one change of one key, and is called a record or a row.
+//! [`Checker`] needs the bytes once and in order, [`Database`] reads by random access. Neither panics, whatever the
+//! bytes, and neither uses the network or a clock. Errors never contain a key, value or password of users.
 //!
 //! Sources: bbolt's `internal/common`, `tx.go` and `tx_check.go`; etcd's `server/storage/schema` and
 //! `server/storage/mvcc`; `etcdutl/snapshot/v3_snapshot.go` for the meaning of the status.

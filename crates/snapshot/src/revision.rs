@@ -48,7 +48,7 @@ pub(crate) struct KeyValue<'a> {
 
 impl<'a> KeyValue<'a> {
     /// Reads the value of the record with this revision. etcd writes the fields in the order of their numbers. Another
-    /// order is damage, for the checker too.
+    /// order counts as damage, here and in the checker.
     pub(crate) fn of(main: u64, bytes: &'a [u8]) -> Option<Self> {
         let (mut cursor, mut last, mut found) = (Cursor::new(bytes), 0, Self::default());
         while !cursor.is_empty() {

@@ -93,7 +93,8 @@ proptest! {
     }
 }
 
-/// If both accept the bytes, the results are the same. The reader accepts nothing that the checker refuses.
+/// If checker and reader both accept the bytes, the results are the same. The reader accepts nothing that the checker
+/// refuses, except a damaged meta page.
 fn agree(bytes: &[u8]) {
     match (checked(bytes, 4096), contents(bytes)) {
         (Ok(checked), Ok(contents)) => {

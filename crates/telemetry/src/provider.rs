@@ -13,7 +13,7 @@ pub struct ProviderError;
 /// Installs aws-lc-rs as the TLS provider of the process. Without this rustls panics at the first connection if two
 /// providers are linked. Fails if a provider is already installed.
 pub fn install_crypto_provider() -> Result<(), ProviderError> {
-    // The installation alone does not notice a provider that rustls has chosen at the first use of TLS.
+    // rustls installs a provider itself at the first use of TLS. Such a provider is an error too.
     if CryptoProvider::get_default().is_some() {
         return Err(ProviderError);
     }

@@ -12,7 +12,7 @@ const CHILD: &str = "TESTBED_ALONE";
 /// Gives the child its own loopback interface, and an empty `/etc` and `/mnt`.
 const SCRIPT: &str = r#"ip link set lo up && mount -t tmpfs tmpfs /etc && mount -t tmpfs tmpfs /mnt && exec "$0" "$@""#;
 
-/// Runs the test of this name again in a child with its own network and file system, and fails if the child fails.
+/// Runs the test of this name again in a child with its own network, `/etc` and `/mnt`, and fails if the child fails.
 /// Returns true in the child, which runs the rest of the test:
 ///
 /// ```ignore

@@ -1,4 +1,5 @@
-//! Real servers for tests. Each server is a child process on loopback and is killed by its process ID.
+//! Real servers for tests. etcd and the S3 server are child processes, on loopback by default, and are killed by their
+//! process IDs.
 //!
 //! Each etcd member gets its own loopback address, made of the test process's ID and a counter. The member's ports are
 //! chosen by binding port 0 on that address. So no other test and no outgoing connection can take the ports before the

@@ -41,7 +41,7 @@ impl Version {
     }
 }
 
-/// The path of a program of the previous release. Panics with instructions if the program is missing.
+/// The path of a program of the first release. Panics with instructions if the program is missing.
 pub fn released(name: &str) -> PathBuf {
     let path = cache().join("release-dbf227e").join(name);
     assert!(path.is_file(), "{} is missing: run `cargo xtask test --all`", path.display());

@@ -49,8 +49,8 @@ static SERVERS: AtomicU16 = AtomicU16::new(0);
 /// A running (or killed) server; dropping it kills the process and waits for its end.
 pub struct Server {
     address: IpAddr,
-    /// The first port of the server. `SeaweedFS` names sockets in the folder for temporary files after its ports,
-    /// so no other server on the machine may have the same ones. This listener reserves them.
+    /// The first port of the server. `SeaweedFS` names sockets in the folder for temporary files after its ports, so no
+    /// other server on the machine may use the same ports. This listener reserves the block of ports.
     ports: TcpListener,
     folder: TempDir,
     child: Option<Child>,

@@ -11,9 +11,9 @@
 //!        └ listed as a member that has started before ──────────────────> DataLost
 //! ```
 //!
-//! The write-ahead log (WAL) is checked first, so that after a reboot of all nodes etcd starts without other
-//! members and without the annotation. An incomplete directory counts as empty, because etcd creates the WAL last:
-//! etcd completes such a directory, and in a pod that has served it means lost data.
+//! The write-ahead log (WAL) is checked first, so that after a reboot of all nodes etcd starts without other members
+//! and without the annotation. A directory without a WAL counts as empty, because etcd creates the WAL last. In a new
+//! pod etcd completes such a directory. In a pod that has served, such a directory means lost data.
 
 mod annotations;
 pub(crate) mod peers;

@@ -29,7 +29,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// How often the same message is printed again.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The timeout of a DNS lookup of the service, and the shortest time between two lookups.
+/// The timeout of a DNS lookup, and the shortest time between two lookups of the Service.
 const LOOKUP: Duration = Duration::from_secs(1);
 
 /// The result of one poll.
@@ -134,7 +134,7 @@ fn urls(members: Vec<Member>) -> Vec<String> {
     urls
 }
 
-/// Looked up only if no address in `--ask` answers.
+/// The host of `--ask-service`. The host is looked up only if no member in `--ask` or `--ask-member` answers.
 struct Service<'a> {
     name: Option<&'a str>,
     looked_up: Option<Instant>,

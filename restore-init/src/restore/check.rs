@@ -1,7 +1,8 @@
 //! Checks the downloaded snapshot against its manifest.
 //!
-//! This runs concurrently with etcdutl, which uses only one processor. The data directory gets its final name only
-//! after both have succeeded. If both fail, the problem of the snapshot is reported, because it is the cause.
+//! The check runs concurrently with the rebuild, or else with etcdutl, which uses only one processor. The data
+//! directory gets its final name only after both have succeeded. If both fail, the problem of the snapshot is reported,
+//! because it is the cause.
 
 use std::{
     fs::File,

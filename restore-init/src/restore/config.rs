@@ -17,7 +17,7 @@ pub(crate) struct Config {
     pub from: From,
     /// `None`: the newest.
     pub backup: Option<BackupId>,
-    /// `None`: the end of the backup.
+    /// `None`: the end of the backup if `backup` is set, otherwise the end of the change log.
     pub to: Option<Moment>,
     pub manifest_digest: Option<Digest>,
     pub uid: Option<String>,

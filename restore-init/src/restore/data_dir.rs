@@ -35,7 +35,7 @@ fn marker(data_dir: &Path) -> PathBuf {
     data_dir.join("member").join("etcd-restore.json")
 }
 
-/// Fails if the directory contains anything else.
+/// Fails unless the directory is missing, is empty, or has the marker of this restore. Also fails for a mount point.
 pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, Problem> {
     let shown = data_dir.display();
     let mut entries = match fs::read_dir(data_dir) {

@@ -50,7 +50,7 @@ async fn write_all(
     let (send, pieces) = channel(MAX_WAITING);
     let writing_thread = spawn_blocking(move || write_pieces(&writing, file, pieces));
     while let Some(piece) = next().await? {
-        // The thread has failed; its error is returned below.
+        // Sending fails if the thread has failed. The thread's error is returned below.
         if with_stall_timeout(send.send(piece)).await?.is_err() {
             break;
         }

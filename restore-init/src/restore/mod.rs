@@ -15,12 +15,12 @@
 //! To restore another revision than the backup's last, the snapshot is rebuilt from its own history and the change log.
 //! The snapshot is checked during the rebuild.
 //!
-//! etcdutl reads the end of the snapshot first, so it cannot begin before the download ends. The check runs beside the
-//! download.
+//! etcdutl reads the end of the snapshot first, so it cannot begin before the download ends. The check of the snapshot
+//! runs at the same time as etcdutl.
 //!
-//! The data directory appears only when it is complete, because of the rename. After a failure the working folder
-//! is removed; after a kill the next run removes it and starts over. If a large backup is damaged, a note about
-//! that stays.
+//! The data directory appears only when it is complete, because of the rename. After a failure the working folder is
+//! removed; after a kill the next run removes it and starts over. If a large backup is damaged, a note about the damage
+//! stays beside the data directory ([`refused`]).
 
 mod alarms;
 pub(crate) mod args;

@@ -37,7 +37,7 @@ pub(crate) enum Problem {
         backup: String,
         revision: u64,
         source: snapshot::build::Error,
-        /// The last revision before damage in the log, or that of the backup.
+        /// The last revision before the damage in the log, and at least the backup's revision.
         nearest: u64,
     },
     #[error(
@@ -162,7 +162,8 @@ impl Problem {
             || matches!(self, Self::Archive(error) if damaged(error))
     }
 
-    /// Whether the same run may succeed later. False for problems of a backup, a version or a data directory.
+    /// Whether the same run may succeed later. False for problems of a backup, a version or the content of a data
+    /// directory.
     pub(crate) fn is_retryable(&self) -> bool {
         match self {
             Self::Archive(error) => fault_of(error) == Fault::Store,
@@ -178,8 +179,8 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// An error about one object is a fault of the backup. All others are faults of the store: a missing bucket or wrong
-/// credentials do not mean that the backup is bad.
+/// An error about one object is a fault of the backup. Bad input is a usage error. All other errors are faults of the
+/// store: a missing bucket or wrong credentials do not mean that the backup is bad.
 fn fault_of(error: &archive::Error) -> Fault {
     use archive::Error;
     match error {
@@ -226,7 +227,7 @@ mod tests {
         }
     }
 
-    /// Retention may delete it if the credentials do not allow to record that the backup is read.
+    /// Retention may delete a backup during a restore if the credentials cannot write the mark that the backup is read.
     #[test]
     fn a_backup_that_is_deleted_while_it_is_read_is_reported_as_such_and_another_is_offered() {
         let vanished =

@@ -1,10 +1,10 @@
 //! Remembers that a large backup is damaged, so that it is not read at each start of the container.
 //!
-//! Damage is often found only in the last bytes, and Kubernetes restarts a failed init container every five
-//! minutes. In some days that would read terabytes for the same error. So a file beside the data directory (`<data
-//! dir>.refused`) contains the error, and for some time a restart reports the same error without reading the
-//! backup. After that the backup is read again, because a person may have replaced it by a good copy. If the store
-//! shows that the data is newer than the note, the backup is read at once.
+//! Damage is often found only in the last bytes, and Kubernetes restarts a failed init container every five minutes. In
+//! some days that would read terabytes for the same error. So a file beside the data directory (`<data dir>.refused`)
+//! contains the error, and for some time a restart reports the same error without reading the backup. After that the
+//! backup is read again, because a person may have replaced it by a good copy. If the store shows that the data was
+//! rewritten since then, the backup is read at once. The file is called the note below.
 
 use std::{
     fs, io,
@@ -19,7 +19,7 @@ use super::{problem::Problem, source::SelectedBackup};
 
 /// Smaller backups are always read again.
 const MIN_SIZE: u64 = 64 << 20;
-/// The first pause. Each further pause is twice as long.
+/// The first pause before the backup is read again. Each further pause is twice as long, up to [`MAX_PAUSE`].
 const FIRST_PAUSE: SignedDuration = SignedDuration::from_mins(10);
 const MAX_PAUSE: SignedDuration = SignedDuration::from_hours(6);
 

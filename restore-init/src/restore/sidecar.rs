@@ -87,8 +87,8 @@ impl Sidecar {
         Ok((Committed { manifest, digest }, uid.map(str::to_owned)))
     }
 
-    /// The newest backup that is not known to be damaged; newer ones are printed. If all are damaged, gives the
-    /// newest: reading it shows the damage.
+    /// The newest backup that is not known to be damaged. Prints the newer backups that are skipped. If all backups are
+    /// damaged, returns the newest one, so that the restore reports its damage.
     async fn newest(&self, uid: Option<&str>) -> Result<BackupId, Problem> {
         // Without a UID the sidecar lists the backups of its own cluster only.
         let mut query = uid.map_or(PAGE.to_owned(), |_| format!("{PAGE}&all=true"));

@@ -126,7 +126,7 @@ impl SelectedBackup {
         Self { revision: revision.max(last), ..self }
     }
 
-    /// A sentence for the log.
+    /// A sentence about the backup for the program's output.
     pub(crate) fn description(&self) -> String {
         let Manifest { id, cluster, source, started, raw, stored, .. } = &self.manifest;
         let how = self.how;
@@ -244,7 +244,7 @@ async fn in_store(
         (Some(id), Some(uid)) => (ArchivePath::new(namespace, cluster, uid)?, id),
         (id, _) => find_in_list(config, &store, namespace, cluster, id).await?,
     };
-    // Retention keeps a backup that is being read.
+    // Mark the backup as being read, so that retention keeps it.
     if let Err(error) = catalogue::want(&*store, &archive, id, now()).await {
         eprintln!(
             "backup {id} could not be marked as being read, so do not prune there now: {error}"
@@ -292,8 +292,8 @@ pub(crate) fn now() -> Timestamp {
     Timestamp::now()
 }
 
-/// The newest backup that is not known to be damaged; newer ones are printed. If all are damaged, gives the newest:
-/// reading it shows the damage.
+/// The newest backup that is not known to be damaged. Prints the newer backups that are skipped. If all backups are
+/// damaged, returns the newest one, so that the restore reports its damage.
 async fn newest(store: &dyn Store, backups: &[Listed]) -> Result<Option<Listed>, Problem> {
     let Some(newest) = catalogue::newest_whole(store, backups).await? else {
         return Ok(catalogue::newest(backups).cloned());
@@ -304,7 +304,8 @@ async fn newest(store: &dyn Store, backups: &[Listed]) -> Result<Option<Listed>,
     Ok(Some(newest.listed))
 }
 
-/// Logs earlier clusters with the same name and their sizes, so that users notice if they restore the wrong one.
+/// Prints other clusters with the same name and the sizes of their newest backups, so that users notice if they restore
+/// the wrong one.
 fn log_other_clusters(backups: &[Listed], found: &Listed) {
     let mut others: BTreeMap<&str, &Listed> = BTreeMap::new();
     for backup in backups.iter().filter(|backup| backup.archive.uid() != found.archive.uid()) {

@@ -15,7 +15,7 @@ pub(crate) async fn with_stall_timeout<T>(work: impl Future<Output = T>) -> Resu
 /// A process without CPU use or I/O for this long is assumed to wait for a hung disk.
 const LIMIT: Duration = Duration::from_mins(5);
 
-/// Tests set a shorter time.
+/// The stall timeout. In builds with debug assertions, tests can shorten it by an environment variable.
 #[cfg(debug_assertions)]
 pub(crate) fn limit() -> Duration {
     let set = std::env::var("ETCD_RESTORE_INIT_STALLED_AFTER_MS").ok();

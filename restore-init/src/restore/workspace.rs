@@ -1,8 +1,9 @@
 //! The working folder beside the data directory, on the same file system: `<data dir>.restoring`.
 //!
 //! It contains the downloaded snapshot and the directory that etcdutl creates, and for a while the change log and the
-//! database as it was at another revision. A later run cannot use them, so it first removes a folder that an earlier run
-//! has left. A lock shows whether another process uses the folder; the kernel releases it when the process ends.
+//! database as it was at another revision. A later run cannot use these files, so each run first empties a folder that
+//! an earlier run has left. A lock shows whether another process uses the folder; the kernel releases it when the
+//! process ends.
 
 use std::{
     fs::{self, File, Permissions, TryLockError},
@@ -42,7 +43,8 @@ impl Workspace {
             return Err(Problem::disk(format!("making {}", folder.display()))(error));
         }
         let workspace = Self::lock(folder)?;
-        // An earlier version created it with permissions for others. Fails if another user owns the folder.
+        // An earlier version created the folder with permissions for other users. The error is ignored, because the
+        // call fails if another user owns the folder.
         drop(fs::set_permissions(&workspace.folder, Permissions::from_mode(0o700)));
         workspace.empty()?;
         Ok(workspace)
@@ -57,7 +59,7 @@ impl Workspace {
         Self::lock(folder)?.remove()
     }
 
-    /// Fails if the folder has other content.
+    /// Fails if another process holds the lock, or if the folder contains anything that no restore creates.
     fn lock(folder: PathBuf) -> Result<Self, Problem> {
         let shown = folder.display();
         let foreign = |what: &str| {

@@ -73,7 +73,7 @@ impl Logged {
     }
 }
 
-/// Begins a run beside the backup, and its first piece after this revision.
+/// Begins a run of the change log in the backup's store. The run's first piece begins after the revision `after`.
 async fn begin(backup: &Stored, after: u64) -> (Files, RunId, Writer) {
     let start: Timestamp = backup.manifest.started;
     let run = RunId::new(start, 7);

@@ -15,7 +15,7 @@ const V: Version = Version::V3_6;
 
 on_each_version!(any_revision_in_a_backup_comes_back_as_it_was);
 
-/// Every key with all its numbers as it was at this revision.
+/// Every key with its value, revisions, version and lease. `more` are flags of `etcdctl get`, such as `--rev`.
 pub(crate) fn keys(version: Version, place: &testbed::member::Place, more: &[&str]) -> Value {
     let words = [&["get", "", "--from-key", "-w", "json"], more].concat();
     serde_json::from_str::<Value>(&etcdctl(version, place, &words)).unwrap()["kvs"].take()

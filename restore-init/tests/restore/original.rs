@@ -47,7 +47,7 @@ impl Original {
         original
     }
 
-    /// An etcd with its present contents.
+    /// Wraps a running cluster without adding data.
     pub(crate) fn of(version: Version, cluster: Cluster) -> Self {
         Self { version, cluster }
     }

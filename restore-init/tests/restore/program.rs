@@ -94,7 +94,7 @@ impl Program {
         self
     }
 
-    /// The program is killed at this stage.
+    /// The program aborts at the fault point with this name.
     pub(crate) fn dying_at(self, stage: &str) -> Self {
         self.env("ETCD_FAULT_POINT", stage)
     }

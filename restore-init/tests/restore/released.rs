@@ -1,4 +1,4 @@
-//! Backups that the previous release has taken.
+//! Backups that the first release has taken.
 
 use archive::manifest::Manifest;
 use testbed::{

@@ -12,12 +12,12 @@ use crate::{Error, MemberClient, error::translate};
 pub struct AuthState {
     /// The revision of the users and roles. etcd counts it separately from the revision of the keys.
     pub revision: u64,
-    /// Whether etcd asks for passwords.
+    /// Whether authentication is on.
     pub is_enabled: bool,
 }
 
 impl MemberClient {
-    /// Whether authentication is on. Writes an entry into etcd's log.
+    /// Reads the state of the authentication. etcd writes an entry into its log for this call.
     pub async fn auth_state(&self) -> Result<AuthState, Error> {
         let limit = self.timeouts.change;
         match timeout(limit, status(self.channel())).await {

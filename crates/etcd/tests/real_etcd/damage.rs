@@ -50,7 +50,7 @@ async fn damaged_data_is_named(version: Version) {
     assert_eq!(client.alarms().await.unwrap(), [expected]);
 }
 
-/// Such an alarm comes from a backup. etcd refuses all requests because of it, but can disarm it.
+/// Such an alarm comes from a backup. etcd refuses writes because of the alarm, but can disarm the alarm.
 async fn an_alarm_of_a_member_that_is_not_there_is_disarmed_alone(version: Version) {
     let cluster = Cluster::start(version, 1).await;
     let client = cluster.client(0).await;

@@ -87,8 +87,8 @@ async fn a_lone_survivor_still_gives_its_snapshot(version: Version) {
     assert!(total > 16 << 10, "{total}");
 }
 
-/// A learner takes no part in elections, so it never notices that there is no leader. A search for survivors must not
-/// wait for that.
+/// A learner takes no part in elections, so it never notices that there is no leader. So a search for surviving members
+/// must not wait until a learner reports "no leader".
 async fn a_learner_gives_its_snapshot_also_when_the_majority_is_gone(version: Version) {
     let mut cluster = Cluster::start(version, 2).await;
     let place = Place::new("quince-late");

@@ -10,10 +10,10 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// Why a database cannot be rebuilt.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The snapshot is damaged, or the new file was read back with other bytes.
+    /// The snapshot is damaged or cannot be read.
     #[error(transparent)]
     Snapshot(#[from] crate::Error),
-    /// The new file cannot be written or read back.
+    /// The new file cannot be written or read back, or fails the check after it was read back.
     #[error("the new database cannot be written: {0}")]
     Write(#[from] io::Error),
     /// The caller of [`Builder`](super::Builder) gave rows out of order, or before the first bucket.

@@ -1,14 +1,15 @@
 //! A tree that grows from its leaves up, while its entries come in order.
 //!
-//! Only the page being filled at each level is in memory. Every page gets at least two elements, even the last page of
-//! a level, because bbolt ends the whole process when it removes from a branch with a single child (`node.rebalance`).
+//! Only the page being filled at each level is in memory. Every page below the root gets at least two elements, even
+//! the last page of a level. The reason is that bbolt ends the whole process when it removes from a branch with a
+//! single child (`node.rebalance`).
 
 use std::io;
 
 use super::pages::Pages;
 use crate::layout::{ELEMENT, Element, HEADER, Kind, head};
 
-/// Pages are filled up to this share, as etcd does with its own.
+/// Pages are filled up to this percentage, as etcd fills its pages.
 const FILL_PERCENT: usize = 90;
 /// The minimum number of elements in a page. The same number is always held back for the next page.
 const MIN: usize = 2;

@@ -11,7 +11,8 @@ use crate::{
 };
 
 const BUFFER: usize = 1 << 20;
-/// bbolt writes a transaction's meta into the page of its parity, so the older page is overwritten first.
+/// The transaction ID in meta page 0. The ID is even, because bbolt writes the meta of transaction `n` into page
+/// `n % 2`. So the next transaction overwrites page 1, which is the older page.
 const TRANSACTION: u64 = 2;
 
 #[derive(Debug)]

@@ -1,9 +1,9 @@
 //! The children of a branch page in a few bytes.
 //!
-//! A database with free space is full of stale branches: every commit writes a new copy of the
-//! rightmost ones with one child changed, and the older copies stay until their pages are used again. Which
-//! copy counts is known only at the end of the stream. So branches that begin with the same key are a family:
-//! the first is noted completely, the others as their difference from the first.
+//! A database with free space is full of stale branches: every commit writes a new copy of the rightmost ones with one
+//! child changed, and the older copies stay until their pages are used again. Which copy counts is known only at the
+//! end of the stream. So branches that begin with the same key are a family: one branch is noted completely, and later
+//! branches are noted as their difference from that branch.
 
 use std::collections::HashMap;
 
@@ -15,7 +15,8 @@ use crate::{
 
 /// With more families, each branch is noted completely. 65536 families take 2 MB; a database of 10 GB has fewer.
 const MAX_FAMILIES: usize = 1 << 16;
-/// A child that differs takes about as much memory as two more branches in a family.
+/// A branch is noted completely if more children than this differ from its family's complete note. A child that differs
+/// takes about as much memory as two more branches in a family.
 const MAX_DIFFERENT: usize = 16;
 
 /// A child: its page, and its first key according to the parent.
@@ -25,7 +26,7 @@ pub(super) struct Child {
     pub(super) key: Revision,
 }
 
-/// The first branch of each family, by its first key.
+/// The position of each family's last complete note, by the family's first key.
 #[derive(Debug, Default)]
 pub(super) struct Families(HashMap<Revision, Place>);
 
@@ -99,7 +100,7 @@ fn read_all(cursor: &mut Cursor<'_>) -> Option<Vec<Child>> {
     Some(children)
 }
 
-/// A complete note without its head.
+/// Reads the children in a complete note. `place` is the position after the note's head.
 fn whole_at(notes: &Notes, place: Place) -> Option<Vec<Child>> {
     read_all(&mut Cursor::new(notes.at(place)?))
 }

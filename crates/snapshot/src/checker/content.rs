@@ -1,9 +1,9 @@
 //! What is kept of a leaf outside the bucket `key`: the buckets that it names, and the entries that
 //! [`Facts`](crate::facts::Facts) wants.
 //!
-//! Every commit writes a new leaf for the root, so a file may have hundreds of thousands of stale ones. They
-//! differ almost only in numbers: the numbers go into the page's note, the rest is kept once for all pages
-//! that have it in common.
+//! Every commit writes a new leaf for the root, so a file may have hundreds of thousands of stale leaves. These leaves
+//! differ almost only in numbers. The numbers go into the page's note. The rest is the shared part, which is kept once
+//! for all pages that have it in common.
 
 use std::collections::HashMap;
 
@@ -126,7 +126,7 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// The number of a content's shared part, from 1 on. `None` where there is no room for another.
+    /// The number of a content's shared part, from 1 on. `None` if a new part would exceed [`MAX_SHARED_SIZE`].
     pub(super) fn number(&mut self, content: &Content) -> Option<u32> {
         if let Some(&number) = self.numbers.get(&content.shared) {
             return Some(number);

@@ -21,7 +21,7 @@ pub(super) const RECORDS: u8 = 4;
 pub(super) const OTHER: u8 = 5;
 /// A page that was not read: it would have taken too much memory.
 pub(super) const UNREAD: u8 = 6;
-/// This bit is set if the page's overflow follows.
+/// This bit of a note's first byte is set if the number of overflow pages follows.
 const OVERFLOWS: u8 = 0x80;
 
 /// Begins a note and returns the length of its head.
@@ -84,7 +84,7 @@ pub(super) struct Leaf {
     pub(super) is_root: bool,
     pub(super) first: Revision,
     pub(super) last: Revision,
-    /// Why the page is no leaf of the bucket `key`, if its first key is a revision.
+    /// The error to report if the page turns out to be in the bucket `key`.
     pub(super) flaw: Option<Flaw>,
     /// The number of the content's shared part; 0 for none.
     pub(super) shared: u32,
@@ -123,7 +123,7 @@ pub(super) enum Note<'a> {
     Unread,
 }
 
-/// The note of a page and its overflow.
+/// The note of a page, and the number of its overflow pages.
 pub(super) fn read(notes: &Notes, page: u32) -> Option<(Note<'_>, u32)> {
     let mut cursor = Cursor::new(notes.of(page)?);
     let first = cursor.byte()?;

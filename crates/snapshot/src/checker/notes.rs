@@ -1,8 +1,9 @@
-//! A note of a few bytes for each page. The notes lie in chunks, so that new ones never copy the old.
+//! A note of a few bytes for each page. The notes are stored in chunks, so that adding a note never copies the earlier
+//! notes.
 
 /// A note never crosses the end of its chunk, so no note may be longer.
 const CHUNK: usize = 256 << 10;
-/// Entries of a chunk of the index.
+/// The number of entries in a chunk of the index.
 const ENTRIES: usize = 16 << 10;
 
 /// The position of a note. No note begins at 0.

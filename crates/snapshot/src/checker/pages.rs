@@ -19,7 +19,7 @@ use crate::{
     revision::Revision,
 };
 
-/// The memory for each page of 4 KiB, in bytes: 8 MB for each GB.
+/// The memory limit for each page of 4 KiB, in bytes: 8 MB for each GB.
 const PER_PAGE: usize = 32;
 const BESIDES: usize = 4 << 20;
 

@@ -1,18 +1,19 @@
 //! A leaf of the bucket `key` in a few bytes: the numbers of records, births (the first version of a key) and
 //! deaths (deletions), the first and last revision, and what is needed to count live keys after a compaction.
 //!
-//! A compaction at F leaves one record of each key that was alive at F, and none of others. So a key is
-//! alive now if a record up to F says so or it was born after F, unless it died after F:
+//! F is the revision of the last finished compaction. That compaction leaves one record of each key that was alive at
+//! F, and none of other keys. So a key is alive now if a record up to F says so or it was born after F, unless it died
+//! after F:
 //!
 //! ```text
 //! live = records up to F that are no deaths + births after F - deaths after F
 //!      = births - deaths + records up to F that are no births
 //! ```
 //!
-//! F is known only at the end. A leaf with all records on one side of F needs nothing more.
-//! In the leaf that F divides, the records up to F are counted. No revision after F is missing, so behind a
-//! gap the numbers go up by one. One bit for each record says whether the record is a birth. If revisions have
-//! several records, a second bit says whether the record begins the next revision.
+//! F is known only at the end. A leaf with all records on one side of F needs nothing more. In the leaf that F divides,
+//! the records up to F are counted. A gap is a missing revision. No revision after F is missing, so after the last gap
+//! the revisions go up by one. One bit for each record says whether the record is a birth. If revisions have several
+//! records, a second bit says whether the record begins the next revision.
 
 use super::scan::Change;
 use crate::{
@@ -20,8 +21,8 @@ use crate::{
     varint::{Cursor, put},
 };
 
-/// The most bits for each 4 KiB of a leaf. A record has at least 40 bytes, so one bit for each record always
-/// fits. With more, the number of live keys is unknown if F divides the leaf.
+/// The most bits for each 4 KiB of a leaf. A put takes more than 40 bytes, so one bit for each record nearly always
+/// fits. If a leaf needs more bits, the number of live keys is unknown if F divides the leaf.
 const BITS: u32 = 12 * 8;
 /// The most bits for a leaf of any size.
 const MAX_BITS: u32 = 48 * 8;
@@ -38,12 +39,12 @@ pub(super) struct Run {
     changes_before_gap: u32,
     /// The most bits that the leaf may take.
     limit: u32,
-    /// The first revision behind the last gap.
+    /// The first revision after the last gap.
     from: u64,
     tail: Tail,
 }
 
-/// The records behind the last gap.
+/// The records after the last gap.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Tail {
     records: u32,
@@ -120,7 +121,7 @@ impl Run {
     /// Records up to a revision within this leaf that are no births.
     fn changes_until(&self, finished: u64) -> Option<u32> {
         if finished.checked_add(1)? < self.from {
-            // Revisions after the compaction are missing: only a restore that raised them does that.
+            // Revisions after the compaction are missing: only a restore with `--bump-revision` leaves such a gap.
             return None;
         }
         if self.tail.changes == 0 {
@@ -141,7 +142,7 @@ impl Run {
         Some(changes)
     }
 
-    /// Whether each revision behind the last gap has one record.
+    /// Whether each revision after the last gap has one record.
     fn is_single(&self) -> bool {
         u64::from(self.tail.records) == self.last.main.wrapping_sub(self.from).wrapping_add(1)
     }
@@ -150,7 +151,7 @@ impl Run {
         if self.is_single() { self.tail.records } else { self.tail.records.saturating_mul(2) }
     }
 
-    /// Writes the bits if they are needed.
+    /// Writes the bits. The second bit of each record is left out if each revision has one record.
     fn put_bits(&self, into: &mut Vec<u8>) {
         let parts: &[Bits] = if self.is_single() {
             &[self.tail.is_birth]
@@ -266,11 +267,11 @@ mod tests {
             (9, 0, Death),
             (10, 0, Birth),
         ]);
-        // 2 births, 2 deaths, and the records up to it that are no births.
+        // Live keys: 2 births - 2 deaths + the records up to the compaction that are no births.
         for (finished, live) in [(0, 0), (6, 1), (7, 1), (8, 3), (9, 4), (10, 4), (11, 4)] {
             assert_eq!(run.live(finished), Some(live), "compacted at {finished}");
         }
-        // A gap after the compaction is none that etcd makes.
+        // etcd leaves no gap after the compacted revision, so the number is unknown.
         assert_eq!(run.live(4), None);
     }
 

@@ -1,12 +1,13 @@
 //! Reads only the numbers and the end of a record's value.
 //!
-//! The key and the value within may have megabytes on other pages; the scan skips both.
+//! The record's value is a `KeyValue`. Its key and its value may take megabytes on overflow pages, so the scan skips
+//! both.
 
 use crate::{revision::Revision, varint::Cursor};
 
-/// Tag and length of the key or the value.
+/// The most bytes for the tag and the length of the key or the value.
 const HEAD: usize = 11;
-/// Three numbers with their tags, and the head of the value.
+/// The most bytes for three numbers with their tags, and for the head of the value.
 const NUMBERS: usize = 33 + HEAD;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Pages with overflow, which arrive in several parts.
 //!
-//! For a leaf of the bucket `key`, only the keys and a few bytes of each value are kept. Any other page is small and is
-//! kept completely.
+//! For a large leaf of the bucket `key`, only the keys and a few bytes of each value are read. Any other page is kept
+//! completely until its last part arrives, within the limits below.
 
 use super::{run::Run, scan::Scan};
 use crate::{
@@ -89,7 +89,7 @@ impl Spread {
         fits
     }
 
-    /// Takes the next page and returns those that are complete now.
+    /// Takes the next page. Returns the completely kept pages whose last part has now arrived.
     pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<Whole> {
         for passing in &mut self.passing {
             passing.take(bytes);

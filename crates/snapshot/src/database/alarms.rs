@@ -1,8 +1,8 @@
 //! The alarms that etcd has raised. They are part of its data, so a restore brings them back.
 //!
-//! Each is an entry without a value: its key is an `etcdserverpb.AlarmMember` (1 member, 2 alarm type; see
-//! etcd's `api/etcdserverpb/rpc.proto` and `server/storage/schema/alarm.go`). They are few and fit into one
-//! page, mostly inline in the root's.
+//! Each is an entry without a value: its key is an `etcdserverpb.AlarmMember` (1 member, 2 alarm type; see etcd's
+//! `api/etcdserverpb/rpc.proto` and `server/storage/schema/alarm.go`). Alarms are few and fit into one page. Their
+//! bucket is usually inline in the root's page.
 
 use super::{
     Database,
@@ -29,9 +29,9 @@ pub struct Alarm {
 /// The type of an alarm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AlarmKind {
-    /// NOSPACE: the database had reached its quota. etcd refuses all writes.
+    /// NOSPACE: the database had reached its quota. etcd accepts only reads and deletions.
     NoSpace,
-    /// CORRUPT: the member's data differs from the others'. etcd refuses everything.
+    /// CORRUPT: the member's data differs from the others'. etcd refuses all writes, also deletions.
     Corrupt,
     /// An unknown type.
     Other,

@@ -6,12 +6,12 @@ use std::sync::mpsc::sync_channel;
 use super::{Database, Record};
 use crate::{ReadAt, Result};
 
-/// Rows that wait to be compared. One may have 1.5 MiB.
+/// The most rows that wait to be compared. One row may have 1.5 MiB.
 const WAITING: usize = 16;
 
 impl<S: ReadAt + Sync> Database<S> {
-    /// The first revision whose rows differ in the two, if both were compacted at `compacted`. All keys are kept in memory,
-    /// values are not.
+    /// The first revision whose rows differ between the two databases. The databases are compared as if both were
+    /// compacted at `compacted`. All keys are kept in memory, values are not.
     pub fn difference(&self, other: &Self, compacted: u64) -> Result<Option<u64>> {
         std::thread::scope(|scope| {
             let (send, theirs) = sync_channel(WAITING);

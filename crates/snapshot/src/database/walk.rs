@@ -8,7 +8,7 @@ use crate::{
     layout::{BUCKET_HEADER, Bucket, Header, Kind, Slots, inline_slots},
 };
 
-/// bbolt's trees have at most a handful of levels; a cycle has no end.
+/// bbolt's trees have at most a handful of levels, so a deeper tree is damaged.
 const MAX_DEPTH: usize = 64;
 /// The longest page. etcd limits a request to 1.5 MiB by default, and some clusters allow hundreds of MiB.
 const MAX_PAGE_SIZE: u64 = 1 << 30;
@@ -31,7 +31,7 @@ pub(crate) trait Visit {
 
 /// Why a visitor refuses an entry.
 pub(crate) enum Reason<E = Error> {
-    /// The page is damaged.
+    /// The entry is not a valid record. The walk reports its page as damaged.
     Record,
     /// The entry is damaged, or the visitor cannot go on.
     Entry(E),

@@ -67,7 +67,7 @@ async fn forward(stream: Option<impl AsyncRead + Unpin>) -> VecDeque<String> {
     last
 }
 
-/// Shows the progress. Returns only after the stall timeout.
+/// Shows the progress. Returns only if the process shows no activity for the length of the stall timeout.
 async fn until_stalled(id: Option<u32>, database: &Path, size: u64) -> Problem {
     let mut progress = Progress::new("restore", size);
     let mut ticks = interval(POLL_INTERVAL);
