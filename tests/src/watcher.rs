@@ -10,7 +10,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::writer::Connect;
 
-/// A watch without a change for this long is opened again: its member may be frozen, or gone without a word.
+/// A watch without a change for this long is opened again: its member may be frozen, or gone without closing the
+/// connection.
 const SILENCE: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(100);
 
@@ -36,7 +37,7 @@ impl Watcher {
         Ok(Self { seen, task })
     }
 
-    /// Waits for all revisions that `target` has now. Fails if one was passed over or compacted.
+    /// Waits for all revisions that `target` has now. Fails if the watch skipped a revision or was compacted.
     pub async fn finish(mut self, target: &impl Connect, limit: Duration) -> Result<()> {
         let last = present(target).await?;
         let waiting = timeout(limit, self.seen.wait_for(|seen| *seen >= last)).await;

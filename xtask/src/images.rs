@@ -26,7 +26,7 @@ const LARGEST: u64 = 45_000_000;
 /// How the programs are compiled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Profile {
-    /// As this program and the tests, so that most of it is compiled already. With fault points.
+    /// The profile of xtask and the tests, so most crates are compiled already. The programs have fault points.
     Dev,
     /// As for a release.
     Release,
@@ -185,8 +185,8 @@ fn megabytes(bytes: u64) -> f64 {
 mod tests {
     use super::*;
 
-    /// The image that is packed here differs from one that is built with the `Containerfile` only in who
-    /// compiled the programs.
+    /// The image that is packed here differs from one that is built with the `Containerfile` only in where the programs
+    /// were compiled.
     #[test]
     fn the_image_is_non_root_and_holds_what_the_stage_build_leaves_and_nothing_else() {
         let text = std::fs::read_to_string(workspace().join(CONTAINERFILE)).unwrap();

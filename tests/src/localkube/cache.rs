@@ -1,7 +1,8 @@
 //! The user's cache folder. Each entry is named after its inputs, so an existing entry is never stale.
 //!
 //! An entry is built under a draft name and renamed when complete. A killed run leaves only a draft, which the next run
-//! removes. A lock keeps two checkouts from building the same entry twice.
+//! removes. Callers that build Go programs or install Kubernetes hold a lock, so that two checkouts do not build the
+//! same entry.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};

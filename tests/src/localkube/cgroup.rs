@@ -1,7 +1,7 @@
 //! The nodes' control groups, on machines with version 1, with both, and with version 2 alone.
 //!
-//! Kubelet wants its root group to exist in every hierarchy before it starts, and in version 1 a new
-//! cpuset is empty until it is filled, which would keep every process out of it.
+//! The kubelet needs its root group in every hierarchy before it starts. In version 1 a new cpuset has no CPUs and no
+//! memory nodes, and no process can join it until both are set.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -32,13 +32,13 @@ pub(super) fn prepare(nodes: &[Node]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Removes every group of ours. The processes in them must have been ended.
+/// Removes the groups of all nodes. The processes in them must have been ended.
 pub(super) async fn remove() -> Result<(), Error> {
     const LIMIT: Duration = Duration::from_secs(10);
     let deadline = Instant::now() + LIMIT;
     for hierarchy in mounted()? {
         let ours = hierarchy.root.join(CGROUP);
-        // The kernel lets go of a group a moment after its last process.
+        // The kernel frees a group a moment after its last process has exited.
         while let Err(error) = remove_tree(&ours) {
             if Instant::now() > deadline {
                 return Err(error);
@@ -49,7 +49,7 @@ pub(super) async fn remove() -> Result<(), Error> {
     Ok(())
 }
 
-/// The folders of our groups, whether they are there or not.
+/// The parent folder of the nodes' groups in each hierarchy, whether it exists or not.
 pub(super) fn places() -> Result<Vec<PathBuf>, Error> {
     Ok(mounted()?.iter().map(|hierarchy| hierarchy.root.join(CGROUP)).collect())
 }

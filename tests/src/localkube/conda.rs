@@ -1,4 +1,4 @@
-//! Kubernetes as conda-forge has built it. That takes seconds where micromamba is installed; compiling takes minutes.
+//! Kubernetes as conda-forge has built it. Installing it with micromamba takes seconds; compiling it takes minutes.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,7 +15,7 @@ const INSTALLER: &str = "micromamba";
 const EXPECTED: Duration = Duration::from_secs(15);
 const LIMIT: Duration = Duration::from_mins(10);
 
-/// How long [`kubernetes`] takes. `None` if this machine cannot install it.
+/// How long [`kubernetes`] takes. `None` if the programs are missing and micromamba is not on PATH.
 pub(super) fn expected() -> Result<Option<Duration>, Error> {
     if folder()?.is_dir() {
         return Ok(Some(Duration::ZERO));

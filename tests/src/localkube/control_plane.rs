@@ -19,14 +19,15 @@ const SCHEDULER: &str = "kube-scheduler";
 const DNS: &str = "coredns";
 const VOLUMES: &str = "volume-provisioner";
 
-/// Names of its daemons, in the order of their start.
+/// The names of the control plane's daemons, in the order of their start.
 pub(super) const DAEMONS: [&str; 6] =
     [ETCD, API_SERVER, CONTROLLER_MANAGER, SCHEDULER, DNS, VOLUMES];
 
 /// A slow machine may be busy with builds of its own.
 const READY_LIMIT: Duration = Duration::from_mins(2);
 
-/// Starts etcd and the API server and returns once it is ready to serve.
+/// Starts etcd and the API server, and waits until the API server is ready. A timeout is an error only if the API
+/// server has exited.
 pub(super) async fn start_api(
     paths: &Paths,
     programs: &Programs,
@@ -48,7 +49,7 @@ pub(super) async fn start_api(
     Ok(())
 }
 
-/// Starts what works through the API server. DNS answers once it has listed the services.
+/// Starts the daemons that are clients of the API server. DNS answers once it has listed the services.
 pub(super) fn start_rest(paths: &Paths, programs: &Programs) -> Result<(), Error> {
     let kubernetes = |name| programs.kubernetes.program(name);
     let controllers = kubernetes(CONTROLLER_MANAGER);
@@ -107,7 +108,8 @@ fn api_server_args(paths: &Paths, version: &str) -> Vec<OsString> {
         "--default-unreachable-toleration-seconds=10".into(),
     ];
     if version.starts_with("v1.34.") {
-        // Tests assign users by such a policy, as OpenShift does. It is on from 1.36.
+        // A scenario assigns user IDs to pods by a MutatingAdmissionPolicy, as OpenShift assigns them. The feature is
+        // on by default from 1.36.
         args.push("--feature-gates=MutatingAdmissionPolicy=true".into());
         args.push("--runtime-config=admissionregistration.k8s.io/v1beta1=true".into());
     }

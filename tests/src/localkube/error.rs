@@ -23,16 +23,16 @@ pub enum Error {
         #[source]
         source: std::io::Error,
     },
-    /// Namespaces, mounts and control groups are root's.
+    /// Only root may create namespaces, mounts and control groups.
     #[error("the local Kubernetes needs root; run the command as root")]
     NotRoot,
-    /// Starting and ending from inside would end the caller too.
+    /// The caller runs in the control namespace, so the teardown of `up` or `down` would kill it.
     #[error("this runs inside the local Kubernetes; run it outside of `cargo xtask kube exec`")]
     Inside,
-    /// There is none.
+    /// No local Kubernetes is up.
     #[error("no local Kubernetes is up; start one with `cargo xtask kube up`")]
     NotUp,
-    /// It is up, but for another checkout.
+    /// Another checkout has started the local Kubernetes.
     #[error(
         "the checkout {} has the local Kubernetes up and a machine can hold one; take it down with `cargo xtask kube down` in either checkout",
         checkout.display()
@@ -41,17 +41,17 @@ pub enum Error {
         /// The checkout that started the local Kubernetes.
         checkout: PathBuf,
     },
-    /// It is up with another number of nodes.
+    /// The local Kubernetes is up with another number of nodes.
     #[error(
         "the local Kubernetes is up with {up} nodes, not {asked}; take it down first with `cargo xtask kube down`"
     )]
     OtherSize {
-        /// The nodes it has.
+        /// The number of nodes that it has.
         up: u8,
-        /// The nodes that were asked for.
+        /// The number of nodes that was asked for.
         asked: u8,
     },
-    /// It is up with addresses of the other family.
+    /// The local Kubernetes is up with addresses of the other family.
     #[error(
         "the local Kubernetes is up with {up} addresses; take it down first with `cargo xtask kube down`"
     )]
@@ -59,12 +59,12 @@ pub enum Error {
         /// IPv4 or IPv6.
         up: &'static str,
     },
-    /// Another start or end is at work.
+    /// Another process has held a lock for too long, for `up`, `down` or a build.
     #[error(
         "another `cargo xtask kube up` or `down` has been at work for over {limit:?}; wait for it or end it, then try again"
     )]
     Busy {
-        /// How long this one waited.
+        /// How long this process waited.
         limit: Duration,
     },
     /// No such node in this local Kubernetes.
@@ -80,7 +80,7 @@ pub enum Error {
     Late {
         /// What is not the case, as a sentence without its end.
         what: String,
-        /// How long it was waited for.
+        /// The time limit of the wait.
         limit: Duration,
         /// The log with the details.
         see: PathBuf,
@@ -107,7 +107,7 @@ pub enum Error {
     /// A container that a fault was meant for does not run.
     #[error("no container `{container}` of the pod with UID {pod_uid} runs on node {node}")]
     NoSuchContainer {
-        /// Where it was looked for.
+        /// The node on which the container was expected.
         node: Node,
         /// The pod.
         pod_uid: String,
@@ -120,7 +120,7 @@ pub enum Error {
         /// The leftovers.
         what: Vec<String>,
     },
-    /// Something can only be done to a node that is off.
+    /// The fault needs a node that is off.
     #[error("node {node} runs; stop it first with `cargo xtask kube kill-node {node}`")]
     NodeRuns {
         /// The running node.
@@ -139,7 +139,7 @@ impl Error {
     }
 }
 
-/// The last lines of a log. The log is deleted with the local Kubernetes, which CI takes down before anybody looks.
+/// The last lines of a log. The error quotes them because CI takes the local Kubernetes down, which deletes the log.
 fn end_of(log: &Path) -> String {
     let text = std::fs::read_to_string(log).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();

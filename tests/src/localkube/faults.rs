@@ -1,7 +1,7 @@
 //! Faults: a cut cable, a node without power, a hung or killed process, a node that was re-imaged.
 //!
-//! All work from inside the control namespace, where the scenarios run. None of them waits until
-//! Kubernetes has noticed; that is what the scenarios do.
+//! All work from inside the control namespace, where the scenarios run. None of them waits until Kubernetes has
+//! noticed; the scenarios wait for that.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,31 +18,31 @@ use crate::command::{command, run, run_with_input};
 /// What is done to the main process of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProcessFault {
-    /// It hangs: SIGSTOP.
+    /// The process hangs: SIGSTOP.
     Stop,
-    /// It goes on: SIGCONT.
+    /// The process continues: SIGCONT.
     Continue,
-    /// It dies at once: SIGKILL. Kubelet starts it again.
+    /// The process dies at once: SIGKILL. The kubelet restarts the container.
     Kill,
 }
 
 impl LocalKube {
-    /// Pulls the node's cable: its pods run on and nobody reaches them.
+    /// Disconnects the node from the network. Its pods keep running, and only pods of the same node reach them.
     pub async fn cut(&self, node: Node) -> Result<(), Error> {
         self.check(node)?;
         network::set_cable(node, false).await?;
         network::service_route(&self.nodes()).await
     }
 
-    /// Puts the cable of a node that was cut back in.
+    /// Connects a node again after [`LocalKube::cut`].
     pub async fn mend(&self, node: Node) -> Result<(), Error> {
         self.check(node)?;
         network::set_cable(node, true).await?;
         network::service_route(&self.nodes()).await
     }
 
-    /// Takes the power off: the cable is dead and every process gone at the same moment. What is on
-    /// its disk stays (volumes, emptyDirs, images), what is in memory does not.
+    /// Simulates a power failure: disconnects the node and kills all its processes. What is on the node's disk stays
+    /// (volumes, emptyDirs, images); what is in memory does not.
     pub async fn kill_node(&self, node: Node) -> Result<(), Error> {
         self.cut(node).await?;
         let (netns, cgroup) = ([node.netns()], node.cgroup());
@@ -51,9 +51,9 @@ impl LocalKube {
         self.forget_memory(node).await
     }
 
-    /// Leaves the node's folder as a boot does: nothing mounted, an empty /run. containerd then makes all
-    /// pods again. Both are done where the daemons are: the copy of the mount table that
-    /// `ip netns exec` made for this program still has the mounts, and would keep their folders.
+    /// Leaves the node's folder as a boot does: nothing mounted, an empty /run. containerd then recreates all pods. The
+    /// unmount and the removal run in the daemons' mount namespace: the copy of the mount table that `ip netns exec`
+    /// made for this program still has the mounts, and would keep their folders.
     async fn forget_memory(&self, node: Node) -> Result<(), Error> {
         let daemons = MountNamespace::of_daemons(&self.paths);
         teardown::unmount_below(&self.paths.node(node), &daemons).await?;
@@ -117,7 +117,7 @@ impl LocalKube {
                 "chain in {{ type filter hook input priority 0; tcp dport {{ {ports} }} drop; }}\n"
             ),
         };
-        // Whatever an earlier call has set is replaced, in one transaction.
+        // One transaction replaces the rules of an earlier call.
         let table = "table inet hole";
         let rules = format!("{table} {{}}\ndelete {table}\n{table} {{ {rule} }}\n");
         let mut nft = command("nsenter");
@@ -126,8 +126,8 @@ impl LocalKube {
         Ok(())
     }
 
-    /// Empties the pod's emptyDirs on a node that is off, as a node re-imaged under its old name has
-    /// them: the same pod starts again and finds nothing. Returns how many there were.
+    /// Empties the pod's emptyDirs on a node that is off, as if the node were re-imaged under its old name. The same
+    /// pod then starts again without its data. Returns the number of emptyDirs.
     pub fn wipe_empty_dirs(&self, node: Node, pod_uid: &str) -> Result<usize, Error> {
         self.check(node)?;
         if node::runs(&self.paths, node) {
@@ -154,7 +154,7 @@ impl LocalKube {
         files::entries(pod.join("volumes/kubernetes.io~empty-dir"))
     }
 
-    /// The process that a container was started for, asked of the node's containerd.
+    /// The main process of a container, as the node's containerd reports it.
     async fn main_process(
         &self,
         node: Node,
@@ -178,8 +178,8 @@ impl LocalKube {
     }
 }
 
-/// The process id of the running task among `ids`. Containers that ended before it are listed too,
-/// and a stopped process counts as running: `ctr` calls it PAUSED or RUNNING.
+/// The process id of the running task among `ids`. `ids` also has earlier containers that have exited. A process that
+/// got SIGSTOP counts as running: `ctr` calls it PAUSED or RUNNING.
 fn running_task(ids: &str, tasks: &str) -> Option<i32> {
     let wanted: Vec<&str> = ids.split_whitespace().collect();
     tasks.lines().find_map(|line| {

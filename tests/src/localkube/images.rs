@@ -25,7 +25,7 @@ pub struct Archive {
     pub name: String,
     /// The archive.
     pub path: PathBuf,
-    /// Hash of everything it was made from.
+    /// The hash of the image's inputs.
     pub inputs: String,
 }
 
@@ -38,7 +38,8 @@ pub struct Recipe {
     pub containerfile: PathBuf,
     /// Where each file of the build context comes from, by its name there.
     pub files: Vec<(String, PathBuf)>,
-    /// The stage of the Containerfile to pack, if it has several. `files` then stand for its stage `build`.
+    /// The stage of the Containerfile to pack, if it has several. `files` then replace the Containerfile's stage
+    /// `build`.
     pub stage: Option<&'static str>,
 }
 
@@ -120,7 +121,7 @@ impl Recipe {
         Ok(fingerprint(parts.iter().map(String::as_bytes)))
     }
 
-    /// Build context and buildah's storage are folders of this one call, so nothing of it stays.
+    /// The build context and buildah's storage are in a temporary folder, so that only the archive stays.
     async fn build(&self, archive: &Archive) -> Result<(), Error> {
         let work = archive.path.with_extension("work");
         let context = work.join("context");

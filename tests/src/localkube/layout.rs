@@ -1,6 +1,6 @@
 //! Every name, address and path of the local Kubernetes, in this one place.
 //!
-//! Two of them on one machine would need other names, addresses and folders: all of them are here.
+//! A second local Kubernetes on one machine would need other values for all of them.
 //!
 //! ```text
 //! eto-net     a bridge, no uplink, no address: the switch
@@ -69,12 +69,12 @@ pub fn pod_range() -> &'static str {
     pick("10.244.0.0/16", "fd00:244::/32")
 }
 
-/// Every address.
+/// The unspecified address: `0.0.0.0` or `::`.
 pub fn anywhere() -> IpAddr {
     pick(Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into())
 }
 
-/// A host on the switch.
+/// The address of a host on the switch.
 fn host(number: u8) -> IpAddr {
     let ipv6 = Ipv6Addr::new(0xfd00, 0x250, 0, 0, 0, 0, 0, number.into());
     pick(Ipv4Addr::new(10, 250, 0, number).into(), ipv6.into())
@@ -115,27 +115,27 @@ impl Node {
         (1..=count.min(MOST_NODES)).map(Node)
     }
 
-    /// Its network namespace.
+    /// The node's network namespace.
     pub fn netns(self) -> String {
         format!("eto-{self}")
     }
 
-    /// Its end of the cable inside [`SWITCH_NETNS`].
+    /// The switch's end of the node's cable (a veth pair), inside [`SWITCH_NETNS`].
     pub fn cable(self) -> String {
         cable(&self.netns())
     }
 
-    /// Its address on the switch.
+    /// The node's address on the switch.
     pub fn address(self) -> IpAddr {
         host(10 + self.0)
     }
 
-    /// The range of its pods' addresses.
+    /// The address range of the node's pods.
     pub fn pod_range(self) -> String {
         pick(format!("10.244.{}.0/24", self.0), format!("fd00:244:{}::/64", self.0))
     }
 
-    /// Its control group, relative to the root of a hierarchy.
+    /// The node's control group, relative to the root of a hierarchy.
     pub fn cgroup(self) -> String {
         format!("/{CGROUP}/{self}")
     }
@@ -186,7 +186,7 @@ impl Paths {
         Self { base: base.to_owned() }
     }
 
-    /// Held while the local Kubernetes is being started or ended. Outlives `down`.
+    /// The file that is locked while the local Kubernetes is started or taken down. `down` does not remove it.
     pub fn lock(&self) -> PathBuf {
         self.base.join("lock")
     }

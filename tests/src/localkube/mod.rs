@@ -1,9 +1,9 @@
 //! A real Kubernetes on this machine: API server, controllers, scheduler, kubelets, containers, DNS,
 //! service addresses, volumes, with one to three nodes in network namespaces of their own.
 //!
-//! [`up()`] and [`down`] start and end it; there is one per machine, owned by the checkout that
-//! started it. Scenarios run inside its control namespace, [`LocalKube::attach`] to it and do
-//! [faults]. Nothing in it can reach, or be reached from, anything outside of the machine.
+//! [`up()`] and [`down`] start and end it; there is one per machine, owned by the checkout that started it. Scenarios
+//! run inside its control namespace, find it by [`LocalKube::attach`] and inject [faults]. Nothing in it can reach, or
+//! be reached from, anything outside of the machine.
 
 pub mod cache;
 mod cgroup;
@@ -71,12 +71,12 @@ impl LocalKube {
         }
     }
 
-    /// Its nodes, also those that are off.
+    /// All nodes, also those that are off.
     pub fn nodes(&self) -> Vec<Node> {
         self.state.all_nodes()
     }
 
-    /// The checkout that started it.
+    /// The checkout that started the local Kubernetes.
     pub fn checkout(&self) -> &Path {
         &self.state.checkout
     }

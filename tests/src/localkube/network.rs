@@ -1,4 +1,5 @@
-//! The network: one switch, a cable to every namespace, static routes, no way out of the machine.
+//! The network: one switch (a bridge), a cable (a veth pair) to every namespace, static routes, no way out of the
+//! machine.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -115,7 +116,7 @@ async fn ip(netns: Option<&str>, lines: &[String]) -> Result<(), Error> {
     Ok(())
 }
 
-/// The setting belongs to the namespace of the process that opens the file.
+/// Enables IP forwarding. The sysctl applies to the network namespace of the process that opens its file.
 async fn forward_packets(netns: &str) -> Result<(), Error> {
     let mut set = command("nsenter");
     set.arg(format!("--net={NETNS_DIR}/{netns}"));

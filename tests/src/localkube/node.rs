@@ -22,7 +22,7 @@ pub(super) fn daemon_name(node: Node, daemon: &str) -> String {
     format!("{node}-{daemon}")
 }
 
-/// Whether its daemons run.
+/// Whether all daemons of the node run.
 pub(super) fn runs(paths: &Paths, node: Node) -> bool {
     let mut daemons = DAEMONS.iter().map(|name| daemon_name(node, name));
     daemons.all(|name| process::running(paths, &name).is_some())

@@ -14,7 +14,7 @@ use super::pki::path_text;
 /// Where Debian puts the network plugins.
 const CNI_PLUGINS: &str = "/usr/lib/cni";
 
-/// Writes all of them below the node's folder.
+/// Writes all configuration files into the node's folder.
 pub(super) fn write(paths: &Paths, node: Node) -> Result<(), Error> {
     let dir = paths.node(node);
     files::write(dir.join("containerd.toml"), containerd(paths, node))?;
@@ -29,9 +29,8 @@ fn text(value: &Value) -> String {
     format!("{value:#}\n")
 }
 
-/// `netns_mounts_under_state_dir`: pod namespaces lie in the node's folder, not among those of the
-/// machine, so they go with the node. `restrict_oom_score_adj`: without `CAP_SYS_RESOURCE` a lower score
-/// is refused and runc dies of it.
+/// `netns_mounts_under_state_dir`: pod namespaces lie in the node's folder, not among those of the machine, so they go
+/// with the node. `restrict_oom_score_adj`: without `CAP_SYS_RESOURCE` a lower score is refused and runc fails.
 fn containerd(paths: &Paths, node: Node) -> String {
     let dir = paths.node(node);
     let dir = dir.display();

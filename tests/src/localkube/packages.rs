@@ -38,7 +38,7 @@ pub async fn install(packages: &[&str], progress: &Progress) -> Result<(), Error
     progress.step(&name, Duration::from_secs(40), apt(&missing)).await
 }
 
-/// The files of one package, in a folder of the cache. It is not installed: Debian would start its services.
+/// The files of one package, in a folder of the cache. The package is not installed: Debian would start its services.
 pub async fn unpacked(package: &str, progress: &Progress) -> Result<PathBuf, Error> {
     let folder = cache::folder()?.join("tools").join(package);
     if !folder.is_dir() {
@@ -88,7 +88,7 @@ fn not_installed(packages: &[&str], listing: &str) -> Vec<String> {
 }
 
 async fn apt(packages: &[String]) -> Result<(), Error> {
-    // A package manager at work elsewhere is waited for instead of failing at once.
+    // apt waits for the lock of another package manager instead of failing at once.
     let apt_get = || {
         let mut apt = command("apt-get");
         apt.env("DEBIAN_FRONTEND", "noninteractive").args(["-o", "DPkg::Lock::Timeout=300"]);

@@ -109,7 +109,7 @@ fn kubeconfig(paths: &Paths, client: &str) -> Result<(), Error> {
     files::write(paths.kubeconfig_of(client), format!("{config:#}\n"))
 }
 
-/// The paths are ours and plain ASCII.
+/// Nothing is lost in the conversion: the paths of the local Kubernetes are plain ASCII.
 pub(super) fn path_text(path: &Path) -> String {
     path.display().to_string()
 }

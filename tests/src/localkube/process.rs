@@ -34,22 +34,22 @@ impl Process {
         (!matches!(state, 'Z' | 'X')).then_some(Self { pid, started })
     }
 
-    /// Its id.
+    /// The process ID.
     pub fn pid(self) -> i32 {
         self.pid
     }
 
-    /// Whether it still runs.
+    /// Whether the process still runs.
     pub fn is_alive(self) -> bool {
         Self::now(self.pid) == Some(self)
     }
 
-    /// Sends `signal`; does nothing if it has ended.
+    /// Sends `signal`; does nothing if the process has ended.
     pub fn signal(self, signal: Signal) {
         let Some(pid) = Pid::from_raw(self.pid) else { return };
         let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else { return };
         if self.is_alive() {
-            // It may end between the check and here; then there is nothing left to signal.
+            // The process may end between the check and here; then there is nothing left to signal.
             pidfd_send_signal(&handle, signal).ok();
         }
     }
@@ -69,7 +69,7 @@ fn state_and_start(stat: &str) -> Option<(char, u64)> {
 pub(super) struct Daemon<'a> {
     /// The name under which the daemon's log and process id are kept.
     pub(super) name: &'a str,
-    /// Its network namespace.
+    /// The daemon's network namespace.
     pub(super) netns: &'a str,
     /// The program.
     pub(super) program: PathBuf,
@@ -79,9 +79,9 @@ pub(super) struct Daemon<'a> {
 
 /// Starts `daemon` in its own session and remembers its process id.
 ///
-/// It enters the network namespace by nsenter: `ip netns exec` would hide the control groups from it,
-/// and kubelet cannot do without them. For the same reason it goes back to the mount namespace of
-/// the first daemon when the caller itself was started by `ip netns exec`.
+/// The daemon enters the network namespace by nsenter: `ip netns exec` would hide the control groups from it, and
+/// kubelet cannot do without them. For the same reason it goes back to the mount namespace of the first daemon when the
+/// caller itself was started by `ip netns exec`.
 pub(super) fn start(paths: &Paths, daemon: Daemon<'_>) -> Result<Process, Error> {
     let log_path = paths.log(daemon.name);
     if let Some(folder) = log_path.parent() {
@@ -97,7 +97,8 @@ pub(super) fn start(paths: &Paths, daemon: Daemon<'_>) -> Result<Process, Error>
     starting.arg("nsenter").args(MountNamespace::of_daemons(paths).argument());
     starting.arg(format!("--net={NETNS_DIR}/{}", daemon.netns));
     starting.arg(daemon.program).args(daemon.args);
-    // All daemons are Go programs. They share two cores with the tests, so they use more memory to save CPU.
+    // All daemons but the volume provisioner are Go programs. They share two cores with the tests, so they use more
+    // memory to save CPU.
     starting.env("GOGC", "400").env("KUBECONFIG", paths.kubeconfig());
     starting.kill_on_drop(false).stdout(Stdio::from(log)).stderr(Stdio::from(errors));
     let child = starting
@@ -141,13 +142,13 @@ impl MountNamespace {
         Self(None)
     }
 
-    /// Its table of mounts.
+    /// The file with the namespace's mount table.
     pub(super) fn table(&self) -> PathBuf {
         let owner = self.0.map_or_else(|| "self".to_owned(), |process| process.pid.to_string());
         Path::new("/proc").join(owner).join("mounts")
     }
 
-    /// A command in it.
+    /// A command that runs in this mount namespace.
     pub(super) fn command(&self, program: &str) -> tokio::process::Command {
         let Some(argument) = self.argument() else { return command(program) };
         let mut inside = command("nsenter");

@@ -1,8 +1,8 @@
 //! Kubernetes, CoreDNS, etcd and Helm, built from their Go modules and kept in the user's cache folder.
 //!
-//! The go.mod files in `tests/programs/` have the versions of what is built here. What is built is
-//! named by version and by the hash of everything that decides it, so a fresh clone on the same
-//! machine finds it again; a link without version, such as `etcd-3.6`, leads to the one last asked for.
+//! The go.mod files in `tests/programs/` have the versions of what is built here. A build's folder is named after its
+//! version and the hash of its inputs, so a fresh clone on the same machine finds it again. A link such as `etcd-3.6`
+//! points to the build that was requested last.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -34,7 +34,7 @@ impl Built {
 pub struct Programs {
     /// API server, controller manager, scheduler, kubelet, kube-proxy, kubectl, CoreDNS.
     pub kubernetes: Built,
-    /// etcd, etcdctl and etcdutl of each minor version that is tested, oldest first.
+    /// etcd, etcdctl and etcdutl of each version that gets an image.
     pub etcd: Vec<Built>,
     /// The etcd whose tools are put on PATH, and which holds the local Kubernetes' own data.
     pub etcd_tools: Built,
@@ -47,7 +47,7 @@ pub enum Etcd {
     Default,
     /// Every minor version that the operator runs.
     All,
-    /// All that the scenarios run: also 3.5.17, whose learners call themselves ready.
+    /// Every version that the scenarios run: also 3.5.17, whose learners answer `/readyz` with 200.
     Scenarios,
 }
 
@@ -61,7 +61,7 @@ struct Source {
     folder: &'static str,
     /// The module whose version counts.
     module: &'static str,
-    /// What to build, and as what; the name ends in a slash for a folder of several.
+    /// Each Go package with the name of its program. The name is empty if the package stands for several programs.
     builds: &'static [(&'static str, &'static str)],
     /// Whether the version must be linked in, as upstream's build does.
     links_version: bool,
@@ -136,7 +136,8 @@ pub async fn build(versions: Etcd, progress: &Progress) -> Result<Programs, Erro
     Ok(Programs { kubernetes: kubernetes(progress).await?, etcd, etcd_tools })
 }
 
-/// The Kubernetes that is ready first: the newest if it is built already, else a package, else the newest.
+/// The Kubernetes that is available soonest: the one of `tests/programs` if it is built already, else that of
+/// conda-forge. If that cannot be installed, the one of `tests/programs` is compiled.
 async fn kubernetes(progress: &Progress) -> Result<Built, Error> {
     if !KUBERNETES.finished()?.1.is_dir() && conda::expected()?.is_some() {
         match conda::kubernetes(progress).await {
@@ -206,7 +207,7 @@ impl Source {
         workspace().join("tests/programs").join(self.folder)
     }
 
-    /// Its version, and the folder in which the programs are once they are built.
+    /// The module's version, and the folder that has the programs once they are built.
     fn finished(&self) -> Result<(String, PathBuf), Error> {
         let source = self.source();
         let version = self.version(&source)?;
@@ -223,7 +224,7 @@ impl Source {
             Ok(())
         };
         let made = cache::folder_made_once(dir, all).await?;
-        // Under the lock: a process that waits for the same is about to do this too.
+        // The link is set under the lock, because a process that waits for the same build sets it next.
         cache::point_to(&cache::folder()?.join(self.folder), &made)
     }
 
@@ -270,7 +271,7 @@ impl Source {
         })
     }
 
-    /// Hashes all committed files of the folder, and the build settings.
+    /// Hashes all files of the folder, and the build settings.
     fn hash(&self, source: &Path) -> Result<String, Error> {
         let mut inputs = files::entries(source)?;
         inputs.sort();

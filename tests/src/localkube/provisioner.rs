@@ -1,6 +1,6 @@
-//! Makes volumes for claims and removes them again: volumes of type `local`, whose folders belong to a
-//! pod's `fsGroup` once it has them, as those of ordinary storage do. (Kubernetes' own host-path provisioner makes
-//! folders that stay root's.)
+//! Creates and deletes the volumes of `PersistentVolumeClaim`s. The volumes have the type `local`, so the kubelet gives
+//! their folders to a pod's `fsGroup`, as with ordinary storage. (The folders of Kubernetes' own host-path provisioner
+//! stay root's.)
 //!
 //! Every node sees the folders, as it would see network storage.
 
@@ -18,7 +18,7 @@ use serde_json::json;
 
 use super::layout::{PROVISIONER, Paths};
 
-/// Kubernetes sets this annotation on a claim to name its provisioner.
+/// Kubernetes sets this annotation on a `PersistentVolumeClaim` to name its provisioner.
 const WANTED_OF: &str = "volume.kubernetes.io/storage-provisioner";
 /// This annotation on a volume names the provisioner that created the volume and deletes it.
 const MADE_BY: &str = "pv.kubernetes.io/provisioned-by";

@@ -12,11 +12,11 @@ use super::{control_plane, files, process};
 /// Written before the first namespace is made, so that a killed run is recognised.
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
 pub struct State {
-    /// The checkout that started it.
+    /// The checkout that started the local Kubernetes.
     pub checkout: PathBuf,
     /// Number of nodes.
     pub nodes: u8,
-    /// Whether its addresses are of IPv6 alone.
+    /// Whether it has only IPv6 addresses.
     #[serde(default)]
     pub is_ipv6: bool,
     /// Whether everything was started.
@@ -37,7 +37,7 @@ impl State {
         files::replace(&paths.state(), serde_json::to_vec_pretty(self).unwrap_or_default())
     }
 
-    /// Its nodes.
+    /// All nodes.
     pub fn all_nodes(&self) -> Vec<Node> {
         Node::first(self.nodes).collect()
     }
@@ -60,7 +60,7 @@ pub(super) enum Found {
     Up(State),
 }
 
-/// Looks at the record and at the control plane's processes.
+/// Reads the state file and checks that the control plane's daemons run.
 pub(super) fn find(paths: &Paths) -> Found {
     if !paths.run().exists() {
         return Found::Nothing;

@@ -22,16 +22,16 @@ pub struct Status {
 pub struct NodeStatus {
     /// The node.
     pub node: Node,
-    /// Whether its daemons run.
+    /// Whether the node's daemons run.
     pub runs: bool,
-    /// Whether its cable is in.
+    /// Whether the node is connected to the network.
     pub is_connected: bool,
     /// What Kubernetes says: Ready, `NotReady`, or why that is not known.
     pub condition: String,
 }
 
 impl LocalKube {
-    /// Looks at processes, cables and the API server.
+    /// Reads the state of the daemons, of the nodes' network links, and of nodes and pods in the API server.
     pub async fn status(&self) -> Result<Status, Error> {
         let answer = self.kubectl().run(&["get", "nodes,pods", "-A", "-o", "json"]).await;
         let items = answer.ok().and_then(|text| serde_json::from_str::<Value>(&text).ok());

@@ -1,7 +1,7 @@
-//! The end of a local Kubernetes, whole or in remains: no process, mount, namespace, cgroup stays.
+//! Removes a local Kubernetes, or what a killed run left of one. No process, mount, namespace or cgroup stays.
 //!
-//! What belongs to it is found by namespace, control group and folder, not by what a run remembers, so a
-//! run that was killed at any point leaves nothing that this would miss.
+//! The teardown finds these by namespace, control group and folder, and not by the state file. So it also cleans up
+//! after a run that was killed at any point.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(super) async fn remove(paths: &Paths) -> Result<(), Error> {
     nothing_left(processes, &mounts, &places)
 }
 
-/// Fails when something is left, so that every run that ends with `down` shows that nothing is.
+/// Fails if something is left, so that every `down` also tests the teardown.
 fn nothing_left(processes: usize, mounts: &[String], places: &[PathBuf]) -> Result<(), Error> {
     let processes = (processes > 0).then(|| format!("{processes} processes"));
     let mounts = mounts.iter().map(|mount| format!("the mount {mount}"));
@@ -63,7 +63,8 @@ fn mounts_below(dir: &Path, table: &str) -> Vec<String> {
     below
 }
 
-/// containerd's shims listen outside of its folders, at an address that each leaves in a file there.
+/// The sockets of containerd's shims are outside the node's folder. Each shim writes its socket's path into the file
+/// `address` of its task.
 pub(super) fn remove_shim_sockets(paths: &Paths, node: Node) -> Result<(), Error> {
     let tasks = paths.node(node).join("state/io.containerd.runtime.v2.task/k8s.io");
     for task in files::entries(tasks)? {

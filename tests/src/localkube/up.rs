@@ -25,8 +25,8 @@ use crate::progress::{Progress, seconds};
 const LOCK_LIMIT: Duration = Duration::from_mins(2);
 const NODES_LIMIT: Duration = Duration::from_mins(3);
 
-/// Brings the local Kubernetes up with `nodes` nodes; returns at once if it is, after importing images
-/// that changed since. When it returns, all nodes are Ready and have all images.
+/// Brings the local Kubernetes up with `nodes` nodes; if it is up already, only imports the images that have changed.
+/// After a start all nodes are Ready and have all images.
 pub async fn up(nodes: u8, etcd: Etcd, progress: &Progress) -> Result<(), Error> {
     let paths = Paths::machine();
     check_caller()?;
@@ -48,8 +48,8 @@ pub async fn up(nodes: u8, etcd: Etcd, progress: &Progress) -> Result<(), Error>
     Ok(())
 }
 
-/// Takes the local Kubernetes down, whichever checkout started it, and removes the remains of a
-/// killed run. Nothing of it is left when it returns but what is in the user's cache.
+/// Takes the local Kubernetes down, whichever checkout started it, and removes the remains of a killed run. Only the
+/// builds in the user's cache stay.
 pub async fn down(progress: &Progress) -> Result<(), Error> {
     let paths = Paths::machine();
     check_caller()?;
@@ -62,7 +62,7 @@ pub async fn down(progress: &Progress) -> Result<(), Error> {
         }
         Found::Up(_) | Found::Remains => {}
     }
-    // Also where nothing is recorded: namespaces may be left whose record is lost.
+    // The teardown also runs without a state file, because network namespaces may be left after that file is lost.
     let removal = teardown::remove(&paths);
     progress.step("take the local Kubernetes down", Duration::from_secs(3), removal).await
 }
@@ -184,7 +184,8 @@ impl Start<'_> {
         self.progress.step("start containers and import images", Duration::from_secs(12), all).await
     }
 
-    /// The pause image first: with it the node can run pods, and the rest follows while it starts.
+    /// Imports the pause image first, because the node needs it to run pods. The other images are imported while the
+    /// kubelet starts.
     async fn node(&self, node: Node, mut api: watch::Receiver<bool>) -> Result<(), Error> {
         node_config::write(&self.paths, node)?;
         node::start_containerd(&self.paths, node).await?;

@@ -74,7 +74,7 @@ impl BackupStore {
         }
     }
 
-    /// Flips a bit in the middle of each stored backup whose ID is chosen. A second call restores the backups.
+    /// Flips a bit in the middle of each stored backup whose ID is chosen. A second call undoes the damage.
     pub async fn flip_bits(
         &self,
         sandbox: &Sandbox,

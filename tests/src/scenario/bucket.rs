@@ -158,7 +158,7 @@ pub fn policy_at(endpoint: &str, bucket: &str) -> Value {
     }})
 }
 
-/// The value of `credentials` in that Secret.
+/// The value of `credentials` in the Secret [`CREDENTIALS_SECRET`].
 pub fn credentials(secret_key: &str) -> String {
     format!("[default]\naws_access_key_id = {ACCESS_KEY}\naws_secret_access_key = {secret_key}\n")
 }

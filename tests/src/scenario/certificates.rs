@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 
 use super::{MANAGER, Sandbox, request};
 
-/// The keys of a Secret in the first releases of the 2017 operator.
+/// The keys of a peer Secret in the first releases of the 2017 operator.
 pub const PEER: [&str; 3] = ["peer-ca-crt.pem", "peer-crt.pem", "peer-key.pem"];
 
-/// The keys in its last releases.
+/// The keys of a server Secret in the last releases of the 2017 operator.
 pub const SERVER: [&str; 3] = ["server-ca.crt", "server.crt", "server.key"];
 
 /// The keys of a Kubernetes TLS Secret.
@@ -40,8 +40,8 @@ impl Authority {
         Ok(Self { issuer: Issuer::from_ca_cert_pem(&pem, key)?, pem })
     }
 
-    /// A certificate and key for these hosts, valid until 2040 or expired, with the authorities that its owner
-    /// trusts.
+    /// Signs a certificate for these hosts, valid until 2040 or expired. Returns `trusted`, the certificate and its
+    /// key, as [`put`] takes them.
     pub fn sign(
         &self,
         trusted: &str,

@@ -125,8 +125,8 @@ impl TestCluster {
         request(self.api.patch(&self.name, &PatchParams::default(), &patch)).await.map(drop)
     }
 
-    /// Grows to this size and places the new members by `pod`. Members that run keep their pods: the operator
-    /// does not compare a pod without the annotation of its policy.
+    /// Grows to this size, with `pod` as `spec.pod` for the new members. Running members keep their pods: this removes
+    /// their annotation with the pod policy, and the operator does not compare such pods with the spec.
     pub async fn grow_elsewhere(&self, size: usize, pod: Value) -> Result<()> {
         let forget = json!({"metadata": {"annotations": {api::annotations::POLICY: null}}});
         for there in self.pods().await? {
@@ -274,7 +274,8 @@ impl TestCluster {
         Ok(Box::pin(MemberClient::connect_tls(&endpoint, tls, &Timeouts::default())).await?)
     }
 
-    /// The same cluster, called with the operator's certificate, which is etcd's user root.
+    /// The same cluster, with clients that present the operator's certificate. etcd treats these clients as its user
+    /// root.
     #[must_use]
     pub fn as_root(&self) -> Self {
         let client_tls = Some(api::objects::operator_tls(&self.name));
@@ -331,8 +332,8 @@ impl TestCluster {
     }
 }
 
-/// The Secret with a client's certificate: the one that the operator makes, or the user's Secret for the
-/// operator.
+/// The Secret with a client's certificate: the user's `operatorSecret`, or with `TLS.auto` the one that the operator
+/// creates.
 fn client_tls(name: &str, spec: &Value) -> Option<String> {
     let tls = spec.get("TLS")?;
     let own = tls.pointer("/static/operatorSecret").and_then(Value::as_str).map(str::to_owned);

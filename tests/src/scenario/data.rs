@@ -185,8 +185,8 @@ pub async fn kill_all(cluster: &TestCluster, pods: &[Pod]) -> Result<()> {
     Ok(())
 }
 
-/// Kills these members and deletes their pods. The processes are killed first, because a deleted pod runs on
-/// for a moment in which the operator could replace the members one after the other.
+/// Kills these members and deletes their pods. The processes are killed first, because a deleted pod keeps running for
+/// a moment. In that time the operator could replace the members one after the other.
 pub async fn lose(sandbox: &Sandbox, cluster: &TestCluster, pods: &[Pod]) -> Result<()> {
     let ends = pods.iter().map(|pod| cluster.fault(&sandbox.kube, pod, ProcessFault::Kill));
     try_join_all(ends).await?;

@@ -10,8 +10,8 @@
 //! namespaced_operator ── an operator for one sandbox, from any images
 //! ```
 //!
-//! Scenarios do not sleep. [`until`] polls a condition and names what was seen last when time is over.
-//! Every poll and every call has a time limit.
+//! Scenarios do not wait by sleeping. [`until`] polls a condition and names what was seen last when time is over. Every
+//! poll and every call has a time limit.
 
 mod backup_store;
 pub mod bucket;
@@ -57,7 +57,7 @@ pub const MANAGER: &str = "etcd-operator-tests";
 pub const OPERATORS: &str = "app.kubernetes.io/name=etcd-operator";
 /// Selects the pods of backup sidecars.
 pub const SIDECARS: &str = "app=etcd_backup_tool";
-/// Selects the pods of members that Services lead to.
+/// Selects the pods of members.
 pub const MEMBERS: &str = "app=etcd,etcd_node";
 
 /// The variable with the path of the program `cargo xtask`, for scenarios that run it.
@@ -66,8 +66,8 @@ pub const XTASK: &str = "ETCD_OPERATOR_XTASK";
 /// Time limit of one request to Kubernetes.
 const REQUEST: Duration = Duration::from_secs(20);
 
-/// How long a scenario waits for a change of a small cluster on a busy machine with two cores. It is no measure
-/// of speed.
+/// How long a scenario waits for a change of a small cluster on a busy machine with two cores. The limit is generous
+/// and does not test speed.
 pub const TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Runs one request to Kubernetes with a time limit.

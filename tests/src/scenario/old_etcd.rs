@@ -17,7 +17,7 @@ use crate::writer::{Connect, TIMEOUTS};
 
 const MEMBERS: usize = 3;
 
-/// The old etcd. A client of it also finds the members that have joined.
+/// The old etcd. [`OldEtcd::client`] also finds the members that an adoption has added.
 #[derive(Clone)]
 pub struct OldEtcd {
     pods: Api<Pod>,
@@ -30,8 +30,8 @@ impl OldEtcd {
     /// Selects the pods of its members.
     pub const LABELS: &str = "app=old-etcd";
 
-    /// Applies the manifests and waits until all members are ready. `secret` has the members' certificate. With it,
-    /// clients use the one in the Secret `roots`.
+    /// Applies the manifests and waits until all members are ready. `secret` names the Secret with the members'
+    /// certificate. If it is set, clients use the certificate in the Secret `roots`.
     pub async fn start(sandbox: &Sandbox, version: &str, secret: Option<&str>) -> Result<Self> {
         Box::pin(Self::start_in(&sandbox.client, sandbox.namespace(), version, secret)).await
     }
@@ -86,12 +86,12 @@ impl OldEtcd {
         Ok(old)
     }
 
-    /// A policy that names this many of the members.
+    /// A value for `spec.adopt` with the endpoints of `count` members.
     pub fn endpoints(&self, count: usize) -> Value {
         json!({"endpoints": self.urls(count)})
     }
 
-    /// The client URLs of this many members.
+    /// The client URLs of the first `count` members.
     pub fn urls(&self, count: usize) -> Vec<String> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let url = |number| {
@@ -100,7 +100,7 @@ impl OldEtcd {
         (0..count).map(url).collect()
     }
 
-    /// A policy that copies it and freezes it before.
+    /// A value for `spec.adopt` that freezes the old etcd and then copies it.
     pub fn copy(&self) -> Value {
         let endpoints = self.urls(1);
         if self.tls.is_none() {
@@ -117,7 +117,7 @@ impl OldEtcd {
         self.client_within(&Timeouts::default()).await
     }
 
-    /// Connects to an old member. One that is frozen is not Ready, since it has an alarm.
+    /// Connects to an old member. The pod need not be Ready: a frozen member has an alarm and fails its probe.
     pub async fn old_client(&self) -> Result<MemberClient> {
         self.first(&self.members().await?, &Timeouts::default()).await
     }
@@ -257,7 +257,7 @@ fn stateful_set(namespace: &str, version: &str, secret: Option<&str>) -> Value {
                 "metadata": {"labels": {"app": "old-etcd"}},
                 "spec": {
                     "terminationGracePeriodSeconds": 1,
-                    // The node that tests switch off.
+                    // Other scenarios may stop node n3.
                     "affinity": away_from("n3"),
                     "containers": [{
                         "name": "etcd", "image": format!("quay.io/coreos/etcd:v{version}"),
@@ -269,7 +269,7 @@ fn stateful_set(namespace: &str, version: &str, secret: Option<&str>) -> Value {
                         ],
                         "readinessProbe": {"httpGet": {"path": "/health", "port": 2381}, "periodSeconds": 1},
                         "volumeMounts": mounts,
-                        // Without a request it gets no processor time on a busy machine.
+                        // Without a CPU request etcd gets no processor time on a busy machine.
                         "resources": {"requests": {"cpu": "50m"}},
                     }],
                     "volumes": volumes,

@@ -173,8 +173,8 @@ pub async fn fault(kube: &LocalKube, pod: &Pod, fault: ProcessFault) -> Result<(
     Ok(kube.container_process(node_of(pod)?, &uid, NAME, fault).await?)
 }
 
-/// Kills the leader with SIGKILL, and deletes its pod. Releases the Lease for it, so that another replica takes
-/// over at once and not after 15 s; `replicas` tests that. Returns the name of the pod.
+/// Kills the leader with SIGKILL, and deletes its pod. Also releases its Lease, so that another replica takes over at
+/// once and not after 15 s. The scenarios in `replicas` test the takeover after an expiry. Returns the name of the pod.
 pub async fn crash(kube: &LocalKube, client: &Client) -> Result<String> {
     let pod = leader(client).await?;
     let name = pod.name_any();

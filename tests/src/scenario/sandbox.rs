@@ -109,8 +109,8 @@ impl Sandbox {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// Applies a Cluster with this spec. Unless the spec says where its pods run, they and the sidecar keep off
-    /// node n3, on which faults are injected.
+    /// Applies a Cluster with this spec. Unless the spec has the field `pod`, the members and the sidecar keep off node
+    /// n3, on which faults are injected.
     pub async fn cluster(&self, name: &str, spec: Value) -> Result<TestCluster> {
         let mut spec = spec;
         if let Some(fields) = spec.as_object_mut() {

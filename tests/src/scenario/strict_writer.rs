@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use super::{Poll, TIMEOUT, TestCluster, until};
 
 const PREFIX: &str = "strict/";
-/// Time limit of one try, with finding a member that serves.
+/// Time limit of one try, including the search for a member that serves.
 const LIMIT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
 

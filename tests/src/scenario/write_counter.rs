@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 
 use super::{MANAGER, Sandbox, operator, request};
 
-/// Before the API server's own schemas that match, after those that exempt the administrator.
+/// The `FlowSchema` is matched after the built-in ones that exempt the administrator, and before the built-in ones that
+/// match the operator.
 const PRECEDENCE: u8 = 60;
 
 /// Counts the operator's write requests in one namespace.

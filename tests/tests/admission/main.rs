@@ -1,8 +1,8 @@
 //! Checks everything under `deploy/` against a real API server: the definitions with their rules, the messages
 //! of refusals, the examples, the kustomizations.
 //!
-//! Nearly all requests are dry runs. Only the definitions and some paused clusters, in namespaces of their own,
-//! are stored. The tests run inside the local Kubernetes, as `cargo xtask kube exec` does.
+//! Nearly all requests are dry runs. The tests store only the definitions, a `ConfigMap`, and paused clusters and a
+//! `Backup` in namespaces of their own. The tests run inside the local Kubernetes, as `cargo xtask kube exec` does.
 
 #![allow(clippy::indexing_slicing, reason = "a missing field of JSON reads as null")]
 
@@ -238,8 +238,8 @@ async fn columns(client: Client, namespace: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The operator's applies rely on this (`pin` in `operator/src/k8s/owner.rs`): a resource version in an apply
-/// is ignored if the object does not exist, and has to match if it does.
+/// The operator's applies rely on this (`expect_version` in `operator/src/k8s/owner.rs`): a resource version in an
+/// apply is ignored if the object does not exist, and has to match if it does.
 #[tokio::test]
 async fn an_apply_with_a_resource_version_of_no_object_creates_and_never_updates()
 -> anyhow::Result<()> {

@@ -19,7 +19,7 @@ use crate::data::{all_keys, delete_and_wait};
 
 const PREFIX: &str = "fill/";
 
-/// Afterwards it is an ordinary cluster: it heals and can be upgraded.
+/// After the adoption the cluster heals and can be upgraded like any other.
 #[tokio::test]
 async fn a_running_etcd_becomes_a_cluster_while_clients_write() -> Result<()> {
     Sandbox::run("adopt", async |sandbox| {
@@ -86,7 +86,7 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
     .await
 }
 
-/// As charts set it up by default. This version answers most calls without a login.
+/// Charts set up a password without TLS by default. etcd 3.5.17 answers most calls without a login.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn an_etcd_with_a_password_alone_is_copied_and_joined_only_with_that_of_root() -> Result<()> {
@@ -125,7 +125,8 @@ async fn an_etcd_with_a_password_alone_is_copied_and_joined_only_with_that_of_ro
     .await
 }
 
-/// For an etcd that pods cannot join. A Cluster that is deleted before it serves lets clients write there again.
+/// A copy is for an etcd that pods cannot join. If the Cluster is deleted before it serves, the old etcd accepts writes
+/// again.
 #[tokio::test]
 async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
     Sandbox::run("adopt-copy", async |sandbox| {
@@ -142,7 +143,7 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
 
         let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": adopt})).await?;
         cluster.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
-        // It would go on at the members of the new cluster.
+        // The writer stops here, because it would otherwise continue on the members of the new cluster.
         let written = writer.stop().await?;
         let status = cluster.ready(3).await?.status;
 
@@ -163,7 +164,8 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
     .await
 }
 
-/// The new cluster has neither the certificates nor the URLs of the old one. First without a freeze, then with one.
+/// The new cluster has neither the certificates nor the URLs of the old one. The first copy is made without a freeze,
+/// the second with one.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
@@ -186,7 +188,7 @@ async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
         refused(sandbox, "other-password", made, "would lock the operator out").await?;
         Box::pin(copied("trial", 1, false)).await?;
 
-        // It does not trust the new cluster, so all that it writes is in the old etcd.
+        // The writer does not trust the new cluster's certificates, so all its writes go to the old etcd.
         let writer = writer::Writer::start(old.clone());
         writer.wait_for_puts(20, TIMEOUT).await?;
         Box::pin(copied("kv", 3, true)).await
@@ -194,7 +196,8 @@ async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
     .await
 }
 
-/// A quota refuses the restore server. When there is room again, it is too late.
+/// A `ResourceQuota` refuses the restore server until the freeze has timed out. The copy does not continue once the
+/// quota is deleted.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_freeze_ends_by_itself_if_the_copy_does_not_serve_in_time() -> Result<()> {
@@ -247,7 +250,8 @@ async fn a_freeze_ends_with_its_cluster_although_the_secrets_went_first() -> Res
     .await
 }
 
-/// With `removeOldMembers: false` a person looks first, and a deletion leaves the old etcd as it was.
+/// With `removeOldMembers: false` the old members stay until the user has checked the new ones. Deleting the Cluster
+/// leaves the old etcd as it was.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn an_adoption_can_be_looked_at_and_taken_back() -> Result<()> {
@@ -280,7 +284,7 @@ async fn an_adoption_can_be_looked_at_and_taken_back() -> Result<()> {
     .await
 }
 
-/// What does not fit is said in the status, and nothing is changed in the old etcd.
+/// The status says why the adoption is refused, and nothing is changed in the old etcd.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_running_etcd_that_does_not_fit_is_left_alone() -> Result<()> {
@@ -369,7 +373,7 @@ fn is_frozen(status: &ClusterStatus) -> bool {
     status.adoption.as_ref().is_some_and(|adoption| adoption.frozen.is_some())
 }
 
-/// A Cluster that has frozen the old etcd, and whose pods no node takes.
+/// Creates a Cluster that freezes the old etcd and never serves, because its pods cannot be scheduled.
 async fn frozen_for_nothing(
     sandbox: &Sandbox,
     old: &OldEtcd,

@@ -18,7 +18,7 @@ use tests::scenario::{Sandbox, TIMEOUT, TestCluster, holds_for, request};
 use crate::data::{filled, keys, same_keys};
 use crate::idle::{settled, unchanged};
 
-/// Longer than the operator's interval between two reconciles.
+/// Longer than two intervals between reconciles of a cluster that has just failed, which are about 3 seconds.
 const QUIET: Duration = Duration::from_secs(8);
 const ROOT: &str = "--user=root:plum";
 
@@ -27,7 +27,7 @@ const ROOT: &str = "--user=root:plum";
 async fn a_cluster_with_authentication_is_left_alone_until_the_operator_has_access() -> Result<()> {
     Sandbox::run("auth", async |sandbox| {
         let source = filled(sandbox, 3).await?;
-        // The operator would replace a member that does not answer at once.
+        // With this setting the operator would at once replace a member that it counts as failed.
         source.change(json!({"recovery": {"replaceAfter": "1s"}})).await?;
         let ready = source.ready(3).await?;
         let before = keys(&source).await?;

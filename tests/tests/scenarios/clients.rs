@@ -15,7 +15,7 @@ use tests::localkube::ProcessFault;
 use tests::localkube::node::QUIET;
 use tests::scenario::{Poll, Sandbox, TIMEOUT, holds_for, request, until};
 
-/// The kubectl of conda-forge does not start without it.
+/// The dynamic loader. The kubectl of conda-forge does not start without it.
 const LOADER: &str = if cfg!(target_arch = "aarch64") {
     "/lib/ld-linux-aarch64.so.1"
 } else {

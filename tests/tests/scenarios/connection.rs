@@ -140,7 +140,7 @@ async fn client_service(sandbox: &Sandbox) -> Result<Service> {
     request(sandbox.api::<Service>().get(&objects::client_service("kv"))).await
 }
 
-/// Writes a key through the port of a node, where the members answer by the name in the spec.
+/// Writes a key through the Service's node port, and verifies the member's certificate for the name in the spec.
 async fn writes_from_outside(sandbox: &Sandbox, member: &Pod, tls: &Tls) -> Result<()> {
     let service = client_service(sandbox).await?.spec.context("no spec")?;
     let port = service.ports.iter().flatten().find_map(|port| port.node_port);
@@ -158,7 +158,7 @@ async fn writes_from_outside(sandbox: &Sandbox, member: &Pod, tls: &Tls) -> Resu
     .await
 }
 
-/// Runs etcdctl in a pod that has nothing but the Secret, and reads the key that it has written.
+/// Puts a key with etcdctl from a pod that has nothing but the Secret, and waits until the pod has succeeded.
 async fn application(sandbox: &Sandbox, cluster: &TestCluster, name: &str) -> Result<()> {
     let member = cluster.pods().await?.into_iter().next().context("no pod")?;
     let image = member.spec.and_then(|spec| spec.containers.into_iter().next()?.image);

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use tests::command::{command, run};
 use tests::scenario::{Sandbox, XTASK};
 
-/// Less than nextest's limit, so that the error is a message.
+/// Less than nextest's limit, so that a demo that hangs fails with this test's own error.
 const LIMIT: Duration = Duration::from_secs(400);
 
 const STEPS: [&str; 20] = [

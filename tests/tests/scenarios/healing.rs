@@ -92,7 +92,7 @@ async fn a_member_whose_process_dies_goes_on_with_its_data() -> Result<()> {
     .await
 }
 
-/// Reading the state of a hung member takes as long as a call may. If the operator read one cluster after the
+/// Reading the state of a hung member takes the whole time limit of a call. If the operator read one cluster after the
 /// other, each step of a new cluster would wait for all of them.
 #[tokio::test]
 #[ignore = "runs with --all"]
@@ -195,8 +195,8 @@ async fn a_crash_looping_member_is_replaced_after_replace_after_and_not_before()
     .await
 }
 
-/// If the operator read one cluster after the other, each step of another cluster would wait for a quarter of a
-/// minute: an endpoint that does not answer takes two seconds.
+/// The number of clusters that do not answer. If the operator read one cluster after the other, each step of another
+/// cluster would wait for a quarter of a minute: an endpoint that does not answer takes two seconds.
 const HOLES: usize = 8;
 
 #[tokio::test]

@@ -86,7 +86,8 @@ async fn written(sandbox: &Sandbox) -> Result<BTreeMap<String, String>> {
         all.insert(key(cluster), serde_json::to_string(cluster)?);
     }
     all.extend(texts(sandbox, version::<Service>).await?);
-    // The operator's Events are those of the cluster `rest`; the names of others begin with a pod's.
+    // Only Events of a cluster named `rest` are compared. The names of the kubelet's and the scheduler's Events begin
+    // with a pod's name.
     all.extend(
         texts(sandbox, version::<Event>).await?.into_iter().filter(|(n, _)| n.contains("rest.")),
     );

@@ -22,7 +22,7 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, fingerprints, namespaced_operator,
 
 /// Helm's own limit is five minutes.
 const LIMIT: Duration = Duration::from_mins(6);
-/// The commit with the charts of the release before. Its chart `etcd` makes root by a Job.
+/// The commit with the charts of the release before. Its chart `etcd` creates etcd's user root with a Job.
 const RELEASE_BEFORE: &str = "15d7db9";
 
 /// Helm in one namespace.
@@ -79,7 +79,7 @@ fn operator(log_level: &str) -> Value {
     })
 }
 
-/// Runs alone, since the definitions of all scenarios are those of the release before meanwhile.
+/// Runs alone, because it installs the definitions of the release before, and all scenarios share the definitions.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_its_operator()

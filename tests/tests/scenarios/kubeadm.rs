@@ -173,7 +173,8 @@ impl<'a> Member<'a> {
         .await
     }
 
-    /// Runs the command of the manual with this machine's paths. There the name is the host name; here it has to be given.
+    /// Runs the command of the manual with this machine's paths. On a real node the member's name is the host name;
+    /// here `--name` has to set it.
     async fn restore(&self) -> Result<()> {
         let program = images::project_folder().join("files/etcd-restore-init");
         ensure!(program.is_file(), "{} is missing: run `cargo xtask images`", program.display());

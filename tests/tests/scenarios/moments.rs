@@ -1,4 +1,5 @@
-//! With a change log any revision and any second comes back, and hardly anything is lost with all members.
+//! With a change log a cluster can be restored to any revision or second. When all members are lost, only the last
+//! writes are missing.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::recovery::recovered;
 use crate::restore::now;
 use crate::volumes::storage;
 
-/// What may be missing when all members are lost.
+/// The time span of writes that may be missing when all members are lost.
 const MAX_LOSS: Duration = Duration::from_secs(2);
 
 /// A filled cluster whose changes are stored.
@@ -47,7 +48,7 @@ async fn two_seconds_are_missing_at_most_on_a_volume() -> Result<()> {
     on_a_volume("log-lost-pv", all_lost).await
 }
 
-/// A client writes until members and sidecar are killed, at a random moment between two pieces.
+/// A client writes until members and sidecar are killed, at a random moment between two uploads of the change log.
 async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     let cluster = logged(sandbox, 3, store, "2s").await?;
     let mut writer = Writer::start(cluster.clone());
@@ -70,7 +71,7 @@ async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     Ok(())
 }
 
-/// With this pace the sidecar stores nothing by itself during the test.
+/// With a `maxLoss` of five minutes the sidecar stores nothing by itself during the test.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn what_a_running_sidecar_has_received_is_stored_before_a_recovery() -> Result<()> {
@@ -136,14 +137,14 @@ async fn mistake(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     let client = cluster.client().await?;
     client.put(b"shop/plum", b"ripe").await?;
     let (revision, then) = (client.status().await?.revision, all_keys(&cluster).await?);
-    // A time means the last half second before it.
+    // A restore to a time is exact only to half a second, so puts separate that time from the put and the delete.
     writer.wait_for_puts(50, TIMEOUT).await?;
     let time = now();
     writer.wait_for_puts(50, TIMEOUT).await?;
     client.delete(b"shop/plum").await?;
     writer.wait_for_puts(5, TIMEOUT).await?;
     drop(writer);
-    // It takes longer than the change log needs.
+    // The backup takes long enough for the sidecar to store the changes above in the change log.
     backup_now(sandbox, "after").await?;
 
     let restored = async |name: &str, target: serde_json::Value| {

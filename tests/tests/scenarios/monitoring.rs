@@ -17,7 +17,7 @@ use crate::backups::backups;
 
 const DASHBOARD: &str = include_str!("../../../deploy/monitoring/dashboard.json");
 
-/// etcd's own alerts that say more than that a member is down. A pending alert is a series, too.
+/// etcd's own alerts for a lost quorum or leader. A pending alert is a series, too.
 const WITHOUT_QUORUM: &str =
     r#"ALERTS{alertname=~"etcdInsufficientMembers|etcdNoLeader",job=~".*/kv"}"#;
 
@@ -41,7 +41,7 @@ async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_d
         sandbox.cluster("copy", copy).await?.ready(1).await?;
         has_data(&prometheus, sandbox.namespace()).await?;
         each_cluster_is_a_job(&prometheus, sandbox.namespace()).await?;
-        // The alert with a limit that every log is beyond.
+        // With a threshold of zero, the alert's expression has to match every cluster with a change log.
         let behind = prometheus::alert("EtcdChangeLogBehind")?.replace("> 900", ">= 0");
         prometheus
             .gives(&format!(

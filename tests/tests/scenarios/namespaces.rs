@@ -16,8 +16,8 @@ const USER: i64 = 1_000_680_000;
 const LEAST_CPU: &str = "{apiVersion: v1, kind: LimitRange, metadata: {name: least}, \
                          spec: {limits: [{type: Container, min: {cpu: 60m}}]}}";
 
-/// The pods of members, of a restore, of the image pull before an upgrade, of the sidecar and of the restore
-/// reader.
+/// Checks the pods of members, of a restore, of the image pull before an upgrade, of the sidecar and of the restore
+/// server.
 #[tokio::test]
 async fn all_pods_follow_the_rules_of_a_namespace_for_labels_users_and_cpu() -> Result<()> {
     Sandbox::run("demands", async |sandbox| {

@@ -1,5 +1,5 @@
-//! A node is disconnected, reboots, or loses its disk. It is always n3, which the other scenarios avoid. Other
-//! scenarios drain every node, but only of their own clusters' pods.
+//! A node is disconnected, reboots, or loses its disk. The node is always n3, which the other scenarios avoid. `drain`
+//! drains every node, but evicts only the pods of its own clusters.
 
 mod drain;
 mod sidecar;
@@ -153,8 +153,8 @@ async fn members_that_find_their_data_gone_stay_down_and_are_replaced() -> Resul
     .await
 }
 
-/// With `antiAffinity` no node is free for a fourth member; without it, every other node is worse than the one
-/// that a member leaves.
+/// With `antiAffinity` no node is free for a fourth member. Without it the scheduler may put a new member beside any
+/// other, but the members must not end up on fewer nodes than before.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn members_get_new_pods_on_separate_nodes_although_no_node_is_free() -> Result<()> {

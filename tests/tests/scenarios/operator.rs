@@ -100,7 +100,7 @@ async fn killed_at_ten_random_moments_it_always_goes_on() -> Result<()> {
     .await
 }
 
-/// Every other time the cluster is to return before it has ended.
+/// In every second round the test ends the hibernation without waiting for the phase Hibernated.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn killed_while_a_cluster_hibernates_ten_times_no_write_is_lost() -> Result<()> {
@@ -259,7 +259,7 @@ pub async fn start_namespaced(sandbox: &Sandbox, env: &[(&str, &str)]) -> Result
     operator::apply_all(&sandbox.kube, &manifests).await
 }
 
-/// Ends the operator of the namespace before the shared one is scaled up again.
+/// Deletes the operator of the namespace, so that the shared operator can take over.
 pub async fn end_namespaced(sandbox: &Sandbox) -> Result<()> {
     let deleting = ["delete", "deployment", "etcd-operator", "--wait=true"];
     sandbox.kubectl(&deleting, "").await.map(drop)

@@ -15,7 +15,7 @@ use tests::scenario::{
 use crate::data::{backup_now, filled_in, in_a_bucket, keys, kill_all, on_a_volume, same_keys};
 use crate::recovery::recovered;
 
-/// Tests B4 and B5 of the successors of the 2017 operator.
+/// Corresponds to the upgrade tests `TestBackupForOldCluster` and `TestDisasterRecovery` of the 2017 operator.
 #[tokio::test]
 async fn a_newer_operator_replaces_the_sidecar_and_recovers_from_the_volume() -> Result<()> {
     on_a_volume("newer", async |sandbox, store| Box::pin(upgraded(sandbox, store, 3)).await).await

@@ -16,8 +16,8 @@ use tests::scenario::{
 use crate::data;
 use crate::nodes::wait_for_all_nodes;
 
-/// Longer than `replaceAfter`, than the operator's interval between two reconciles, and than Kubernetes leaves
-/// other pods on a node that is not ready (`localkube/control_plane.rs`).
+/// Longer than `replaceAfter`, than the first intervals between reconciles of a cluster without quorum, and than the
+/// default toleration of pods for a node that is not ready (`localkube/control_plane.rs`).
 const HELD: Duration = Duration::from_secs(15);
 
 /// A quorum that cannot be reached is not lost, although `replaceAfter` is short and there is a backup.

@@ -50,13 +50,13 @@ pub async fn recovered(
     Ok(status)
 }
 
-/// Test A9 of the 2017 operator: all members and their data are lost.
+/// All members and their data are lost, as in `TestFailureRecovery` of the 2017 operator.
 #[tokio::test]
 async fn all_members_lost_every_key_of_the_newest_backup_is_back() -> Result<()> {
     on_a_volume("all-lost", all_lost).await
 }
 
-/// Test A11 of the 2017 operator: the same with a bucket.
+/// The same with a bucket, as in `TestS3DisasterRecovery` of the 2017 operator.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn all_members_lost_every_key_is_back_from_the_bucket() -> Result<()> {
@@ -104,15 +104,15 @@ async fn has_all_endpoints(sandbox: &Sandbox, size: usize) -> Result<()> {
     .await
 }
 
-/// Test A8 of the 2017 operator: two of three members are lost while a client writes. All acknowledged keys are
-/// restored.
+/// Two of three members are lost, as in `TestFailureRecovery` of the 2017 operator. A client writes meanwhile. All
+/// acknowledged keys are restored.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_survivor_is_saved_first_and_its_last_write_is_back() -> Result<()> {
     on_a_volume("survivor", survivor).await
 }
 
-/// Test A10 of the 2017 operator: the same with a bucket.
+/// The same with a bucket, as in `TestS3DisasterRecovery` of the 2017 operator.
 #[tokio::test]
 async fn a_survivor_is_saved_into_the_bucket_first_and_its_last_write_is_back() -> Result<()> {
     in_a_bucket("survivor-s3", survivor).await

@@ -99,7 +99,7 @@ async fn shrinking_takes_the_member_that_is_not_healthy() -> Result<()> {
         cluster.change(json!({"size": 2})).await?;
 
         let left = cluster.ready(2).await?.names();
-        // If the other two share a node, a new member replaces one of them.
+        // The other two names are not checked: if those members share a node, a new member replaces one of them.
         ensure!(!left.contains(&hung_name), "{left:?} are left");
         Ok(())
     })

@@ -74,7 +74,8 @@ fn only_protected(before: &BTreeSet<(String, u64)>, after: &BTreeSet<(String, u6
     Ok(())
 }
 
-/// Test A14 of the 2017 operator: under the old name, from the volume that outlived the cluster.
+/// Restores under the old name from the volume that outlived the cluster, as `TestClusterRestore` of the 2017 operator
+/// does.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn under_the_same_name_every_key_is_back_from_the_volume() -> Result<()> {
@@ -105,7 +106,8 @@ async fn under_the_same_name(sandbox: &Sandbox, store: &BackupStore) -> Result<(
     Ok(())
 }
 
-/// Test A15 of the 2017 operator: under another name, while a client writes to the source.
+/// Restores under another name, as `TestClusterRestore` of the 2017 operator does. A client writes to the source
+/// meanwhile.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn under_another_name_while_the_source_runs_its_archive_is_not_touched() -> Result<()> {
@@ -147,8 +149,8 @@ async fn a_backup_on_a_volume_is_restored_into_a_cluster_with_a_bucket() -> Resu
     .await
 }
 
-/// No node fits the first member. Meanwhile the selected backup is protected from being pruned, and the user
-/// selects another one.
+/// The first member's pod cannot be scheduled. Meanwhile the selected backup is protected from being pruned, and the
+/// user selects another one.
 async fn changed_before_it_started(sandbox: &Sandbox, backup: Value) -> Result<TestCluster> {
     let archive = backup_volume(sandbox, "kv").await?.context("no volume")?;
     let with = |cpu: &str, name: &str| json!({"pod": {"resources": {"requests": {"cpu": cpu}}}, "restore": {"backup": name}});
@@ -179,8 +181,8 @@ fn is_protection(name: &str) -> bool {
     name.starts_with(PROTECTION)
 }
 
-/// Test A17 of the 2017 operator: only the bucket is left. The old namespace is deleted, and the new cluster is
-/// in another one.
+/// Extends `TestClusterRestoreS3` of the 2017 operator: only the bucket is left. The old namespace is deleted, and the
+/// new cluster is in another one.
 #[tokio::test]
 async fn a_cluster_is_restored_from_a_bucket_alone_in_another_namespace() -> Result<()> {
     Sandbox::run("restore-here", async |new| {
@@ -293,7 +295,8 @@ async fn without_own_backups(sandbox: &Sandbox, restore: Value) -> Result<TestCl
     Ok(cluster)
 }
 
-/// All members are lost before the cluster has a backup of its own, so the first backup is restored again.
+/// All members are lost before the cluster has a backup of its own, so the backup from which it started is restored
+/// again.
 async fn is_restored_again(
     sandbox: &Sandbox,
     cluster: &TestCluster,

@@ -157,7 +157,7 @@ async fn members_keep_their_pods_when_kubernetes_refuses_the_new_ones() -> Resul
     .await
 }
 
-/// Once with three members, and once with one, without which the cluster does not serve.
+/// Runs with three members, and with a single one, whose cluster does not serve until the rollback.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_member_that_does_not_start_in_its_new_pod_is_rolled_back() -> Result<()> {

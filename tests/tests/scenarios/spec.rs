@@ -18,12 +18,12 @@ const REPORTED: [(&str, &str, &str); 4] = [
         TLS_READY,
         "Secret etcd-peer-tls, which spec.TLS names, is missing",
     ),
-    // The etcd that it names is not there.
+    // The etcd that this example names as its boot member does not exist.
     ("example-self-hosted-etcd-cluster", READY, "is not taken over"),
     ("example-etcd-cluster-with-s3-backup", BACKUP_HEALTHY, "--backup-s3-bucket"),
 ];
 
-/// The examples that would run with less safety than their spec asks for.
+/// The examples that the operator does not start, because it cannot run them as their spec asks.
 const NOT_STARTED: [&str; 3] = [REPORTED[0].0, REPORTED[1].0, REPORTED[2].0];
 
 #[tokio::test]
@@ -131,7 +131,7 @@ async fn a_mistake_that_keeps_the_first_member_from_starting_can_be_corrected() 
     .await
 }
 
-/// A pod that waits to join is not yet a member either, so it can be replaced.
+/// A pod that waits to join is not yet a member, so the operator can replace it.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_placement_that_leaves_no_node_for_a_new_member_can_be_corrected() -> Result<()> {

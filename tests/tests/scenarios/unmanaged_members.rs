@@ -100,8 +100,8 @@ async fn an_unmanaged_member_is_reported_and_left_alone() -> Result<()> {
     .await
 }
 
-/// A learner as an operator leaves it that dies right after `MemberAdd`: the one that it has added, or else one
-/// that is added here for the first waiting pod.
+/// Returns a learner such as an operator leaves if it dies right after `MemberAdd`. If the operator has added none,
+/// this adds one for the first waiting pod.
 async fn learner(cluster: &TestCluster) -> Result<etcd::Member> {
     let members = cluster.members().await?.members;
     if let Some(learner) = members.iter().find(|member| member.is_learner) {

@@ -115,7 +115,7 @@ async fn a_member_that_does_not_start_in_an_upgrade_is_rolled_back_and_the_other
     .await
 }
 
-/// The old version can read what the new one has written until then.
+/// Until all members are upgraded, the old version can read what the new one has written.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn an_upgrade_can_be_reverted_after_its_first_member() -> Result<()> {
@@ -219,7 +219,7 @@ async fn a_version_without_an_image_changes_nothing_and_an_upgrade_waits_for_a_h
     .await
 }
 
-/// Runs one after the other with the scenarios that disturb the operator.
+/// Kills the shared operator, so it is in the test group `disturbing` (`.config/nextest.toml`).
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn killed_at_every_stage_an_upgrade_goes_on() -> Result<()> {
@@ -246,7 +246,7 @@ async fn killed_at_every_stage_an_upgrade_goes_on() -> Result<()> {
     .await
 }
 
-/// Checks that these are the same pods, and that their containers were restarted so often.
+/// Checks that each pod with a name from `before` has the same UID and was restarted `expected` times.
 fn in_place_with(before: &ReadyCluster, pods: &[Pod], expected: i32) -> Result<()> {
     let known: BTreeMap<String, Option<String>> =
         before.pods.iter().map(|pod| (pod.name_any(), pod.uid())).collect();

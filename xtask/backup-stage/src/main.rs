@@ -30,7 +30,7 @@ async fn main() -> Result<()> {
     }
 }
 
-/// Reads a snapshot from etcd and drops it, at most so many MB a second.
+/// Reads a snapshot from etcd and drops it, at most `rate` MB a second.
 async fn stream(url: &str, rate: Option<u64>) -> Result<()> {
     let endpoint = Endpoint { url: url.to_owned(), server_name: None };
     let window = if rate.is_some() { Window::Small } else { Window::Large };

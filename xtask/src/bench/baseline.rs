@@ -134,7 +134,7 @@ fn set(namespace: &str) -> Value {
     })
 }
 
-/// etcd with the probes that the operator's pods have.
+/// etcd with a startup and a readiness probe, as the operator's pods have them.
 fn template(namespace: &str) -> Value {
     let host = |name: &str| format!("{name}.{NAME}.{namespace}.svc");
     let peer = |number: u8| {

@@ -1,5 +1,5 @@
-//! Measures what the operator costs while nothing changes: memory, processor time, requests to the API server.
-//! Also how long ten clusters take that are created at once, since they are needed for it.
+//! Measures what the operator costs while nothing changes: memory, processor time, requests to the API server. The
+//! measurement needs ten clusters, so it also reports how long they take when they are created at once.
 //!
 //! The API server counts the requests: `FlowSchema`s match those of the operator's service account, and the
 //! metrics say how many were dispatched for each schema.
@@ -27,7 +27,7 @@ const SETTLE: Duration = Duration::from_secs(20);
 /// these requests, or all.
 const WINDOW: Duration = Duration::from_mins(5);
 const MANY: u8 = 10;
-/// So many clusters of one member fit on two processors.
+/// The number of clusters of one member that fit on two processors.
 const MOST: u8 = 60;
 
 /// The `FlowSchema`s for the operator's requests.

@@ -18,8 +18,8 @@ pub(super) const CLUSTER: &str = "bench";
 /// The sizes of the measured clusters.
 const SIZES: [i32; 2] = [3, 5];
 pub(super) const LIMIT: Duration = Duration::from_mins(5);
-/// etcd accepts a new member only once its voters have been connected for five seconds. In a cluster in use
-/// they have been.
+/// etcd accepts a new member only once its voters have been connected for five seconds. The benchmark waits for that,
+/// since it holds for any cluster in use.
 pub(super) const SETTLES: Duration = Duration::from_secs(6);
 /// The precision with which the operator's first action is measured.
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -44,8 +44,8 @@ pub(super) struct Healed {
     pub(super) longest_gap: f64,
 }
 
-/// Each measurement has its own namespace. DNS caches the addresses of members, so names that are used again
-/// would be measured with the cache's time.
+/// Each measurement has its own namespace. DNS caches the addresses of members, so a name that is used again would add
+/// the cache's TTL to the measurement.
 fn namespace(size: i32, run: u8) -> String {
     format!("bench-operator-{size}-{run}")
 }

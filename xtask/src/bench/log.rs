@@ -1,5 +1,5 @@
-//! `cargo xtask bench log`: how soon a change is in a bucket, what that costs etcd's writers, and how fast a change log is
-//! restored, beside an etcd that takes the same writes.
+//! `cargo xtask bench log`: measures how soon a change is in a bucket, what that costs etcd's writers, and how fast a
+//! change log is restored, beside an etcd that takes the same writes.
 
 mod follow;
 mod load;

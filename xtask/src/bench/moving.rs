@@ -1,5 +1,5 @@
 //! Measures how soon data that moves serves again: a running etcd with 100 MB is joined or copied, and a cluster
-//! returns from hibernation. At last that cluster is deleted.
+//! returns from hibernation. Finally that cluster is deleted.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ const VERSION: &str = "3.6.16";
 /// 400 values of 256 KiB are 100 MB.
 const VALUES: u32 = 400;
 const VALUE_SIZE: usize = 256 << 10;
-/// DNS has forgotten the addresses of members that have ended after 30 seconds.
+/// The length of the hibernation. DNS caches the addresses of the old pods for 30 seconds.
 const NIGHT: Duration = Duration::from_secs(31);
 
 /// The result of an adoption.

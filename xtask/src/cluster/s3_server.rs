@@ -141,7 +141,7 @@ fn pod(image: &str) -> Value {
     })
 }
 
-/// The server answers before its parts are connected, and only then can it create a bucket.
+/// Retries, because the server is Ready before its components are connected, and cannot create a bucket until they are.
 async fn make_bucket(namespace: &Namespace) -> Result<()> {
     let trying = async {
         loop {

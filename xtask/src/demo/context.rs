@@ -21,7 +21,8 @@ pub(super) struct Images<'a> {
     pub(super) sidecar: Option<&'a str>,
 }
 
-/// Runs the demo. If the operator is installed already, the user needs it, and the demo would kill it.
+/// Runs the demo. Fails if the operator's namespace exists, because the demo would kill an operator that the user
+/// needs.
 pub(super) async fn show(
     context: &str,
     images: &Images<'_>,

@@ -1,4 +1,4 @@
-//! Runs the demo on the local Kubernetes: starts that, runs the steps inside, and takes it down again.
+//! Runs the demo on the local Kubernetes: starts it, runs the steps inside, and takes it down again.
 
 use std::process::{ExitCode, Stdio};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The second part: keys are deleted by mistake while a client writes, and a new cluster has them as they were the second
+//! The second part: keys are deleted by mistake while a client writes. A new cluster has them as they were a second
 //! before.
 
 use std::time::Duration;
@@ -18,7 +18,8 @@ use crate::cluster::{Address, Connect, Forward, Writer, is_cluster_ready, member
 /// The name of the new cluster.
 const COPY: &str = "before";
 const PREFIX: &str = "shop/";
-/// The keys exist for so long: the new cluster goes back a second, to a whole second, and then to a mark.
+/// How long the keys exist before their deletion. The restore's target is a second before the deletion, rounded down to
+/// a whole second, and then to the last time mark in the change log.
 const AGE: Duration = Duration::from_secs(5);
 
 /// What `show --time` prints of one revision.
@@ -56,7 +57,7 @@ pub(super) async fn run(demo: &DemoCluster<'_>, report: &mut Report, written: u3
     Ok(writer.stop().await?.acknowledged)
 }
 
-/// Returns the keys, and when they were missed.
+/// Writes and deletes the keys. Returns them, and the time at which the user notices the mistake.
 async fn delete(demo: &DemoCluster<'_>) -> Result<(String, (Vec<KeyValue>, Timestamp))> {
     let client = demo.address().connect().await.context("connecting to write keys")?;
     keys::fill(&client, PREFIX).await.context("writing keys")?;
@@ -80,7 +81,7 @@ async fn find(
     let show = ["etcd-backup-sidecar", "show", "--cluster", CLUSTER, "--time", &time];
     demo.say(&format!("$ kubectl exec {sidecar} -- {}", show.join(" ")));
     let args = [&["exec", &sidecar, "--"], &show[..], &["--around=1000", "--json"]].concat();
-    // Keys of the prefix were also deleted while it was filled, but not this one after its last change.
+    // `keys::fill` deletes keys too. Only the mistake deletes the first key after its last change.
     let key = before.first().context("the prefix had no keys")?;
     let deletes = |it: &Change| it.change == "deleted" && it.key.as_bytes() == key.key;
     let is_mistake =

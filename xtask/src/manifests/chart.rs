@@ -82,7 +82,7 @@ fn definitions(deploy: &Path) -> Result<String> {
     ))
 }
 
-/// Without the namespace, which Helm creates, and without the quota, which keeps clusters out of it.
+/// Leaves out the namespace, which Helm creates, and the `ResourceQuota`, which keeps clusters out of that namespace.
 fn operator(deploy: &Path) -> Result<String> {
     let release = json!("{{ toJson .Release.Namespace }}");
     let mut all = kustomize::render(&deploy.join("operator"))?;
@@ -165,7 +165,7 @@ fn when(condition: &str, text: &str) -> String {
     format!("{{{{- if {condition} }}}}\n{text}{{{{- end }}}}\n")
 }
 
-/// Prints objects with Helm expressions in them. These print YAML themselves, so they lose their quotes.
+/// Prints objects with Helm expressions in them. The expressions print YAML themselves, so their quotes are removed.
 fn template(objects: &[Value]) -> Result<String> {
     let mut text = String::new();
     for line in print(objects)?.lines() {

@@ -1,5 +1,5 @@
-//! Renders a kustomization as `kubectl kustomize` does, with the fields that `deploy` uses. It is needed before
-//! kubectl is built. Tests on the local Kubernetes compare both.
+//! Renders a kustomization as `kubectl kustomize` does, with the fields that `deploy` uses. `cargo xtask manifests`
+//! runs before kubectl is built. A test on the local Kubernetes compares the result with kubectl's.
 
 use std::path::Path;
 

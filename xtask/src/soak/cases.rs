@@ -233,7 +233,7 @@ const COPY: [&str; 3] = ["freeze-source", "record-restoring", "finish-restore"];
 /// The operator's fault points between its steps, which every case passes.
 const ALWAYS: [&str; 5] =
     ["reserved", "before-admit", "after-admit", "before-report", "after-report"];
-/// The operator's fault points for the reader of a restore.
+/// The operator's fault points for the restore server.
 const READER: [&str; 9] = [
     "before-reader",
     "reader-secrets",

@@ -78,7 +78,7 @@ impl Environment<'_> {
         self.killed.set(()).context("a second kill")
     }
 
-    /// Kills one such member as soon as one runs.
+    /// Kills one member with these labels as soon as one runs.
     async fn kill_member(&self, labels: &str) -> Result<()> {
         until("a member to kill", TIMEOUT, async || {
             let killed = self.sandbox.kill_process(labels).await?;
@@ -128,7 +128,7 @@ impl Environment<'_> {
         self.sandbox.cluster(name, spec).await
     }
 
-    /// Whether the kill is one of the operator.
+    /// Whether the operator dies at the fault point.
     pub(super) fn kills_the_operator(&self) -> bool {
         matches!(
             self.kill,

@@ -20,7 +20,7 @@ const QUESTION: Duration = Duration::from_secs(5);
 pub(super) enum Answer {
     /// `die`: the program ends.
     Die,
-    /// None: the program waits at the point.
+    /// No answer: the program waits at the point.
     Wait,
 }
 
@@ -57,7 +57,7 @@ impl FaultPoints {
         Ok(Self { address, state, hit, task })
     }
 
-    /// The value of the programs' variable.
+    /// The value of [`fault::VARIABLE`] that makes programs ask this server.
     pub(super) fn variable(&self) -> String {
         format!("tcp://{}", self.address)
     }
@@ -72,7 +72,7 @@ impl FaultPoints {
         self.hit.clone().wait_for(Option::is_some).await.ok()?.clone()
     }
 
-    /// Lets the program go on that waits at the armed point.
+    /// Closes the connection of the program that waits at the armed point, so that the program continues.
     pub(super) fn release(&self) {
         lock(&self.state).held = None;
     }

@@ -9,7 +9,8 @@
 //! summary, logs  <──── its verdict ───── every key compared <──────────────────────┘
 //! ```
 //!
-//! Rounds share only the machine, so several run side by side. Each has a time limit, and its name repeats it.
+//! Rounds share only the machine, so several run side by side. Each round has a time limit, and `--only` with its name
+//! runs it again.
 
 mod cases;
 mod environment;

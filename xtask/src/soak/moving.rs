@@ -19,7 +19,7 @@ pub(super) async fn plain(env: &Environment<'_>, policy: fn(&OldEtcd) -> Value) 
     Box::pin(adopted(env, &old, json!({"size": 3, "adopt": policy(&old)}))).await
 }
 
-/// The old etcd has both, and the cluster gets certificates of the same authority.
+/// The old etcd has TLS and passwords, and the cluster gets certificates of the same authority.
 pub(super) async fn secured(
     env: &Environment<'_>,
     policy: fn(&OldEtcd) -> Value,

@@ -73,7 +73,7 @@ pub(super) async fn run(
     Ok(Summary { seconds: began.elapsed().as_secs(), left_out, rounds: played })
 }
 
-/// Starts the Kubernetes, with the current definitions and images with fault points.
+/// Starts the local Kubernetes, with the current definitions and images with fault points.
 pub(super) async fn prepare(
     rounds: &[Round],
     keep_images: bool,
@@ -144,7 +144,7 @@ impl Run<'_> {
         self.progress.say(&format!("        {} rounds to go, about {left}", remaining.0));
     }
 
-    /// Runs this program again in the control namespace for one round. It ends when its input is closed.
+    /// Runs this program again in the control namespace for one round. The inner process ends when its stdin is closed.
     async fn run_round(&self, name: &str, log: &std::path::Path) -> Result<Verdict> {
         let program = std::env::current_exe().context("finding this program")?;
         let args = ["soak", "--inside", &self.prefix, "--only", name];

@@ -32,7 +32,7 @@ pub(super) enum Kill {
     NewMember(String),
     /// The operator of the first release, while a program waits at this fault point. Today's operator replaces it.
     FromFirstRelease(String),
-    /// The same the other way round.
+    /// Today's operator, while a program waits at this fault point. The operator of the first release replaces it.
     ToFirstRelease(String),
 }
 
@@ -110,8 +110,8 @@ mod tests {
         assert_eq!(different.len(), names.len());
     }
 
-    /// Checks that every fault point is in some round. The exceptions are no steps of a recovery or a restore,
-    /// or need a larger backup or another loss.
+    /// Checks that every fault point is in some round. The exceptions are not part of a recovery or a restore, or need
+    /// a larger backup or another loss.
     #[test]
     fn every_fault_point_is_in_some_round() {
         let tried: BTreeSet<String> = all().iter().map(|round| round.kill.to_string()).collect();
@@ -126,7 +126,7 @@ mod tests {
             "after-abort-recovery",
             "after-parts",
         ];
-        // Steps for lost volumes, for full or mostly free databases, and after a change of mind, which no case has.
+        // No case has lost volumes, full or mostly free databases, or a hibernation or a copy that is cancelled.
         let others =
             ["delete-claim", "compact", "defragment", "disarm", "unfreeze", "unfreeze-source"];
         let is_other = |point: &str| {

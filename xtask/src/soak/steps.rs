@@ -20,7 +20,7 @@ use super::round::Kill;
 /// Revisions after a recovery are higher than this.
 const LEAP: i64 = 1_000_000_000;
 
-/// Test A9 of the 2017 operator.
+/// All members are lost, and the newest backup is restored.
 pub(super) async fn all_lost(env: &Environment<'_>) -> Result<Outcome> {
     let cluster = env.filled(3).await?;
     let writer = cluster.writer();
@@ -39,7 +39,7 @@ pub(super) async fn all_lost(env: &Environment<'_>) -> Result<Outcome> {
     Ok((cluster, 3))
 }
 
-/// Test A10 of the 2017 operator: a client writes all the time, and all acknowledged keys are restored.
+/// A majority is lost while a client writes, and all acknowledged keys are restored.
 pub(super) async fn some_left(env: &Environment<'_>, size: usize, left: usize) -> Result<Outcome> {
     let cluster = env.filled(size).await?;
     let before = all_keys(&cluster).await?;
@@ -78,7 +78,7 @@ pub(super) async fn logged(env: &Environment<'_>, left: usize) -> Result<Outcome
     Ok((cluster, 3))
 }
 
-/// Nothing happens but a backup before the kill and one after it. No member may notice.
+/// Nothing happens but a backup before the kill and one after it. No member's pod may change.
 pub(super) async fn at_rest(env: &Environment<'_>) -> Result<Outcome> {
     let cluster = env.filled_with(3, json!({"size": 3, "TLS": {"auto": {}}})).await?;
     let (pods, before) = (cluster.ready_within(3, TIMEOUT).await?.pods, all_keys(&cluster).await?);
@@ -95,7 +95,7 @@ pub(super) async fn at_rest(env: &Environment<'_>) -> Result<Outcome> {
     Ok((cluster, 3))
 }
 
-/// Test A11 of the 2017 operator.
+/// The only member is lost and the newest backup is damaged, so the backup before it is restored.
 pub(super) async fn damaged(env: &Environment<'_>) -> Result<Outcome> {
     let cluster = env.filled(1).await?;
     let good = backup_now(env.sandbox, "good").await?.status.unwrap_or_default();
@@ -115,7 +115,7 @@ pub(super) async fn damaged(env: &Environment<'_>) -> Result<Outcome> {
     Ok((cluster, 1))
 }
 
-/// Test A14 of the 2017 operator.
+/// A deleted cluster is restored from its final backup, under its own name.
 pub(super) async fn by_name(env: &Environment<'_>, kills_in_deletion: bool) -> Result<Outcome> {
     let old = env.filled(3).await?;
     // Afterwards the next backup is the final one.
@@ -139,7 +139,7 @@ pub(super) async fn by_name(env: &Environment<'_>, kills_in_deletion: bool) -> R
     Ok((new, 3))
 }
 
-/// Test A15 of the 2017 operator.
+/// A backup is restored under another name, while its source keeps running.
 pub(super) async fn other_name(env: &Environment<'_>) -> Result<Outcome> {
     let source = env.filled(1).await?;
     let before = all_keys(&source).await?;
@@ -229,7 +229,7 @@ async fn restored(env: &Environment<'_>, cluster: &TestCluster, size: usize) -> 
     let last = status.last_restore.context("the status has no restore")?;
     ensure!(last.cause == RestoreCause::Manual, "{last:?}");
     if matches!(env.kill, Kill::ToFirstRelease(_)) {
-        // As docs/install.md says: that release knows no such Deployment.
+        // As docs/install.md says: the first release does not delete the restore server's Deployment.
         let name = api::objects::restore_reader(&cluster.name);
         env.sandbox.kubectl(&["delete", "deployment", "--ignore-not-found", &name], "").await?;
     }

@@ -11,11 +11,11 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Verdict {
-    /// The kill has happened, and every key is restored.
+    /// The round's kill, if it has one, has happened, and every key is restored.
     Passed,
     /// Every key is restored, but no program reached the point of the kill.
     NotReached,
-    /// The reason.
+    /// The round has failed for this reason.
     Failed(String),
 }
 

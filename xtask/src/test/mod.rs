@@ -25,10 +25,10 @@ use tools::Tools;
 const FAST: &str = "not (kind(test) and package(/^(archive|etcd|etcd-backup-sidecar|etcd-restore-init|snapshot|testbed|tests)$/)) and not test(/_on_real_etcd$/)";
 /// All tests but the scenarios, which need a Kubernetes.
 const WITHOUT_KUBERNETES: &str = "not (package(tests) and kind(test))";
-/// Those that run the programs of the first release.
+/// The tests that run the programs of the first release.
 const WITH_FIRST_RELEASE: &str = "test(/(^|::)released::/)";
 const SCENARIOS: &str = "package(tests) and kind(test)";
-/// Those that also run on a Kubernetes with IPv6 alone: members, services, TLS, backups and restores.
+/// The scenarios that also run on a Kubernetes with IPv6 alone: members, services, TLS, backups and restores.
 const WITH_IPV6: &str =
     "package(tests) and test(/^(lifecycle::a_cluster_of_three_is|tls::with_auto)/)";
 
@@ -215,8 +215,8 @@ async fn start_ipv6(progress: &Progress) -> Result<()> {
     Ok(localkube::up(MOST_NODES, Etcd::All, progress).await?)
 }
 
-/// Starts the local Kubernetes three times: with one node, again after its API server was killed, and once with
-/// nothing to do.
+/// Starts the local Kubernetes, and tests `up` on the way: with one node, with all nodes after the API server was
+/// killed, and once more with nothing to do. If it was up before, it is neither killed nor restarted.
 async fn start(etcd: Etcd, progress: &Progress) -> Result<()> {
     let is_up = LocalKube::attach().is_ok();
     layout::use_ipv6(false);

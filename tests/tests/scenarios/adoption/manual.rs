@@ -57,7 +57,7 @@ async fn three_machines_are_joined() -> Result<()> {
     .await
 }
 
-/// Test A19 of the 2017 operator.
+/// Corresponds to "migrate boot member" in `TestSelfHosted` of the 2017 operator.
 #[tokio::test]
 async fn the_boot_member_of_a_manifest_of_2017_becomes_a_cluster_of_three() -> Result<()> {
     Sandbox::run("boot-member", async |sandbox| {

@@ -1,4 +1,5 @@
-//! What the tests A6, B6 and B14 of the 2017 operator check, on a volume and in a bucket.
+//! Requested and scheduled backups, and a policy that is added and removed, on a volume and in a bucket. The end-to-end
+//! tests of the 2017 operator check the same.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,7 +27,7 @@ async fn a_requested_backup_is_stored_in_the_bucket_and_deleted_with_the_cluster
     in_a_bucket("now-bucket", requested_backup).await
 }
 
-/// Test A6 of the 2017 operator, with its clean-up.
+/// Corresponds to "backup status" in `TestClusterStatus` of the 2017 operator, with its clean-up.
 async fn requested_backup(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     let spec = store.spec(&json!({"cleanupBackupsOnClusterDelete": true}));
     let cluster = sandbox.cluster("kv", spec).await?;
@@ -79,7 +80,8 @@ async fn a_policy_with_a_bucket_is_added_and_removed_while_the_members_run() -> 
     in_a_bucket("policy-bucket", added_and_removed).await
 }
 
-/// Test B6 of the 2017 operator. Unlike there, stored backups stay.
+/// Corresponds to `TestDynamicAddBackupPolicy` and `TestDynamicRemoveBackupPolicy` of the 2017 operator. Unlike there,
+/// stored backups stay.
 async fn added_and_removed(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     let cluster = sandbox.cluster("kv", json!({"size": 1})).await?;
     let before = cluster.ready(1).await?;
@@ -144,7 +146,8 @@ async fn scheduled_backups_are_stored_in_the_bucket_and_the_oldest_are_deleted()
     in_a_bucket("clock-bucket", scheduled_backups).await
 }
 
-/// Test B14 of the 2017 operator. The `Backup` objects are deleted with what is stored.
+/// Corresponds to the periodic backups in `TestBackupAndRestore` of the 2017 operator. Retention deletes the `Backup`
+/// objects with the stored backups.
 async fn scheduled_backups(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     let policy: Value = json!({"backupIntervalInSecond": 5, "maxBackups": 2});
     let cluster = sandbox.cluster("kv", store.spec(&policy)).await?;

@@ -122,8 +122,8 @@ async fn has_reached_the_sidecar(
     .await
 }
 
-/// Whether a container of the sidecar's pod runs. A process that is ended before it handles signals takes the
-/// whole grace period.
+/// Whether a container of the sidecar's pod runs. The next change waits for that: a sidecar that gets SIGTERM before it
+/// handles signals uses its whole grace period.
 async fn runs(sandbox: &Sandbox) -> Result<bool> {
     let pods = request(sandbox.api::<Pod>().list(&ListParams::default())).await?;
     let running = |pod: &Pod| {

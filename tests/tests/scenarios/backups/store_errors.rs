@@ -169,8 +169,8 @@ async fn members_and_sidecar_start_under_a_quota_of_requests_and_limits() -> Res
     .await
 }
 
-/// A clean-up by labels does not find the `PersistentVolumeClaim`; a deletion by name does. Kubernetes keeps a
-/// deleted claim until the sidecar's pod ends.
+/// A clean-up by labels does not find the `PersistentVolumeClaim`; a deletion by name does. Kubernetes keeps a deleted
+/// `PersistentVolumeClaim` until the sidecar's pod ends.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn deleting_the_backup_volume_claim_is_reported_before_and_after_backups_are_lost()

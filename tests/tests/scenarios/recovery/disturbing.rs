@@ -133,7 +133,7 @@ async fn while_cut(sandbox: &Sandbox, cluster: &TestCluster, pods: &[Pod]) -> Re
 /// Creates a cluster with two members on n3 and one on another node.
 async fn two_on_n3(sandbox: &Sandbox) -> Result<TestCluster> {
     let cluster = filled_in(sandbox, "kv", 1, &BackupStore::Volume).await?;
-    // By affinity, which does not apply to the sidecar. The sidecar stays where its volume is.
+    // The node affinity applies to the sidecar too, so the sidecar also moves to n3.
     let affinity = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {
         "nodeSelectorTerms": [{"matchExpressions": [
             {"key": "kubernetes.io/hostname", "operator": "In", "values": ["n3"]}]}]}}});

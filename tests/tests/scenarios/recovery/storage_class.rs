@@ -12,7 +12,7 @@ use tests::scenario::{BackupStore, Sandbox, request};
 use super::majority_lost;
 use crate::data::fill;
 
-/// Test B10 of the successors of the 2017 operator: A8 with another storage class.
+/// Two of three members are lost, as in `TestDisasterRecoveryMajWithCustomStorageClass` of the 2017 operator.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_survivor_is_saved_on_a_volume_of_the_class_that_the_policy_names() -> Result<()> {

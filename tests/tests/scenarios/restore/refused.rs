@@ -103,7 +103,7 @@ async fn refused(sandbox: &Sandbox, cluster: &TestCluster, words: &str) -> Resul
     Ok(())
 }
 
-/// Whether the pod is a ready member, and not the reader.
+/// Whether the pod is a ready member, and not the restore server.
 fn is_member(cluster: &TestCluster, pod: &k8s_openapi::api::core::v1::Pod) -> bool {
     let name = kube::ResourceExt::name_any(pod);
     name.starts_with(&format!("{}-0", cluster.name)) && tests::scenario::is_ready(pod)

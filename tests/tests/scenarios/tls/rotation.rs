@@ -47,7 +47,8 @@ async fn certificates_and_authorities_are_replaced_under_load_before_the_old_one
         };
         ensure!(refused, "a certificate that has ended was accepted");
         writer.wait_for_puts(50).await?;
-        // No member trusts the next authorities since its start, so the operator replaces all members.
+        // The members started before the next authorities existed and do not trust them, so the operator replaces all
+        // members.
         rotated(sandbox, &cluster).await?;
         let after = cluster.ready(3).await?;
         ensure!(ready.names().is_disjoint(&after.names()), "{:?}", after.names());

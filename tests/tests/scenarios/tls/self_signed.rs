@@ -22,7 +22,7 @@ fn members(cluster: &str, sandbox: &Sandbox) -> Vec<String> {
     vec![format!("{all}.cluster.local"), all]
 }
 
-/// Test A20 of the 2017 operator: TLS between members, and plain connections for clients.
+/// TLS between members and plain connections for clients, as in `TestPeerTLS` of the 2017 operator.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn members_encrypt_with_one_self_signed_certificate_and_clients_stay_plain() -> Result<()> {
@@ -44,7 +44,7 @@ async fn members_encrypt_with_one_self_signed_certificate_and_clients_stay_plain
     .await
 }
 
-/// Test B8 of the 2017 operator: TLS for clients too. Each side trusts the other's certificate as an authority.
+/// TLS for clients too, as in `TestTLS` of the 2017 operator. Each side trusts the other's certificate as an authority.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn everything_is_encrypted_with_self_signed_certificates() -> Result<()> {

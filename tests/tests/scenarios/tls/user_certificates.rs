@@ -15,8 +15,8 @@ use tests::scenario::{Sandbox, StrictWriter, TIMEOUT, TestCluster, restarts};
 use super::{COPY, all_present_new_certificates, heals_and_recovers, presented_certificates};
 use crate::data::on_a_volume;
 
-/// The user's certificates for the clusters `kv` and its copy. Members trust both authorities from the start,
-/// as etcd needs it; the operator at first trusts only the first.
+/// The user's certificates for the clusters `kv` and its copy. Members trust both authorities from the start, because
+/// etcd reads its authorities only then. The operator at first trusts only the first.
 struct User {
     first: Authority,
     second: Authority,

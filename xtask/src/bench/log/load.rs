@@ -1,7 +1,7 @@
 //! Puts values of 1 kB at a given rate.
 //!
-//! xtask is not optimised, and its gRPC client would take the processors from etcd long before 5,000 puts a second. So this
-//! writes the two HTTP/2 frames of a put itself (RFC 9113), many on one connection.
+//! xtask is not optimised, and its gRPC client would take the processors from etcd long before 5,000 puts a second. So
+//! this module writes the two HTTP/2 frames of a put itself (RFC 9113), many on one connection.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -160,7 +160,8 @@ impl Load {
     }
 }
 
-/// Behind gRPC's prefix and the header's own, tags and numbers alternate: cluster, member, revision.
+/// Reads the revision from a `PutResponse`. After gRPC's prefix (5 bytes) and the tag and length of the header (2
+/// bytes), tags and varints alternate: cluster ID, member ID, revision.
 fn revision(answer: &[u8]) -> Option<u64> {
     let number = answer.get(7..)?.split_inclusive(|byte| *byte < 0x80).nth(5)?;
     Some(number.iter().rev().fold(0, |sum, byte| sum << 7 | u64::from(byte & 0x7f)))

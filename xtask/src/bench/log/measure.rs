@@ -1,4 +1,5 @@
-//! One run: one member, one bucket and one change log through all loads. The restore at the end shows that it has no gap.
+//! One run: one member, one bucket and one change log through all loads. The restore at the end shows that the change
+//! log has no gap.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -25,11 +26,11 @@ const FAST: u32 = 5000;
 const UNLIMITED: u32 = u32::MAX;
 /// Puts with and without a log take turns, since the machine's speed varies.
 const TURNS: usize = 8;
-/// Puts of a turn. A log goes on without a backup after so few.
+/// Puts of a turn. They are so few that the change log continues without a new backup after a turn without a sidecar.
 const TURN: u32 = 4000;
 /// Puts before a turn that do not count: a sidecar that starts catches up and merges pieces.
 const WARM_UP: u32 = 2000;
-/// Puts while the store is away: twice what may wait in memory.
+/// Puts while the store is away: twice what the sidecar may keep in memory.
 const AWAY: u32 = 125_000;
 const LIMIT: Duration = Duration::from_mins(5);
 
@@ -58,7 +59,7 @@ pub(super) struct Measured {
 pub(super) struct Logged {
     /// The 99th percentile of the seconds from the acknowledgement until the store has the put.
     pub(super) age: f64,
-    /// That of the puts, in milliseconds.
+    /// The 99th percentile of the puts' latency, in milliseconds.
     pub(super) latency: f64,
     /// Puts a second that etcd took.
     pub(super) rate: f64,
@@ -200,7 +201,7 @@ impl<'a> Bench<'a> {
         Ok(logged(&puts, ages(follow, &puts).await?))
     }
 
-    /// Stops the sidecar, and then the store for `many` puts. Returns the last revision, when it is stored.
+    /// Stops the sidecar, and then the store for `many` puts. Waits until the last revision is stored, and returns it.
     async fn with_faults(&mut self, follow: &mut Follow, many: u32) -> Result<u64> {
         run_command(&mut command("sync"), LIMIT).await?;
         follow.signal("STOP");

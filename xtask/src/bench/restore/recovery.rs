@@ -146,7 +146,7 @@ async fn one(
     progress.step(loss.in_words(), Duration::from_secs(20), Box::pin(waiting)).await
 }
 
-/// Creates a cluster with so much data and a backup of it.
+/// Creates a cluster with `megabytes` of data, and a backup of it.
 async fn prepare(namespace: &Namespace, store: &S3Server, megabytes: u64) -> Result<Cluster> {
     let mut policy = store.policy();
     if let Some(policy) = policy.as_object_mut() {

@@ -14,13 +14,13 @@ use super::Bench;
 
 /// How long puts are measured for a 99th percentile.
 const WRITING: Duration = Duration::from_secs(8);
-/// Each case is measured so often, in turns, since the speed of the disk changes by the minute.
+/// How often each case is measured. The cases take turns, since the speed of the disk changes by the minute.
 const ROUNDS: usize = 3;
 /// The CPU request and limit of the sidecar's Deployment, in thousandths.
 const SIDECAR: (u64, u64) = (10, 1000);
 /// The CPU request of a member in deploy/examples/placement.yaml, in thousandths.
 const MEMBER: u64 = 500;
-/// The S3 server gets what is left, since it usually runs on another machine.
+/// The S3 server gets the lowest CPU request, since it usually runs on another machine.
 const STORE: u64 = 2;
 /// The rate at which `serve` reads the database, in MB/s.
 const RATE: u32 = 100;
@@ -119,7 +119,7 @@ fn folder() -> String {
     format!("busy-{:08x}", fastrand::u32(..))
 }
 
-/// Runs the command repeatedly while puts are measured, at least once. Returns the seconds that each run took.
+/// Runs the command repeatedly while puts are measured, at least once. Returns the mean seconds of a run.
 async fn again(what: &dyn Fn() -> Command) -> Result<f64> {
     let start = Instant::now();
     for number in 1_u32.. {
