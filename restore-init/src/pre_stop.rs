@@ -72,6 +72,14 @@ struct OperatorSignals {
     end: u32,
 }
 
+/// Why the metrics were not read.
+enum NoMetrics {
+    /// etcd has ended.
+    NotListening,
+    /// etcd may still run and hold the only copy of its data, so the hook asks again.
+    RequestFailed,
+}
+
 /// Returns when etcd may end, with the reason.
 pub(crate) async fn run(args: &PreStopArgs) -> &'static str {
     let limit = Duration::from_secs(args.limit.into());
@@ -82,25 +90,25 @@ async fn wait(args: &PreStopArgs) -> &'static str {
     let metrics = &args.metrics;
     let (mut known, mut until) = (None, Instant::now() + FIRST_SIGNAL);
     loop {
-        match timeout(TIMEOUT, read_signals(metrics)).await {
-            Ok(Some(OperatorSignals { end: 1.., .. })) => {
+        match read_signals(metrics).await {
+            Ok(OperatorSignals { end: 1.., .. }) => {
                 sleep(ONE_MOMENT).await;
-                let signals = timeout(TIMEOUT, read_signals(metrics)).await;
+                let signals = read_signals(metrics).await;
                 let is_deleted =
-                    matches!(signals, Ok(Some(OperatorSignals { end: leaving::AT_ONCE.., .. })));
+                    matches!(signals, Ok(OperatorSignals { end: leaving::AT_ONCE.., .. }));
                 return match args.etcd_process.filter(|_| is_deleted) {
                     Some(process) if end_soon(process).is_ok() => "its cluster is deleted",
                     _ => "the operator says that it may",
                 };
             }
-            Ok(Some(OperatorSignals { stay, .. })) => {
+            Ok(OperatorSignals { stay, .. }) => {
                 if known.as_ref().is_some_and(|known| *known != stay) {
                     until = Instant::now() + NEXT_SIGNAL;
                 }
                 known = Some(stay);
             }
-            Ok(None) => return "it does not answer any more",
-            Err(_) => {}
+            Err(NoMetrics::NotListening) => return "it does not answer any more",
+            Err(NoMetrics::RequestFailed) => {}
         }
         if Instant::now() >= until {
             return "no operator asks it to stay";
@@ -127,11 +135,13 @@ pub(crate) async fn end_etcd(args: &EndEtcdArgs) -> anyhow::Result<()> {
     Ok(kill_process(process, Signal::HUP)?)
 }
 
-/// `None` if the request fails, which is taken to mean that etcd has ended.
-async fn read_signals(metrics: &str) -> Option<OperatorSignals> {
-    let stream = TcpStream::connect(metrics).await.ok()?;
-    let text = http::get(stream, metrics, "/metrics", MAX_METRICS_SIZE).await.ok()?;
-    Some(parse(&String::from_utf8_lossy(&text)))
+async fn read_signals(metrics: &str) -> Result<OperatorSignals, NoMetrics> {
+    let reading = async {
+        let stream = TcpStream::connect(metrics).await.map_err(|_| NoMetrics::NotListening)?;
+        let text = http::get(stream, metrics, "/metrics", MAX_METRICS_SIZE).await;
+        Ok(parse(&String::from_utf8_lossy(&text.map_err(|_| NoMetrics::RequestFailed)?)))
+    };
+    timeout(TIMEOUT, reading).await.unwrap_or(Err(NoMetrics::RequestFailed))
 }
 
 /// Reads the counters of health checks from lines such as

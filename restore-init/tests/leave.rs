@@ -12,7 +12,7 @@
 use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 
-use api::leaving::{AT_ONCE, END, STAY};
+use api::leaving::{AT_ONCE, END, END_CODE, STAY};
 use testbed::{
     TIMEOUT,
     cluster::Cluster,
@@ -20,6 +20,8 @@ use testbed::{
     programs::Version,
     until,
 };
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
@@ -31,8 +33,8 @@ testbed::on_each_version!(
     a_learner_has_no_vote,
 );
 
-/// How long the test sends signals to stay.
-const LONG: Duration = Duration::from_secs(7);
+/// Longer than the hook waits for the operator's first signal.
+const LONG: Duration = Duration::from_secs(12);
 
 fn program(words: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_etcd-restore-init"));
@@ -88,6 +90,35 @@ async fn it_ends_with_etcd_and_when_its_time_is_over(version: Version) {
     cluster.members[0].kill();
     let said = end(hook).await;
     assert!(said.contains("it does not answer any more"), "{said}");
+}
+
+#[tokio::test]
+async fn a_failed_request_for_metrics_does_not_end_the_hook() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let may_end = format!(
+        "HTTP/1.1 200 OK\r\n\r\ngrpc_server_handled_total{{grpc_code=\"{END_CODE}\",\
+         grpc_method=\"Check\",grpc_service=\"grpc.health.v1.Health\"}} 1\n"
+    );
+    let failures = [
+        "",
+        "HTTP/1.1 500 Internal Server Error\r\n\r\n",
+        "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\ncut off",
+    ];
+    let serving = async {
+        for answer in failures.into_iter().chain(std::iter::repeat(may_end.as_str())) {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = BufReader::new(&mut stream).lines();
+            while request.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        }
+    };
+    let hook = program(&["leave", "--metrics", &address]).spawn().unwrap();
+    let said = tokio::select! {
+        said = end(hook) => said,
+        () = serving => panic!("the server has ended"),
+    };
+    assert!(said.contains("the operator says that it may"), "{said}");
 }
 
 /// The test sends no SIGTERM. After SIGTERM etcd would keep running for seconds while a client watches.
