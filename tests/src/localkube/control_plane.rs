@@ -26,8 +26,7 @@ pub(super) const DAEMONS: [&str; 6] =
 /// A slow machine may be busy with builds of its own.
 const READY_LIMIT: Duration = Duration::from_mins(2);
 
-/// Starts etcd and the API server, and waits until the API server is ready. A timeout is an error only if the API
-/// server has exited.
+/// Starts etcd and the API server, and waits until the API server is ready.
 pub(super) async fn start_api(
     paths: &Paths,
     programs: &Programs,
@@ -42,11 +41,11 @@ pub(super) async fn start_api(
         limit: READY_LIMIT,
         see: paths.log(API_SERVER),
     };
-    let ready = kubectl.until(&["get", "--raw=/readyz"], |_| true, late);
-    if ready.await.is_err() && !api_server.is_alive() {
+    let ready = kubectl.until(&["get", "--raw=/readyz"], |_| true, late).await;
+    if ready.is_err() && !api_server.is_alive() {
         return Err(process::ended(paths, API_SERVER));
     }
-    Ok(())
+    ready
 }
 
 /// Starts the daemons that are clients of the API server. DNS answers once it has listed the services.

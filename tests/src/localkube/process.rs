@@ -242,10 +242,9 @@ mod tests {
         let earlier = Process { started: process.started - 1, ..process };
         assert!(!earlier.is_alive());
         earlier.signal(Signal::KILL);
-        assert!(process.is_alive(), "the process that has the id now was hit");
-        process.signal(Signal::KILL);
-        let status = child.wait().await.unwrap();
-        assert_eq!(status.code(), None);
+        process.signal(Signal::TERM);
+        let signal = std::os::unix::process::ExitStatusExt::signal(&child.wait().await.unwrap());
+        assert_eq!(signal, Some(Signal::TERM.as_raw()), "the process that has the id now was hit");
         assert!(!process.is_alive());
     }
 

@@ -65,7 +65,9 @@ pub async fn backup_of(
     request(api.create(&PostParams::default(), &serde_json::from_value(object)?)).await?;
     until(&format!("backup {name}"), TIMEOUT, async || {
         let status = request(api.get(name)).await?.status.unwrap_or_default();
-        ensure!(status.phase != Some(BackupPhase::Failed), "{:?}", status.message);
+        if status.phase == Some(BackupPhase::Failed) {
+            return Ok(Poll::Failed(status.message.unwrap_or_default()));
+        }
         Ok(Poll::ready_if(status.phase == Some(BackupPhase::Stored), || format!("{status:?}")))
     })
     .await?;

@@ -48,10 +48,9 @@ impl StrictWriter {
         let enough = *self.keys.borrow() + count;
         until("puts", TIMEOUT, async || {
             let keys = *self.keys.borrow();
-            ensure!(
-                keys >= enough || !self.task.is_finished(),
-                "the writer ended after {keys} keys"
-            );
+            if keys < enough && self.task.is_finished() {
+                return Ok(Poll::Failed(format!("the writer ended after {keys} keys")));
+            }
             Ok(Poll::ready_if(keys >= enough, || format!("{keys} of {enough}")))
         })
         .await

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 
 /// Pause between the first two polls. Later pauses are a tenth of the time that has passed, at most
 /// [`LONGEST_PAUSE`]: scenarios that wait side by side share two cores.
@@ -18,6 +18,8 @@ pub enum Poll<T> {
     Ready(T),
     /// The condition does not hold yet. The text says what was seen, for the error of [`until`].
     Pending(String),
+    /// The scenario has failed, so [`until`] fails at once. The text says why.
+    Failed(String),
 }
 
 impl Poll<()> {
@@ -27,7 +29,7 @@ impl Poll<()> {
     }
 }
 
-/// Polls until the condition `what` holds. A poll that fails counts as pending: calls fail while faults are
+/// Polls until the condition `what` holds. A poll with an error counts as pending: calls fail while faults are
 /// injected. After `limit` the error says what was seen last.
 pub async fn until<T>(
     what: &str,
@@ -39,6 +41,7 @@ pub async fn until<T>(
         let seen = match Box::pin(tokio::time::timeout(POLL_LIMIT, poll())).await {
             Ok(Ok(Poll::Ready(found))) => return Ok(found),
             Ok(Ok(Poll::Pending(seen))) => seen,
+            Ok(Ok(Poll::Failed(why))) => bail!("{what}: {why}"),
             Ok(Err(error)) => format!("{error:#}"),
             Err(_) => format!("a check that took longer than {POLL_LIMIT:?}"),
         };
@@ -74,7 +77,18 @@ mod tests {
             Ok(Poll::<()>::Pending(format!("moon {polls}")))
         });
         let error = waiting.await.unwrap_err().to_string();
-        assert_eq!(error, "a blue moon: not within 1ms; last seen: moon 2");
+        assert_eq!(error, format!("a blue moon: not within 1ms; last seen: moon {polls}"));
+    }
+
+    #[tokio::test]
+    async fn an_error_is_polled_again_and_a_failure_is_not() {
+        let mut polls = 0;
+        let waiting = until("the harvest", Duration::from_mins(1), async || {
+            polls += 1;
+            ensure!(polls != 1, "rain");
+            Ok(if polls == 2 { Poll::Failed("hail".into()) } else { Poll::Ready(()) })
+        });
+        assert_eq!(waiting.await.unwrap_err().to_string(), "the harvest: hail");
     }
 
     #[tokio::test]

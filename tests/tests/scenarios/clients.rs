@@ -120,7 +120,9 @@ async fn a_pod_creates_reads_grows_and_deletes_a_cluster() -> Result<()> {
         until("the pod has succeeded", Duration::from_mins(5), async || {
             let pod = request(sandbox.api::<Pod>().get("user")).await?;
             let phase = pod.status.and_then(|status| status.phase).unwrap_or_default();
-            ensure!(phase != "Failed", "the pod failed");
+            if phase == "Failed" {
+                return Ok(Poll::Failed("the pod failed".into()));
+            }
             Ok(Poll::ready_if(phase == "Succeeded", || phase.clone()))
         })
         .await?;

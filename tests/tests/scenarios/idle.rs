@@ -86,11 +86,11 @@ async fn written(sandbox: &Sandbox) -> Result<BTreeMap<String, String>> {
         all.insert(key(cluster), serde_json::to_string(cluster)?);
     }
     all.extend(texts(sandbox, version::<Service>).await?);
-    // Only Events of a cluster named `rest` are compared. The names of the kubelet's and the scheduler's Events begin
-    // with a pod's name.
-    all.extend(
-        texts(sandbox, version::<Event>).await?.into_iter().filter(|(n, _)| n.contains("rest.")),
-    );
+    for event in request(sandbox.api::<Event>().list(&ListParams::default())).await? {
+        if event.reporting_controller.as_deref() == Some(operator::NAME) {
+            all.insert(key(&event), version(&event)?);
+        }
+    }
     all.extend(texts(sandbox, operators_fields::<PodDisruptionBudget>).await?);
     all.extend(texts(sandbox, operators_fields::<Pod>).await?);
     all.extend(texts(sandbox, operators_fields::<Deployment>).await?);

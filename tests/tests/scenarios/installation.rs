@@ -147,7 +147,8 @@ async fn cluster_by_helm(
     ensure!(status.phase == Some(Phase::Running), "Helm did not wait: {status:?}");
     ensure!(notes.contains(&format!("http://{name}-client.")), "{notes}");
     let refused = etcdctl(sandbox, &name, &["put", "hello", "world"]).await;
-    ensure!(refused.is_err(), "a client without a user may write");
+    let refusal = refused.err().context("a client without a user may write")?;
+    ensure!(format!("{refusal:#}").contains("user name is empty"), "{refusal:#}");
     etcdctl(sandbox, &name, &["--user=root:plum", "put", "hello", "world"]).await?;
     Ok(name)
 }

@@ -134,8 +134,9 @@ async fn create_policies(sandbox: &Sandbox) -> Result<()> {
     };
     until("the policies hold", TIMEOUT, async || {
         let tried = ["create", "--dry-run=server", "-f", "-"];
-        let refused = sandbox.kubectl(&tried, &pod(65532).to_string()).await.is_err();
-        Ok(Poll::ready_if(refused, || "any pod is admitted".into()))
+        let answer = sandbox.kubectl(&tried, &pod(65532).to_string()).await;
+        let answer = answer.unwrap_or_else(|error| format!("{error:#}"));
+        Ok(Poll::ready_if(answer.contains("the user is not of the range"), || answer.clone()))
     })
     .await
 }

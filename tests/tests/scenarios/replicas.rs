@@ -23,12 +23,9 @@ async fn when_the_replica_that_works_hangs_the_other_takes_over() -> Result<()> 
         sandbox.say("the leader hangs");
         let taken = takes_over(sandbox, &cluster, &ready.pods[2], &leader).await;
         // The liveness probe may have restarted the container, and then there is no process to continue.
-        let continued = operator::fault(&sandbox.kube, &leader, ProcessFault::Continue).await;
+        drop(operator::fault(&sandbox.kube, &leader, ProcessFault::Continue).await);
         taken?;
-        if continued.is_ok() {
-            sandbox.say("the old leader runs again");
-            steps_down(sandbox, &leader).await?;
-        }
+        steps_down(sandbox, &leader).await?;
         cluster.ready(3).await.map(drop)
     })
     .await

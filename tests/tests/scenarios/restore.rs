@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use api::v1beta1::{ClusterStatus, Phase, RestoreCause};
 use etcd::KeyValue;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
@@ -187,7 +187,7 @@ fn is_protection(name: &str) -> bool {
 async fn a_cluster_is_restored_from_a_bucket_alone_in_another_namespace() -> Result<()> {
     Sandbox::run("restore-here", async |new| {
         let store = BackupStore::bucket(new).await?;
-        let BackupStore::Bucket(bucket) = &store else { return Ok(()) };
+        let BackupStore::Bucket(bucket) = &store else { bail!("no bucket") };
         let mut left = None;
         Sandbox::run("restore-bucket", async |old| {
             bucket.write_credentials(&old.api(), testbed::s3::SECRET_KEY).await?;

@@ -172,7 +172,7 @@ async fn another_repository_of_the_same_version_costs_no_write() -> Result<()> {
         cluster.wait_for_version(MIDDLE, TIMEOUT).await?;
         let after = cluster.ready(3).await?;
         before.ensure_same_pods(&after)?;
-        in_place_with(&before, &after.pods, 1)?;
+        ensure_restarts(&before, &after.pods, 1)?;
         let written = writer.finish().await?;
         ensure!(written.longest_gap < Duration::from_secs(5), "{written:?}");
         Ok(())
@@ -194,7 +194,7 @@ async fn a_version_without_an_image_changes_nothing_and_an_upgrade_waits_for_a_h
         let message = status.message.unwrap_or_default();
         ensure!(message.contains("v3.6.99 does not run on the node"), "{message}");
         holds_for("no member is touched", Duration::from_secs(3), async || {
-            in_place_with(&before, &cluster.pods().await?, 0)
+            ensure_restarts(&before, &cluster.pods().await?, 0)
         })
         .await?;
         sandbox.say("another version, but a member hangs");
@@ -246,14 +246,11 @@ async fn killed_at_every_stage_an_upgrade_goes_on() -> Result<()> {
     .await
 }
 
-/// Checks that each pod with a name from `before` has the same UID and was restarted `expected` times.
-fn in_place_with(before: &ReadyCluster, pods: &[Pod], expected: i32) -> Result<()> {
-    let known: BTreeMap<String, Option<String>> =
-        before.pods.iter().map(|pod| (pod.name_any(), pod.uid())).collect();
-    for pod in pods.iter().filter(|pod| known.contains_key(&pod.name_any())) {
-        let count = restarts(pod);
-        let is_same = known.get(&pod.name_any()) == Some(&pod.uid());
-        ensure!(is_same && count == expected, "{}: {count} restarts", pod.name_any());
+/// Checks that each pod of `before` is still there and was restarted `expected` times.
+fn ensure_restarts(before: &ReadyCluster, pods: &[Pod], expected: i32) -> Result<()> {
+    for known in &before.pods {
+        let count = pods.iter().find(|pod| pod.uid() == known.uid()).map(restarts);
+        ensure!(count == Some(expected), "{}: {count:?} restarts", known.name_any());
     }
     Ok(())
 }

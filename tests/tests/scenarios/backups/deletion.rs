@@ -125,8 +125,9 @@ async fn only_the_first_is_left(
     until("the second's archive and its records to be gone", TIMEOUT, async || {
         let archive = store.archive(sandbox, second).await?;
         let records = request(sandbox.api::<Backup>().list(&ListParams::default())).await?.items;
-        let owned = records.iter().find(|one| !one.owner_references().is_empty());
-        ensure!(owned.is_none(), "a Backup would be deleted with its owner: {owned:?}");
+        if let Some(owned) = records.iter().find(|one| !one.owner_references().is_empty()) {
+            return Ok(Poll::Failed(format!("a Backup would go with its owner: {owned:?}")));
+        }
         let of = |uid: &str| {
             let label = |backup: &&Backup| {
                 backup.labels().get(api::labels::CLUSTER_UID).map(String::as_str) == Some(uid)

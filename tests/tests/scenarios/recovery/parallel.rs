@@ -1,6 +1,6 @@
 //! Several recoveries at once do not wait for each other.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use api::v1beta1::{ClusterStatus, Phase};
 use etcd::KeyValue;
 use serde_json::json;
@@ -22,7 +22,7 @@ async fn while_one_store_does_not_answer_the_others_that_lost_everything_are_bac
             Box::pin(stored(sandbox, "hanging", &dead)),
         )?;
         manual.0.change(json!({"recovery": {"quorumLoss": "Manual"}})).await?;
-        let BackupStore::Bucket(bucket) = &mut dead else { return Ok(()) };
+        let BackupStore::Bucket(bucket) = &mut dead else { bail!("no bucket") };
         bucket.server().signal("STOP");
         sandbox.say("one store hangs, and all three lose everything");
         for (cluster, _) in [&plain, &manual, &hanging] {

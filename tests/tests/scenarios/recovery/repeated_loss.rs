@@ -46,7 +46,9 @@ async fn again(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     let pods = until("others join", TIMEOUT, async || {
         let pods = cluster.pods().await?;
         let names: Vec<String> = pods.iter().map(ResourceExt::name_any).collect();
-        ensure!(!names.contains(&first.name_any()), "the killed member is back: {names:?}");
+        if names.contains(&first.name_any()) {
+            return Ok(Poll::Failed(format!("the killed member is back: {names:?}")));
+        }
         Ok(if pods.len() > 1 { Poll::Ready(pods) } else { Poll::Pending(format!("{names:?}")) })
     })
     .await?;

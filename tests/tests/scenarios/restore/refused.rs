@@ -1,11 +1,10 @@
 //! Restores that are refused. The status says why, no member starts, and the store is not changed.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use api::v1beta1::{ClusterStatus, Phase};
 use serde_json::{Value, json};
 use tests::scenario::{BackupStore, Sandbox, TIMEOUT, TestCluster};
 
-use super::says;
 use crate::data::{backup_now, filled_in};
 
 /// An empty bucket, wrong credentials, a missing bucket, an etcd older than the data, a truncated backup, and
@@ -15,7 +14,7 @@ use crate::data::{backup_now, filled_in};
 async fn what_cannot_be_restored_is_refused_with_a_sentence_and_nothing_is_changed() -> Result<()> {
     Sandbox::run("restore-refused", async |sandbox| {
         let store = BackupStore::bucket(sandbox).await?;
-        let BackupStore::Bucket(bucket) = &store else { return Ok(()) };
+        let BackupStore::Bucket(bucket) = &store else { bail!("no bucket") };
         bucket.create("hollow").await;
         bucket.write_credentials_to(&sandbox.api(), "wrong-keys", "wrong").await?;
         let source = filled_in(sandbox, "kv", 1, &store).await?;
@@ -96,7 +95,6 @@ async fn refused(sandbox: &Sandbox, cluster: &TestCluster, words: &str) -> Resul
     };
     let status = cluster.until(words, TIMEOUT, is_said).await?;
     sandbox.say(&format!("{}: {}", cluster.name, status.message.as_deref().unwrap_or_default()));
-    says(status.message.as_deref(), words)?;
     ensure!(!status.served && status.last_restore.is_none(), "the cluster serves: {status:?}");
     let pods = cluster.pods().await?;
     ensure!(!pods.iter().any(|pod| is_member(cluster, pod)), "a member is ready");
