@@ -85,11 +85,11 @@ impl Progress {
 
 /// `3.1 s` below a minute, `2 min 5 s` above.
 pub fn seconds(time: Duration) -> String {
-    let ready = time.as_secs();
-    if ready < 60 {
+    let whole = time.as_secs();
+    if whole < 60 {
         format!("{:.1} s", time.as_secs_f64())
     } else {
-        format!("{} min {} s", ready / 60, ready % 60)
+        format!("{} min {} s", whole / 60, whole % 60)
     }
 }
 

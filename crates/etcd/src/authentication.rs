@@ -4,7 +4,7 @@
 
 use etcd_client::Permission;
 
-use crate::error::unsure;
+use crate::error::note_unknown_outcome;
 use crate::user::NOT_ENABLED;
 use crate::{Error, MemberClient, User};
 
@@ -28,7 +28,7 @@ pub enum Login {
 impl MemberClient {
     /// Whether etcd accepts this user with this password. The call does not change the user of the connection.
     pub async fn try_login(&self, user: &User) -> Result<Login, Error> {
-        let mut client = self.led.auth_client();
+        let mut client = self.with_leader.auth_client();
         let asking = client.authenticate(user.name.clone(), user.password.clone());
         match self.call("authenticate", self.timeouts.change, asking).await {
             Ok(_) => Ok(Login::Accepted),
@@ -41,56 +41,72 @@ impl MemberClient {
     /// Adds a user with this password. A user that exists gets the password, and keeps its roles.
     pub async fn set_user(&self, user: &User) -> Result<(), Error> {
         let User { name, password } = user;
-        let mut client = self.led.auth_client();
+        let mut client = self.with_leader.auth_client();
         let adding = client.user_add(name.clone(), password.clone(), None);
         match self.call("user add", self.timeouts.change, adding).await {
             Err(error) if is(&error, "user name already exists") => {}
-            added => return added.map(drop).map_err(unsure),
+            added => return added.map(drop).map_err(note_unknown_outcome),
         }
         let changing = client.user_change_password(name.clone(), password.clone());
-        self.call("user passwd", self.timeouts.change, changing).await.map(drop).map_err(unsure)
+        self.call("user passwd", self.timeouts.change, changing)
+            .await
+            .map(drop)
+            .map_err(note_unknown_outcome)
     }
 
     /// Gives a role to a user.
     pub async fn grant_role(&self, user: &str, role: &str) -> Result<(), Error> {
-        let mut client = self.led.auth_client();
+        let mut client = self.with_leader.auth_client();
         let granting = client.user_grant_role(user, role);
-        self.call("user grant-role", self.timeouts.change, granting).await.map(drop).map_err(unsure)
+        self.call("user grant-role", self.timeouts.change, granting)
+            .await
+            .map(drop)
+            .map_err(note_unknown_outcome)
     }
 
     /// Lets a user without a role read and write all keys, through a role with the user's name. A user that already has
     /// a role is not changed. If the role with the user's name already has permissions, the role keeps exactly those.
     pub async fn grant_keys(&self, user: &str) -> Result<(), Error> {
-        let mut client = self.led.auth_client();
+        let mut client = self.with_leader.auth_client();
         let limit = self.timeouts.change;
         let found = self.call("user get", limit, client.user_get(user)).await?;
         if !found.roles().is_empty() {
             return Ok(());
         }
         match self.call("role add", limit, client.role_add(user)).await {
-            Err(error) if !is(&error, "role name already exists") => return Err(unsure(error)),
+            Err(error) if !is(&error, "role name already exists") => {
+                return Err(note_unknown_outcome(error));
+            }
             _ => {}
         }
         if self.call("role get", limit, client.role_get(user)).await?.permissions().is_empty() {
             let all = Permission::read_write("").with_all_keys();
             let granting = client.role_grant_permission(user, all);
-            self.call("role grant-permission", limit, granting).await.map_err(unsure)?;
+            self.call("role grant-permission", limit, granting)
+                .await
+                .map_err(note_unknown_outcome)?;
         }
         self.grant_role(user, user).await
     }
 
     /// Switches authentication on. The user root must have the role root.
     pub async fn enable_authentication(&self) -> Result<(), Error> {
-        let mut client = self.led.auth_client();
+        let mut client = self.with_leader.auth_client();
         let enabling = client.auth_enable();
-        self.call("auth enable", self.timeouts.change, enabling).await.map(drop).map_err(unsure)
+        self.call("auth enable", self.timeouts.change, enabling)
+            .await
+            .map(drop)
+            .map_err(note_unknown_outcome)
     }
 
     /// Switches authentication off. Users and roles stay.
     pub async fn disable_authentication(&self) -> Result<(), Error> {
-        let mut client = self.led.auth_client();
+        let mut client = self.with_leader.auth_client();
         let disabling = client.auth_disable();
-        self.call("auth disable", self.timeouts.change, disabling).await.map(drop).map_err(unsure)
+        self.call("auth disable", self.timeouts.change, disabling)
+            .await
+            .map(drop)
+            .map_err(note_unknown_outcome)
     }
 }
 

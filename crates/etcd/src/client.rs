@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use crate::{
     Endpoint, Error, Member, MemberId, MemberList, MemberStatus, SnapshotStream, Timeouts, Tls,
     User, Window, connection,
-    error::{from_client, translate, unsure},
+    error::{from_client, note_unknown_outcome, translate},
     member_list, snapshot, user,
 };
 
@@ -21,7 +21,7 @@ pub struct MemberClient {
     pub(crate) etcd: Client,
     /// For calls that need a leader. This client sends `hasleader`, so a member without a leader refuses the call at
     /// once. Otherwise the change could still happen after the caller has stopped waiting.
-    pub(crate) led: Client,
+    pub(crate) with_leader: Client,
     channel: AnyChannel,
 }
 
@@ -90,12 +90,12 @@ impl MemberClient {
     ) -> Result<Self, Error> {
         let client = |options| Client::from_channel(channel.clone(), options);
         let failed = |error| from_client(&endpoint.url, error);
-        let led = ConnectOptions::new().with_require_leader(true);
+        let with_leader = ConnectOptions::new().with_require_leader(true);
         Ok(Self {
             url: endpoint.url.clone(),
             timeouts: *timeouts,
             etcd: client(None).await.map_err(failed)?,
-            led: client(Some(led)).await.map_err(failed)?,
+            with_leader: client(Some(with_leader)).await.map_err(failed)?,
             channel,
         })
     }
@@ -120,10 +120,13 @@ impl MemberClient {
 
     /// Adds a learner with this peer URL. It has no name before its first start.
     pub async fn add_learner(&self, peer_url: &str) -> Result<Member, Error> {
-        let mut client = self.led.cluster_client();
+        let mut client = self.with_leader.cluster_client();
         let options = MemberAddOptions::new().with_is_learner();
         let adding = client.member_add([peer_url.to_owned()], Some(options));
-        let answer = self.call("member add", self.timeouts.change, adding).await.map_err(unsure)?;
+        let answer = self
+            .call("member add", self.timeouts.change, adding)
+            .await
+            .map_err(note_unknown_outcome)?;
         answer.member().map(Member::from).ok_or_else(|| Error::Other {
             code: "Internal".into(),
             message: "the answer to member add names no member".into(),
@@ -132,28 +135,28 @@ impl MemberClient {
 
     /// Makes a learner a voter. Fails with [`Error::NotInSync`] until the learner has caught up.
     pub async fn promote(&self, id: MemberId) -> Result<(), Error> {
-        let mut client = self.led.cluster_client();
+        let mut client = self.with_leader.cluster_client();
         self.call("member promote", self.timeouts.change, client.member_promote(id.0))
             .await
-            .map_err(unsure)?;
+            .map_err(note_unknown_outcome)?;
         Ok(())
     }
 
     /// Removes a member. The change is committed when this returns.
     pub async fn remove(&self, id: MemberId) -> Result<(), Error> {
-        let mut client = self.led.cluster_client();
+        let mut client = self.with_leader.cluster_client();
         self.call("member remove", self.timeouts.change, client.member_remove(id.0))
             .await
-            .map_err(unsure)?;
+            .map_err(note_unknown_outcome)?;
         Ok(())
     }
 
     /// Transfers the leadership to the voter `to`. Only the leader can do that; others fail with [`Error::NotLeader`].
     pub async fn move_leader(&self, to: MemberId) -> Result<(), Error> {
-        let mut client = self.led.maintenance_client();
+        let mut client = self.with_leader.maintenance_client();
         self.call("move leader", self.timeouts.change, client.move_leader(to.0))
             .await
-            .map_err(unsure)?;
+            .map_err(note_unknown_outcome)?;
         Ok(())
     }
 

@@ -186,7 +186,7 @@ impl Error {
 }
 
 /// The error of a change. After a timeout the text says that the change may have happened.
-pub(crate) fn unsure(error: Error) -> Error {
+pub(crate) fn note_unknown_outcome(error: Error) -> Error {
     match error {
         Error::Timeout(what) => {
             Error::Timeout(format!("{what}; whether it took effect is unknown"))

@@ -7,7 +7,7 @@
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 
-use crate::{Alarm, AlarmKind, Error, MemberClient, MemberId, error::unsure};
+use crate::{Alarm, AlarmKind, Error, MemberClient, MemberId, error::note_unknown_outcome};
 
 /// The alarm of a frozen cluster. The member's ID is the word `freeze` in ASCII.
 pub const FREEZE: Alarm = Alarm { member_id: MemberId(0x6672_6565_7a65), kind: AlarmKind::Corrupt };
@@ -16,11 +16,13 @@ impl MemberClient {
     /// Makes all members refuse writes. A snapshot that is taken from this member after this call contains every write
     /// that was acknowledged before the call. Succeeds if the cluster is frozen already.
     pub async fn freeze(&self) -> Result<(), Error> {
-        let mut client = self.led.maintenance_client();
+        let mut client = self.with_leader.maintenance_client();
         let mut of = AlarmOptions::new();
         of.with_member(FREEZE.member_id.0);
         let asking = client.alarm(AlarmAction::Activate, AlarmType::Corrupt, Some(of));
-        self.call("alarm activate", self.timeouts.change, asking).await.map_err(unsure)?;
+        self.call("alarm activate", self.timeouts.change, asking)
+            .await
+            .map_err(note_unknown_outcome)?;
         Ok(())
     }
 

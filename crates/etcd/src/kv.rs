@@ -2,7 +2,7 @@
 
 use etcd_client::{Compare, CompareOp, GetOptions, Txn, TxnOp, TxnOpResponse};
 
-use crate::{Error, MemberClient, error::unsure};
+use crate::{Error, MemberClient, error::note_unknown_outcome};
 
 /// Keys per request of [`MemberClient::get_prefix`].
 const PAGE: i64 = 64;
@@ -35,7 +35,7 @@ impl MemberClient {
         let answer = self
             .call("put", self.timeouts.kv, client.put(key, value, None))
             .await
-            .map_err(unsure)?;
+            .map_err(note_unknown_outcome)?;
         Ok(answer.header().map_or(0, etcd_client::ResponseHeader::revision))
     }
 
@@ -90,7 +90,7 @@ impl MemberClient {
         let answer = self
             .call("delete", self.timeouts.kv, client.delete(key, None))
             .await
-            .map_err(unsure)?;
+            .map_err(note_unknown_outcome)?;
         Ok(answer.deleted() > 0)
     }
 
@@ -156,7 +156,8 @@ impl Transaction<'_> {
             .or_else(seen.iter().map(read).collect::<Vec<_>>());
         let mut client = member.etcd.kv_client();
         let calling = client.txn(transaction);
-        let answer = member.call("txn", member.timeouts.kv, calling).await.map_err(unsure)?;
+        let answer =
+            member.call("txn", member.timeouts.kv, calling).await.map_err(note_unknown_outcome)?;
         if answer.succeeded() {
             return Ok(Vec::new());
         }

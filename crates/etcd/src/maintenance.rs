@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, CompactionOptions};
 
-use crate::{Alarm, AlarmKind, Error, MemberClient, MemberId, error::unsure};
+use crate::{Alarm, AlarmKind, Error, MemberClient, MemberId, error::note_unknown_outcome};
 
 impl MemberClient {
     /// The active alarms of all members. Needs quorum.
     pub async fn alarms(&self) -> Result<Vec<Alarm>, Error> {
-        let mut client = self.led.maintenance_client();
+        let mut client = self.with_leader.maintenance_client();
         let asking = client.alarm(AlarmAction::Get, AlarmType::None, None);
         let answer = self.call("alarm list", self.timeouts.read, asking).await?;
         let alarm = |raised: &etcd_client::AlarmMember| {
@@ -24,22 +24,24 @@ impl MemberClient {
 
     /// Disarms an alarm. Succeeds if there is none.
     pub async fn disarm(&self, alarm: Alarm) -> Result<(), Error> {
-        let mut client = self.led.maintenance_client();
+        let mut client = self.with_leader.maintenance_client();
         let mut of = AlarmOptions::new();
         of.with_member(alarm.member_id.0);
         let asking = client.alarm(AlarmAction::Deactivate, alarm.kind.written(), Some(of));
-        self.call("alarm disarm", self.timeouts.change, asking).await.map_err(unsure)?;
+        self.call("alarm disarm", self.timeouts.change, asking)
+            .await
+            .map_err(note_unknown_outcome)?;
         Ok(())
     }
 
     /// Compacts all revisions before `revision` on all members. Returns once this member has freed the pages. Fails
     /// with [`Error::Compacted`] if the revision is already compacted.
     pub async fn compact(&self, revision: i64, limit: Duration) -> Result<(), Error> {
-        let mut client = self.led.kv_client();
+        let mut client = self.with_leader.kv_client();
         let physical = CompactionOptions::new().with_physical();
         self.call("compact", limit, client.compact(revision, Some(physical)))
             .await
-            .map_err(unsure)?;
+            .map_err(note_unknown_outcome)?;
         Ok(())
     }
 
@@ -47,7 +49,7 @@ impl MemberClient {
     /// applies no writes, and it needs disk space for a second database.
     pub async fn defragment(&self, limit: Duration) -> Result<(), Error> {
         let mut client = self.etcd.maintenance_client();
-        self.call("defragment", limit, client.defragment()).await.map_err(unsure)?;
+        self.call("defragment", limit, client.defragment()).await.map_err(note_unknown_outcome)?;
         Ok(())
     }
 }

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_asked_hears_the_name_and_is_heard() {
+    fn ask_sends_the_name_of_the_point_and_returns_the_answer() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let asked = std::thread::spawn(move || {

@@ -42,7 +42,9 @@ pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, Problem>
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(State::Free),
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
-            return Err(Problem::Foreign(format!("{shown} is a file; name a directory to make")));
+            return Err(Problem::DataDirNotEmpty(format!(
+                "{shown} is a file; name a directory to make"
+            )));
         }
         Err(error) => return Err(Problem::disk(format!("reading {shown}"))(error)),
     };
@@ -53,12 +55,12 @@ pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, Problem>
         Some(Marker { restore_id: id, report, remarks }) if id == restore_id => {
             Ok(State::Restored(Box::new(report), remarks))
         }
-        Some(marker) => Err(Problem::Foreign(format!(
+        Some(marker) => Err(Problem::DataDirNotEmpty(format!(
             "{shown} was made by another restore ({}) and is left as it is; move it away, or name another \
              directory",
             marker.restore_id
         ))),
-        None => Err(Problem::Foreign(format!(
+        None => Err(Problem::DataDirNotEmpty(format!(
             "{shown} is not empty (it holds {}) and is left as it is: a restore never overwrites data. \
              Move it away, or name another directory",
             first.file_name().display()
@@ -73,7 +75,7 @@ fn refuse_mount_point(data_dir: &Path) -> Result<(), Problem> {
     let is_mount_point: io::Result<bool> = compare();
     let shown = data_dir.display();
     if is_mount_point.map_err(Problem::disk(format!("reading {shown}")))? {
-        return Err(Problem::Foreign(format!(
+        return Err(Problem::DataDirNotEmpty(format!(
             "{shown} is the root of a file system of its own; name a directory in it, such as {shown}/data"
         )));
     }

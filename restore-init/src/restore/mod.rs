@@ -83,7 +83,7 @@ async fn restore(config: &Config, report: &mut Report) -> Result<(), Problem> {
     };
     let workspace = Workspace::create(&config.data_dir)?;
     let (made, backup) =
-        make_or_less(config, &workspace, &etcdutl, backup, report, &mut signals).await;
+        restore_up_to_damage(config, &workspace, &etcdutl, backup, report, &mut signals).await;
     // Remove the folder after a failure too, to free a full disk. If the disk hangs or a second signal arrives, the
     // next run removes the folder.
     let removed = tokio::select! {
@@ -118,7 +118,7 @@ async fn prepare(
 
 /// Restores the backup and its change log. If the log is damaged and no exact revision was asked for, restores up to
 /// the damage, or the backup alone.
-async fn make_or_less(
+async fn restore_up_to_damage(
     config: &Config,
     workspace: &Workspace,
     etcdutl: &Etcdutl,
@@ -128,12 +128,14 @@ async fn make_or_less(
 ) -> (Result<(), Problem>, SelectedBackup) {
     loop {
         let made = make(config, workspace, etcdutl, &backup, report, signals).await;
-        let Err(problem @ Problem::NoWay { nearest, .. }) = &made else { return (made, backup) };
+        let Err(problem @ Problem::RebuildFailed { nearest, .. }) = &made else {
+            return (made, backup);
+        };
         if backup.is_exact {
             return (made, backup);
         }
         backup = backup.up_to(*nearest, problem);
-        let prepared = report.with_less(&backup).and_then(|()| workspace.empty());
+        let prepared = report.log_shortened(&backup).and_then(|()| workspace.empty());
         if let Err(problem) = prepared {
             return (Err(problem), backup);
         }

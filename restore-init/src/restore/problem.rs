@@ -33,7 +33,7 @@ pub(crate) enum Problem {
         "backup {backup} does not lead to revision {revision}: {source}. The nearest is {nearest}. A later backup may \
          have it, too; name that by --backup"
     )]
-    NoWay {
+    RebuildFailed {
         backup: String,
         revision: u64,
         source: snapshot::build::Error,
@@ -48,13 +48,13 @@ pub(crate) enum Problem {
     WithoutPasswords(String),
     /// An earlier run has found the backup damaged, see [`super::refused`].
     #[error("{said} (this was found at {last}; the backup is read again after {again})")]
-    Known { said: String, last: jiff::Timestamp, again: jiff::Timestamp },
+    KnownDamaged { said: String, last: jiff::Timestamp, again: jiff::Timestamp },
     #[error("{0}")]
     Incompatible(String),
     #[error("{0}")]
     NoEtcdutl(String),
     #[error("{0}")]
-    Foreign(String),
+    DataDirNotEmpty(String),
     #[error("another restore is running in {}; wait until it has finished", .0.display())]
     Busy(PathBuf),
     #[error(
@@ -114,12 +114,14 @@ impl Problem {
             Self::NoBackup(_) => "NoBackup",
             Self::Vanished(_) => "BackupDeleted",
             Self::OtherManifest { .. } => "OtherManifest",
-            Self::Snapshot { .. } | Self::Contradiction { .. } | Self::Known { .. } => "Damaged",
-            Self::NoWay { .. } => "LogDamaged",
+            Self::Snapshot { .. } | Self::Contradiction { .. } | Self::KnownDamaged { .. } => {
+                "Damaged"
+            }
+            Self::RebuildFailed { .. } => "LogDamaged",
             Self::WithoutPasswords(_) => "WithoutPasswords",
             Self::Incompatible(_) => "IncompatibleVersion",
             Self::NoEtcdutl(_) => "NoEtcdutl",
-            Self::Foreign(_) => "DataDirNotEmpty",
+            Self::DataDirNotEmpty(_) => "DataDirNotEmpty",
             Self::Busy(_) => "Busy",
             Self::NoRoom { .. } => "NoSpace",
             Self::Disk { source, .. } if is_full(source) => "NoSpace",
@@ -143,9 +145,9 @@ impl Problem {
             | Self::OtherManifest { .. }
             | Self::Snapshot { .. }
             | Self::Contradiction { .. }
-            | Self::NoWay { .. }
-            | Self::Known { .. } => Fault::Backup,
-            Self::Foreign(_) | Self::Busy(_) => Fault::DataDir,
+            | Self::RebuildFailed { .. }
+            | Self::KnownDamaged { .. } => Fault::Backup,
+            Self::DataDirNotEmpty(_) | Self::Busy(_) => Fault::DataDir,
             Self::NoRoom { .. } | Self::Disk { .. } | Self::Stalled(_) | Self::DiskStalled(_) => {
                 Fault::Disk
             }
@@ -200,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_backup_is_offered_only_for_what_is_said_of_this_one() {
+    fn only_errors_about_the_backup_are_backup_faults() {
         let no = |error: Error| Problem::Archive(error);
         let text = || "x".to_owned();
         for problem in [
@@ -222,7 +224,7 @@ mod tests {
         ] {
             assert!(!problem.is_retryable() && problem.fault() == Fault::Backup, "{problem:?}");
         }
-        for problem in [Problem::Incompatible(text()), Problem::Foreign(text())] {
+        for problem in [Problem::Incompatible(text()), Problem::DataDirNotEmpty(text())] {
             assert!(!problem.is_retryable() && problem.fault() != Fault::Backup, "{problem:?}");
         }
     }

@@ -46,8 +46,8 @@ pub(crate) async fn run(
     check::run_with(making, &backup.manifest, snapshot.clone(), written).await?;
     let made = made.ok_or_else(|| Problem::Other(anyhow::anyhow!("nothing was made of {id}")))?;
     let (database, other_users) = match made {
-        // Not `NoWay`: that error retries with less of the log, which would also lack passwords and have less data.
-        Ok((_, Some(OtherUsers::Opened))) if !backup.may_be_open => {
+        // Not `RebuildFailed`: that error retries with less of the log, which would also lack passwords and have less data.
+        Ok((_, Some(OtherUsers::Opened))) if !backup.allows_missing_passwords => {
             return Err(Problem::WithoutPasswords(id.to_string()));
         }
         Ok(made) => made,
@@ -57,7 +57,7 @@ pub(crate) async fn run(
         Err(error) => {
             let revision = backup.revision;
             let sound = spawn_blocking(move || pieces.nearest(id.revision(), revision)).await;
-            return Err(backup.leads_nowhere(error, sound.unwrap_or_default()));
+            return Err(backup.rebuild_failed(error, sound.unwrap_or_default()));
         }
     };
     fault::point("mid-build");

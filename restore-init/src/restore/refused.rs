@@ -65,7 +65,7 @@ pub(crate) async fn check(
     }
     let again = refusal.last.saturating_add(refusal.pause()).unwrap_or(now);
     let Refusal { said, last, .. } = refusal;
-    Err(Problem::Known { said, last, again })
+    Err(Problem::KnownDamaged { said, last, again })
 }
 
 /// Writes the file if a large backup is damaged. An error is only printed: then the next run reads the backup again.

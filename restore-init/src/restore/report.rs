@@ -58,7 +58,7 @@ impl Report {
     }
 
     /// Updates the report for a retry with the same backup and a shorter change log.
-    pub(crate) fn with_less(&mut self, backup: &SelectedBackup) -> Result<(), Problem> {
+    pub(crate) fn log_shortened(&mut self, backup: &SelectedBackup) -> Result<(), Problem> {
         let bump = Bump { by: self.bump, remark: None };
         self.backup_selected(backup, bump)
     }

@@ -32,7 +32,7 @@ pub(crate) struct SelectedBackup {
     pub revision: u64,
     pub log: SelectedLog,
     /// Whether the data may be restored without the passwords that protected it.
-    pub may_be_open: bool,
+    pub allows_missing_passwords: bool,
     /// Whether the user asked for exactly this revision.
     pub is_exact: bool,
     /// Whether the history that leads to the revision is restored, too.
@@ -91,7 +91,7 @@ impl SelectedBackup {
             Ok(pieces) => Ok(pieces.through(self.log.joint)),
             Err(error) => {
                 Problem::unless_damage(&error)?;
-                Err(self.leads_nowhere(build::Error::Log(error.into()), 0))
+                Err(self.rebuild_failed(build::Error::Log(error.into()), 0))
             }
         }
     }
@@ -99,7 +99,7 @@ impl SelectedBackup {
     /// Refuses a backup without passwords if the log shows authentication enabled after the restored revision. A
     /// rebuild does not read that part of the log.
     pub(crate) async fn check_passwords(&self) -> Result<(), Problem> {
-        if self.may_be_open || self.manifest.auth_enabled {
+        if self.allows_missing_passwords || self.manifest.auth_enabled {
             return Ok(());
         }
         let unread = self.log.since_backup.iter().filter(|step| step.piece.first > self.revision);
@@ -113,9 +113,14 @@ impl SelectedBackup {
     }
 
     /// The error for a revision that the backup and the change log cannot rebuild. The log is intact up to `sound`.
-    pub(crate) fn leads_nowhere(&self, source: build::Error, sound: u64) -> Problem {
+    pub(crate) fn rebuild_failed(&self, source: build::Error, sound: u64) -> Problem {
         let (backup, revision) = (self.manifest.id.to_string(), self.revision);
-        Problem::NoWay { backup, revision, source, nearest: sound.max(self.manifest.revision) }
+        Problem::RebuildFailed {
+            backup,
+            revision,
+            source,
+            nearest: sound.max(self.manifest.revision),
+        }
     }
 
     /// Cuts the change log at `revision`. Drops the whole log if the backup already contains that revision.
@@ -190,7 +195,7 @@ pub(crate) async fn select(config: &Config) -> Result<SelectedBackup, Problem> {
         digest,
         revision,
         log,
-        may_be_open: config.without_passwords,
+        allows_missing_passwords: config.without_passwords,
         is_exact: config.is_exact(),
         keep_revisions: config.bump.is_none(),
         source,

@@ -63,7 +63,9 @@ impl Workspace {
     fn lock(folder: PathBuf) -> Result<Self, Problem> {
         let shown = folder.display();
         let foreign = |what: &str| {
-            Problem::Foreign(format!("{shown} {what}, and a restore works there; move it away"))
+            Problem::DataDirNotEmpty(format!(
+                "{shown} {what}, and a restore works there; move it away"
+            ))
         };
         let opening = || Problem::disk(format!("opening {shown}"));
         if !folder.symlink_metadata().map_err(opening())?.is_dir() {

@@ -127,7 +127,7 @@ async fn each_misbehaviour_is_named_and_waited_out() {
 }
 
 #[tokio::test]
-async fn a_good_peer_is_heard_at_once_among_bad_ones() {
+async fn a_good_peer_counts_at_once_among_bad_ones() {
     let mut peers = Vec::new();
     for manner in [Manner::Deaf, Manner::Flooding, Manner::Rude, Manner::Halting, LISTED] {
         peers.push(Peer::start(manner).await);

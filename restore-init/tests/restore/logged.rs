@@ -167,7 +167,7 @@ async fn what_was_written_after_the_backup_comes_back_too(version: Version) {
 }
 
 #[tokio::test]
-async fn a_damaged_log_is_refused_by_who_asks_for_it_and_else_ends_before_the_damage() {
+async fn a_damaged_log_fails_an_exact_restore_and_shortens_a_latest_one() {
     let logged = Logged::start(V).await;
     let (backup, target) = (&logged.backup, Target::new());
     let mut bytes = std::fs::read(&logged.piece).unwrap();

@@ -10,7 +10,7 @@ use crate::{
     backup::Stored,
     original::{Original, Target, contents},
     program::Program,
-    sidecar::{Answer, Sidecar, WORMY},
+    sidecar::{Answer, DAMAGED_ID, Sidecar},
 };
 
 const V: Version = Version::V3_6;
@@ -32,7 +32,7 @@ async fn the_newest_backup_comes_from_the_sidecar() {
 
     let ended = program(&sidecar, &target).run().await;
 
-    let passed_over = format!("the newer backup {WORMY} is passed over: it has worms");
+    let passed_over = format!("the newer backup {DAMAGED_ID} is passed over: it has worms");
     assert!(ended.stderr.contains(&passed_over), "{}", ended.stderr);
     let report = ended.restored();
     assert_eq!(report.manifest_digest, Some(backup.digest.to_string()));
@@ -65,7 +65,7 @@ async fn a_broken_connection_is_taken_up_where_it_broke() {
 async fn a_fault_before_the_first_byte_is_waited_out() {
     let (backup, target) = (stored().await, Target::new());
     let sidecar = Sidecar::start(&backup, []).await;
-    sidecar.ail(2);
+    sidecar.fail_next(2);
     program(&sidecar, &target).args(["--backup", &backup.id()]).run().await.restored();
     let manifest = format!("/v1/backups/{}/manifest", backup.id());
     assert_eq!(sidecar.asked(), [manifest.clone(), manifest.clone(), manifest, data(&backup, 0)]);

@@ -25,7 +25,7 @@ use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use crate::backup::{Stored, archive};
 
 /// The newest backup in the list, which is marked as damaged.
-pub(crate) const WORMY: &str = "00000000000fffff-20261123T164906Z";
+pub(crate) const DAMAGED_ID: &str = "00000000000fffff-20261123T164906Z";
 
 /// How the server answers a request for data.
 #[derive(Debug, Clone)]
@@ -77,7 +77,7 @@ impl Sidecar {
     }
 
     /// Makes the next `times` requests fail. Requests for data are not affected.
-    pub(crate) fn ail(&self, times: u32) {
+    pub(crate) fn fail_next(&self, times: u32) {
         *self.served.refusals.lock().unwrap() = times;
     }
 
@@ -161,7 +161,7 @@ impl Served {
                 "startTime": time, "finishTime": time, "location": "s3://x", "etcdClusterId": "7",
             })
         };
-        let newer = backup(WORMY, Some("it has worms"));
+        let newer = backup(DAMAGED_ID, Some("it has worms"));
         json!({ "backups": [newer, backup(&self.id, None)] }).to_string().into_bytes()
     }
 

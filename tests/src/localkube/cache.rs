@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failed_making_leaves_nothing_that_looks_finished() {
+    async fn a_failed_build_leaves_no_cache_entry() {
         let base = tempfile::tempdir().unwrap();
         let finished = base.path().join("thing-1");
         let half = |draft: PathBuf| async move {

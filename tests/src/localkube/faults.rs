@@ -48,13 +48,13 @@ impl LocalKube {
         let (netns, cgroup) = ([node.netns()], node.cgroup());
         process::kill_all(|| process::all_in(&netns, &cgroup)).await?;
         teardown::remove_shim_sockets(&self.paths, node)?;
-        self.forget_memory(node).await
+        self.clear_runtime_state(node).await
     }
 
     /// Leaves the node's folder as a boot does: nothing mounted, an empty /run. containerd then recreates all pods. The
     /// unmount and the removal run in the daemons' mount namespace: the copy of the mount table that `ip netns exec`
     /// made for this program still has the mounts, and would keep their folders.
-    async fn forget_memory(&self, node: Node) -> Result<(), Error> {
+    async fn clear_runtime_state(&self, node: Node) -> Result<(), Error> {
         let daemons = MountNamespace::of_daemons(&self.paths);
         teardown::unmount_below(&self.paths.node(node), &daemons).await?;
         let mut remove = daemons.command("rm");

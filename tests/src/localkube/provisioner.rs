@@ -19,7 +19,7 @@ use serde_json::json;
 use super::layout::{PROVISIONER, Paths};
 
 /// Kubernetes sets this annotation on a `PersistentVolumeClaim` to name its provisioner.
-const WANTED_OF: &str = "volume.kubernetes.io/storage-provisioner";
+const PROVISIONER_ANNOTATION: &str = "volume.kubernetes.io/storage-provisioner";
 /// This annotation on a volume names the provisioner that created the volume and deletes it.
 const MADE_BY: &str = "pv.kubernetes.io/provisioned-by";
 const AGAIN: Duration = Duration::from_secs(1);
@@ -65,7 +65,8 @@ fn again<K>(_object: Arc<K>, _problem: &Problem, _context: Arc<Context>) -> Acti
 
 async fn make(claim: Arc<PersistentVolumeClaim>, context: Arc<Context>) -> Result<Action, Problem> {
     let spec = claim.spec.clone().unwrap_or_default();
-    let is_wanted = claim.annotations().get(WANTED_OF).is_some_and(|name| name == PROVISIONER);
+    let is_wanted =
+        claim.annotations().get(PROVISIONER_ANNOTATION).is_some_and(|name| name == PROVISIONER);
     if !is_wanted || spec.volume_name.is_some() || claim.metadata.deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_recorded_as_complete_but_does_not_run_is_remains() {
+    fn a_complete_state_without_daemons_is_not_up() {
         let folder = tempfile::tempdir().unwrap();
         let paths = Paths::below(folder.path());
         assert_eq!(find(&paths), Found::Nothing);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use api::v1beta1::{Backup, BackupPhase, Cluster, ClusterStatus};
 use api::{labels, objects};
 use etcd::KeyValue;

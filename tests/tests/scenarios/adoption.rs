@@ -89,7 +89,7 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
 /// Charts set up a password without TLS by default. etcd 3.5.17 answers most calls without a login.
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn an_etcd_with_a_password_alone_is_copied_and_joined_only_with_that_of_root() -> Result<()> {
+async fn adopting_an_etcd_with_passwords_needs_the_root_password() -> Result<()> {
     Sandbox::run("adopt-password", async |sandbox| {
         let old = OldEtcd::start(sandbox, "3.5.17", None).await?;
         for words in ["put fig leaf", "user add root:plum", "user add app:pear", "user grant-role root root", "auth enable"] {
@@ -133,7 +133,7 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
         let old = OldEtcd::start(sandbox, "3.5.35", None).await?;
         let before = old.fill(sandbox).await?;
         let adopt = old.copy();
-        let stuck = frozen_for_nothing(sandbox, &old, &adopt).await?;
+        let stuck = unschedulable_copy(sandbox, &old, &adopt).await?;
         let second = json!({"size": 1, "adopt": adopt});
         refused(sandbox, "second", second, "frozen for another copy").await?;
         delete_and_wait(sandbox, &stuck).await?;
@@ -241,7 +241,7 @@ async fn a_freeze_ends_with_its_cluster_although_the_secrets_went_first() -> Res
         // Other scenarios restart the shared operator.
         namespaced_operator::deploy(sandbox, &Images::tagged("dev"), &[]).await?;
         let old = OldEtcd::with_tls_and_root(sandbox).await?;
-        let stuck = frozen_for_nothing(sandbox, &old, &old.copy()).await?;
+        let stuck = unschedulable_copy(sandbox, &old, &old.copy()).await?;
         sandbox.kubectl(&["delete", "secret", "operators", "etcd-root"], "").await?;
         delete_and_wait(sandbox, &stuck).await?;
         old.old_client().await?.put(b"late", b"write").await?;
@@ -254,7 +254,7 @@ async fn a_freeze_ends_with_its_cluster_although_the_secrets_went_first() -> Res
 /// leaves the old etcd as it was.
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn an_adoption_can_be_looked_at_and_taken_back() -> Result<()> {
+async fn an_adoption_that_keeps_old_members_can_be_cancelled() -> Result<()> {
     Sandbox::run("adopt-back", async |sandbox| {
         let old = OldEtcd::start(sandbox, "3.6.16", None).await?;
         let before = old.fill(sandbox).await?;
@@ -374,7 +374,7 @@ fn is_frozen(status: &ClusterStatus) -> bool {
 }
 
 /// Creates a Cluster that freezes the old etcd and never serves, because its pods cannot be scheduled.
-async fn frozen_for_nothing(
+async fn unschedulable_copy(
     sandbox: &Sandbox,
     old: &OldEtcd,
     adopt: &Value,

@@ -73,8 +73,7 @@ async fn applications_write_with_their_secret_also_while_authentication_is_switc
 /// Operator and sidecar log in with a password, and so does the operator in a cluster that is restored.
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn without_certificates_operator_and_backups_go_on_with_the_password_that_was_made()
--> Result<()> {
+async fn without_tls_operator_and_sidecar_use_the_generated_root_password() -> Result<()> {
     Sandbox::run("password", async |sandbox| {
         let cluster = filled(sandbox, 3).await?;
         let (before, lost) = (keys(&cluster).await?, cluster.ready(3).await?.follower()?.clone());

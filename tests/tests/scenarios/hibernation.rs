@@ -53,17 +53,17 @@ async fn a_cluster_without_volumes_returns_from_its_last_backup_with_every_ackno
 
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn ten_times_under_random_kills_with_volumes() -> Result<()> {
-    ten_times("nights", json!({"size": 3, "storage": storage("512Mi")})).await
+async fn ten_hibernations_with_volumes_lose_no_write_under_random_kills() -> Result<()> {
+    ten_hibernations("nights", json!({"size": 3, "storage": storage("512Mi")})).await
 }
 
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn ten_times_under_random_kills_without_volumes() -> Result<()> {
-    ten_times("nights-pods", json!({"size": 3})).await
+async fn ten_hibernations_without_volumes_lose_no_write_under_random_kills() -> Result<()> {
+    ten_hibernations("nights-pods", json!({"size": 3})).await
 }
 
-async fn ten_times(name: &str, spec: Value) -> Result<()> {
+async fn ten_hibernations(name: &str, spec: Value) -> Result<()> {
     Sandbox::run_without_operator(name, async |sandbox| {
         namespaced_operator::deploy(sandbox, &Images::tagged("dev"), &[]).await?;
         let cluster = filled_with(sandbox, "kv", spec, &BackupStore::Volume).await?;

@@ -157,7 +157,7 @@ async fn members_that_find_their_data_gone_stay_down_and_are_replaced() -> Resul
 /// other, but the members must not end up on fewer nodes than before.
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn members_get_new_pods_on_separate_nodes_although_no_node_is_free() -> Result<()> {
+async fn members_get_new_pods_on_no_fewer_nodes_although_no_node_is_free() -> Result<()> {
     Sandbox::run("apart", async |sandbox| {
         restore_nodes(sandbox).await?;
         let (always, preferably) = tokio::try_join!(

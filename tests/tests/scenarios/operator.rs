@@ -74,7 +74,7 @@ async fn clusters_created_while_the_operator_is_away_are_reconciled_when_it_star
 }
 
 #[tokio::test]
-async fn killed_at_ten_random_moments_it_always_goes_on() -> Result<()> {
+async fn killed_at_ten_random_moments_the_operator_continues() -> Result<()> {
     Sandbox::run("killed", async |sandbox| {
         let cluster = sandbox.cluster("killed", json!({"size": 3})).await?;
         crash_within(sandbox, Duration::from_secs(4)).await?;
@@ -268,7 +268,7 @@ pub async fn end_namespaced(sandbox: &Sandbox) -> Result<()> {
 /// As with the 2017 operator: the operator has flags for a bucket, and the cluster's manifest names none.
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn an_empty_s3_is_the_bucket_that_the_operator_was_started_with() -> Result<()> {
+async fn an_empty_s3_field_uses_the_operators_default_bucket() -> Result<()> {
     Sandbox::run("flags", async |sandbox| {
         operator::without(&sandbox.client, async || flags(sandbox).await).await
     })

@@ -214,7 +214,7 @@ async fn all_damaged(sandbox: &Sandbox, store: &BackupStore, cluster: &TestClust
 /// that the message names.
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn with_manual_a_person_lets_the_recovery_go_on() -> Result<()> {
+async fn a_manual_recovery_waits_for_approval() -> Result<()> {
     on_a_volume("manual", async |sandbox, store| {
         let cluster = filled_in(sandbox, "kv", 1, store).await?;
         cluster.change(json!({"recovery": {"quorumLoss": "Manual"}})).await?;

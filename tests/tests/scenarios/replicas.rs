@@ -98,7 +98,7 @@ async fn a_deleted_lease_is_recreated_and_its_old_holder_steps_down() -> Result<
 }
 
 #[tokio::test]
-async fn sigterm_ends_it_within_five_seconds_and_releases_the_lease() -> Result<()> {
+async fn sigterm_ends_the_operator_within_five_seconds_and_releases_the_lease() -> Result<()> {
     Sandbox::run("sigterm", async |sandbox| {
         let leader = operator::leader(&sandbox.client).await?.name_any();
         let mut kubectl = command("kubectl");

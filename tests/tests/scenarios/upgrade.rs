@@ -1,6 +1,5 @@
 //! Upgrades, under load and with faults.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -52,7 +51,7 @@ async fn two_minor_versions_up_without_a_failed_write() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn an_idle_cluster_with_and_without_volumes_and_a_single_member_come_through() -> Result<()> {
+async fn an_idle_cluster_of_any_kind_is_upgraded_twice_in_place() -> Result<()> {
     Sandbox::run("idle", async |sandbox| {
         let storage = json!({"volumeClaimTemplate": {"spec": {
             "resources": {"requests": {"storage": "1Gi"}}

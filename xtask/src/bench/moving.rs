@@ -19,7 +19,7 @@ const VERSION: &str = "3.6.16";
 const VALUES: u32 = 400;
 const VALUE_SIZE: usize = 256 << 10;
 /// The length of the hibernation. DNS caches the addresses of the old pods for 30 seconds.
-const NIGHT: Duration = Duration::from_secs(31);
+const HIBERNATION: Duration = Duration::from_secs(31);
 
 /// The result of an adoption.
 struct Adopted {
@@ -112,7 +112,7 @@ async fn hibernate(client: &Client, namespace: &str) -> Result<Hibernated> {
     let created = change(false, is_cluster_ready).await?;
     change(true, |it| it.status.as_ref().and_then(|it| it.phase) == Some(Phase::Hibernated))
         .await?;
-    tokio::time::sleep(NIGHT).await;
+    tokio::time::sleep(HIBERNATION).await;
     let returned = change(false, is_cluster_ready).await?;
     Ok(Hibernated { created, returned, deleted: delete(namespace).await? })
 }

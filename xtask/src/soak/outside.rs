@@ -157,7 +157,7 @@ impl Run<'_> {
         let input = child.stdin.take();
         let mut stop = self.stop.clone();
         let cancelled = async move {
-            let _of_no_meaning = stop.wait_for(|stop| *stop).await.is_ok();
+            let _cancelled = stop.wait_for(|stop| *stop).await.is_ok();
             drop(input);
             tokio::time::sleep(GRACE).await;
         };

@@ -96,7 +96,7 @@ mod tests {
     use crate::serve::job::Problem;
 
     #[test]
-    fn each_trouble_of_the_store_has_its_status() {
+    fn each_error_of_the_store_has_its_status() {
         let denied = Error::Denied { what: "list".into(), detail: "AccessDenied".into() };
         for (error, status) in [
             (Error::NotFound("the backup".into()), 404),

@@ -21,7 +21,7 @@ impl MemberClient {
     /// The current revision (linearizable). Fails if the member cannot reach a majority within `limit`, or has not
     /// applied all committed entries.
     pub async fn moment(&self, limit: Duration) -> Result<Moment, Error> {
-        let mut client = self.led.kv_client();
+        let mut client = self.with_leader.kv_client();
         // The read only counts one key, which is unlikely to exist. So the answer has just a few bytes.
         let asking = client.get(&[0][..], Some(GetOptions::new().with_count_only()));
         let answer = self.call("a read", limit, asking).await?;
@@ -35,7 +35,7 @@ impl MemberClient {
 
     /// The seconds that a lease was granted for; `None` if there is no such lease any more.
     pub async fn granted_ttl(&self, lease: i64) -> Result<Option<i64>, Error> {
-        let mut client = self.led.lease_client();
+        let mut client = self.with_leader.lease_client();
         let asking = client.time_to_live(lease, None);
         let answer = self.call("lease timetolive", self.timeouts.read, asking).await?;
         // etcd answers -1 for the time left of a lease that it does not know.

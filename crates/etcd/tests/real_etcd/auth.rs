@@ -11,7 +11,7 @@ use testbed::{
 
 testbed::on_each_version!(
     with_authentication_on_calls_without_a_user_are_refused_and_those_of_root_are_not,
-    a_learner_knows_whom_a_voter_has_signed_in,
+    a_learner_accepts_a_token_from_a_voter,
     authentication_is_switched_on_and_off_and_every_step_can_be_repeated,
     a_user_with_a_role_keeps_its_rights
 );
@@ -72,7 +72,7 @@ async fn a_user_with_a_role_keeps_its_rights(version: Version) {
 }
 
 /// A learner answers `rpc not supported for learner` to a login.
-async fn a_learner_knows_whom_a_voter_has_signed_in(version: Version) {
+async fn a_learner_accepts_a_token_from_a_voter(version: Version) {
     let mut cluster = Cluster::start(version, 1).await;
     let endpoint = |url: &str| Endpoint { url: url.to_owned(), server_name: None };
     let voter = endpoint(&cluster.members[0].place.client_url);

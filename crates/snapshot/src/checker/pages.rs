@@ -11,7 +11,7 @@ use super::{
     notes::Notes,
     records::records,
     run::Run,
-    spread::Spread,
+    spread::OverflowPages,
 };
 use crate::{
     Error, Flaw, Result,
@@ -21,14 +21,14 @@ use crate::{
 
 /// The memory limit for each page of 4 KiB, in bytes: 8 MB for each GB.
 const PER_PAGE: usize = 32;
-const BESIDES: usize = 4 << 20;
+const BASE_MEMORY: usize = 4 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Pages {
     pub(super) notes: Notes,
     pub(super) shared: Shared,
     families: Families,
-    spread: Spread,
+    spread: OverflowPages,
     content: Content,
     note: Vec<u8>,
     children: Vec<Child>,
@@ -201,7 +201,7 @@ impl Pages {
         let place = self.notes.keep(page, &self.note).ok_or_else(too_complex)?;
         let seen = usize::try_from(self.next).unwrap_or(usize::MAX);
         let per_page = PER_PAGE.max(self.page_size / 4096 * PER_PAGE);
-        if self.memory() > seen.saturating_mul(per_page).saturating_add(BESIDES) {
+        if self.memory() > seen.saturating_mul(per_page).saturating_add(BASE_MEMORY) {
             return Err(too_complex());
         }
         Ok(place)

@@ -21,7 +21,7 @@ const MAX_SMALL_LEAF: usize = 64 << 10;
 const KEY: usize = 18;
 
 #[derive(Debug)]
-pub(super) struct Whole {
+pub(super) struct BufferedPage {
     pub(super) page: u32,
     pub(super) header: Header,
     pub(super) bytes: Vec<u8>,
@@ -30,7 +30,7 @@ pub(super) struct Whole {
 
 /// A leaf of the bucket `key` whose last page has not arrived.
 #[derive(Debug)]
-struct Passing {
+struct StreamedLeaf {
     page: u32,
     overflow: u32,
     slots: std::vec::IntoIter<Slot>,
@@ -46,12 +46,12 @@ struct Passing {
 
 /// All pages whose overflow has not arrived completely.
 #[derive(Debug, Default)]
-pub(super) struct Spread {
-    wholes: Vec<Whole>,
-    passing: Vec<Passing>,
+pub(super) struct OverflowPages {
+    wholes: Vec<BufferedPage>,
+    passing: Vec<StreamedLeaf>,
 }
 
-impl Spread {
+impl OverflowPages {
     pub(super) fn is_empty(&self) -> bool {
         self.wholes.is_empty() && self.passing.is_empty()
     }
@@ -76,7 +76,7 @@ impl Spread {
         let fits = length <= MAX_PAGE_SIZE && self.memory() + length <= MAX_MEMORY;
         let is_passing = kind == Kind::Leaf && slots.first().is_some_and(is_record);
         if is_passing && (length > MAX_SMALL_LEAF || !fits) {
-            let mut passing = Passing::new(page, header.overflow, slots);
+            let mut passing = StreamedLeaf::new(page, header.overflow, slots);
             passing.take(bytes);
             self.passing.push(passing);
             return true;
@@ -84,13 +84,13 @@ impl Spread {
         if fits {
             let mut whole = Vec::with_capacity(length);
             whole.extend_from_slice(bytes);
-            self.wholes.push(Whole { page, header, bytes: whole, length });
+            self.wholes.push(BufferedPage { page, header, bytes: whole, length });
         }
         fits
     }
 
     /// Takes the next page. Returns the completely kept pages whose last part has now arrived.
-    pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<Whole> {
+    pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<BufferedPage> {
         for passing in &mut self.passing {
             passing.take(bytes);
         }
@@ -113,11 +113,11 @@ impl Spread {
     pub(super) fn memory(&self) -> usize {
         let wholes: usize = self.wholes.iter().map(|whole| whole.length).sum();
         let slots: usize = self.passing.iter().map(|passing| passing.slots.len()).sum();
-        wholes + slots * size_of::<Slot>() + self.passing.len() * size_of::<Passing>()
+        wholes + slots * size_of::<Slot>() + self.passing.len() * size_of::<StreamedLeaf>()
     }
 }
 
-impl Passing {
+impl StreamedLeaf {
     fn new(page: u32, overflow: u32, slots: Vec<Slot>) -> Self {
         let mut slots = slots.into_iter();
         let slot = slots.next();

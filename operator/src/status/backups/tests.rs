@@ -269,7 +269,7 @@ fn without_a_policy_nothing_is_said() {
 }
 
 #[test]
-fn trouble_is_reported_once_and_so_is_its_end() {
+fn a_problem_is_reported_once_and_so_is_its_end() {
     let (_, healthy) =
         reconciled(&ClusterStatus::default(), &state(Some(good("2026-11-24T09:30:00Z"))), now());
     assert_eq!(event(&ClusterStatus::default(), &healthy), None, "a good start is no news");

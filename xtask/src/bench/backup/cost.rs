@@ -24,7 +24,7 @@ pub(in crate::bench) struct Cost {
 
 /// Runs a program, which has to succeed.
 pub(in crate::bench) async fn measure(what: &mut Command) -> Result<Cost> {
-    let (start, before) = (Instant::now(), of_ended()?);
+    let (start, before) = (Instant::now(), cpu_seconds_of_exited_children()?);
     let mut child = what
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -43,12 +43,12 @@ pub(in crate::bench) async fn measure(what: &mut Command) -> Result<Cost> {
     };
     ensure!(status.success(), "{:?} ended with {status}", what.as_std());
     let seconds = start.elapsed().as_secs_f64();
-    Ok(Cost { seconds, processor: of_ended()? - before, peak_mib })
+    Ok(Cost { seconds, processor: cpu_seconds_of_exited_children()? - before, peak_mib })
 }
 
 /// Processor time of all ended child processes in seconds: `cutime` and `cstime` of `proc_pid_stat(5)`, in
 /// hundredths.
-fn of_ended() -> Result<f64> {
+fn cpu_seconds_of_exited_children() -> Result<f64> {
     let stat = std::fs::read_to_string("/proc/self/stat").context("reading times")?;
     let after_name = stat.rsplit(") ").next().unwrap_or_default();
     let times = after_name.split(' ').skip(13).take(2).map(str::parse::<u32>);
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_processor_is_that_of_the_program_and_not_of_those_that_run_on() {
+    async fn cpu_time_excludes_other_running_children() {
         let mut busy = command("timeout");
         busy.args(["0.5", "sh", "-c", "while :; do :; done"]);
         let mut shell = command("sh");
