@@ -19,6 +19,7 @@ use crate::record::{Hibernation, Restore, RestoreCause, RestoreStage};
 const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(15);
 /// Members on volumes end without a last backup after this time, since nothing is lost with their pods.
 const BACKUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+const USERS_UNREAD: &str = "etcd does not say whether its users have changed";
 
 /// The plan of a cluster that hibernates or returns from that, and `usual` for all others.
 pub(crate) fn plan(
@@ -91,6 +92,9 @@ fn begin(view: &ClusterView<'_>) -> Result<Plan, String> {
     }
     let ending = !has_policy;
     let auth_revision = view.observed.space.auth_revision;
+    if !is_on_volumes && auth_revision.is_none() {
+        return Err(USERS_UNREAD.into());
+    }
     let hibernation =
         Hibernation { began: view.now, order: 0, ending, backup: None, auth_revision };
     Ok(record(Some(hibernation), "recording that the cluster hibernates"))
@@ -136,9 +140,7 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
     let are_users_unread =
         it.auth_revision.is_some() && view.observed.space.auth_revision.is_none();
     match OrderStep::next(answer, &retry, view.now) {
-        OrderStep::Done(_) if !is_on_volumes && are_users_unread => {
-            wait("etcd does not say whether its users have changed")
-        }
+        OrderStep::Done(_) if !is_on_volumes && are_users_unread => wait(USERS_UNREAD),
         OrderStep::Done(backup) if is_on_volumes || holds_all(view, it, backup) => {
             end(Some(backup), "the last backup is stored: ending the members")
         }
@@ -159,7 +161,9 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
 
 fn save_again(observed: &Observed, it: &Hibernation, why: &str) -> Plan {
     let order = it.order.saturating_add(1);
-    let (began, auth_revision) = (it.began, observed.space.auth_revision);
+    let began = it.began;
+    // If the read has failed, the earlier revision is safe: at worst one more backup is ordered.
+    let auth_revision = observed.space.auth_revision.or(it.auth_revision);
     record(Some(Hibernation { began, order, ending: false, backup: None, auth_revision }), why)
 }
 

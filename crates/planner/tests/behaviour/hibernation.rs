@@ -58,6 +58,7 @@ impl Cluster {
 fn in_pods() -> Cluster {
     let mut cluster = cluster(3).ordered(OrderState::None).hibernated(true);
     cluster.observed.space.revision = REVISION;
+    cluster.observed.space.auth_revision = Some(1);
     cluster
 }
 
@@ -249,13 +250,30 @@ fn users_that_are_changed_during_the_last_backup_need_another_one() {
     let stored = in_pods().recorded(false, None).frozen(&ALL).ordered(OrderState::Stored(last()));
     assert!(recorded_by(with_users(stored.clone(), 4, 4)).unwrap().ending);
     assert_eq!(with_users(ending(), 4, 4), Some(Step::DeletePod { number: FIRST }));
-    let unread =
-        stored.clone().edit_record(|it| it.hibernation.as_mut().unwrap().auth_revision = Some(4));
-    assert!(unread.waits().contains("whether its users have changed"));
     for cluster in [stored, ending()] {
         let again = recorded_by(with_users(cluster, 4, 5)).unwrap();
         assert_eq!((again.ending, again.order, again.auth_revision), (false, 1, Some(5)));
     }
+}
+
+#[test]
+fn a_failed_read_of_the_users_revision_does_not_switch_their_check_off() {
+    let unread = |mut cluster: Cluster| {
+        cluster.observed.space.auth_revision = None;
+        if let Some(hibernation) = &mut cluster.observed.record.hibernation {
+            hibernation.auth_revision = Some(4);
+        }
+        cluster
+    };
+    let stored = in_pods().recorded(false, None).frozen(&ALL).ordered(OrderState::Stored(last()));
+    for cluster in [in_pods(), stored] {
+        let plan = unread(cluster).plan();
+        assert_eq!(plan.step, None);
+        assert!(plan.message.contains("whether its users have changed"), "{}", plan.message);
+    }
+    let thawed = unread(ending().frozen(&[]));
+    assert_eq!(recorded_by(thawed.step()).unwrap().auth_revision, Some(4));
+    assert!(recorded_by(unread(in_pods().with_volumes()).step()).is_some());
 }
 
 #[test]

@@ -155,6 +155,7 @@ impl View {
         DatabaseState {
             revision: answering().map(|member| member.revision.into()).max().unwrap_or_default(),
             frozen: answering().filter(has_applied).map(|member| member.number).collect(),
+            auth_revision: Some(1),
             ..DatabaseState::default()
         }
     }

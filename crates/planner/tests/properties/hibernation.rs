@@ -28,6 +28,7 @@ fn hibernating() -> BoxedStrategy<Input> {
             let observed = &mut input.observed;
             observed.space.revision = REVISION;
             observed.space.frozen = frozen;
+            observed.space.auth_revision = Some(1);
             let backups = if is_stored { vec![stored.clone()] } else { Vec::new() };
             let order = if is_ordered && is_stored {
                 OrderState::Stored(stored.clone())
