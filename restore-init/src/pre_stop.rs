@@ -74,7 +74,7 @@ struct OperatorSignals {
 
 /// Why the metrics were not read.
 enum NoMetrics {
-    /// etcd has ended.
+    /// No connection is made, as after the end of etcd.
     NotListening,
     /// etcd may still run and hold the only copy of its data, so the hook asks again.
     RequestFailed,

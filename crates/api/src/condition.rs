@@ -100,7 +100,7 @@ pub mod reason {
     pub const AUTH_REQUIRED: &str = "AuthRequired";
     /// The database of etcd is full: etcd accepts only reads and deletions.
     pub const NO_SPACE: &str = "NoSpace";
-    /// etcd has found different data on its members, and refuses all requests.
+    /// etcd has found different data on its members, and refuses writes. The members are not ready.
     pub const CORRUPT: &str = "Corrupt";
     /// A member is not healthy.
     pub const MEMBER_UNHEALTHY: &str = "MemberUnhealthy";

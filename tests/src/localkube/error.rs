@@ -61,7 +61,7 @@ pub enum Error {
     },
     /// Another process has held a lock for too long, for `up`, `down` or a build.
     #[error(
-        "another `cargo xtask kube up` or `down` has been at work for over {limit:?}; wait for it or end it, then try again"
+        "another `cargo xtask kube up`, `down` or build has been at work for over {limit:?}; wait for it or end it, then try again"
     )]
     Busy {
         /// How long this process waited.

@@ -88,7 +88,7 @@ impl Profile {
         self.sections().iter().try_for_each(|(file, section)| file.keys(section).map(drop))
     }
 
-    /// Looks for the mistake in a profile that has given no keys: a misspelt setting, or a heading as in the file `config`.
+    /// Looks for the mistake in a profile without keys: a misspelt setting, or a heading as in the file `config`.
     pub(super) fn check_settings(&self) -> Result<(), Unusable> {
         self.credentials.check_keys_of(&self.name)
     }
