@@ -19,6 +19,7 @@
 mod alone;
 pub mod canned;
 pub mod cluster;
+mod deprecated;
 mod endless;
 pub mod kubeadm;
 pub mod member;
@@ -29,6 +30,8 @@ pub mod tls;
 use std::time::{Duration, Instant};
 
 pub use alone::alone;
+#[allow(deprecated, reason = "this is where it is exported")]
+pub use deprecated::PATIENCE;
 pub use endless::endless;
 
 /// The timeout of tests, long enough for a loaded machine.

@@ -60,12 +60,13 @@ impl Server {
     /// Starts a server and waits until it answers.
     pub async fn start() -> Self {
         let [.., high, low] = std::process::id().to_be_bytes();
-        Self::start_on(Ipv4Addr::new(127, high, low, 250).into()).await
+        Self::start_on(Ipv4Addr::new(127, high, low, 250)).await
     }
 
     /// Starts a server on an address of this machine that pods can reach.
-    pub async fn start_on(address: IpAddr) -> Self {
-        Self::start_in(address, tempfile::tempdir().unwrap()).await
+    // Generic because one release took an `Ipv4Addr` and the next an `IpAddr`.
+    pub async fn start_on(address: impl Into<IpAddr>) -> Self {
+        Self::start_in(address.into(), tempfile::tempdir().unwrap()).await
     }
 
     /// Starts a server with its data in memory, so that a measurement does not depend on this machine's disk.
