@@ -34,6 +34,7 @@ use query::Query;
 
 const FORMS: &str = "s3://BUCKET/PREFIX?endpoint=URL, file:///FOLDER, gs://BUCKET/PREFIX or \
                      az://ACCOUNT/CONTAINER/PREFIX";
+const QUOTES: [char; 2] = ['"', '\''];
 /// Variables with the paths of key files.
 const GCS_KEY_FILE: &str = "GOOGLE_APPLICATION_CREDENTIALS";
 const AZURE_KEY_FILE: &str = "AZURE_STORAGE_KEY_FILE";
@@ -111,8 +112,8 @@ impl FromStr for Location {
 
     fn from_str(text: &str) -> Result<Self> {
         // A value from a variable or a file may have quotes.
-        let text = text.trim().trim_matches(['"', '\'']);
-        let url = Url::parse(text).map_err(|_| unknown(text))?;
+        let text = text.trim().trim_matches(QUOTES);
+        let url = Url::parse(text).map_err(|_| without_password(text, unknown(text)))?;
         if !url.username().is_empty() || url.password().is_some() {
             return Err(Error::BadInput(
                 "the store's URL holds credentials; give them by the environment, such as \
@@ -120,17 +121,35 @@ impl FromStr for Location {
                     .to_owned(),
             ));
         }
-        let mut query = Query::read(&url)?;
-        let location = match url.scheme() {
-            "s3" => s3(text, &url, &mut query)?,
-            "file" => Self::Files(folder(text, &url)?),
-            "gs" => Self::Gcs { bucket: host(text, &url)?, prefix: prefix(&url, 0)? },
-            "az" => azure(text, &url)?,
-            _ => return Err(unknown(text)),
-        };
-        query.refuse_unknown(url.scheme())?;
-        Ok(location)
+        parse(text, &url).map_err(|error| without_password(text, error))
     }
+}
+
+fn parse(text: &str, url: &Url) -> Result<Location> {
+    let mut query = Query::read(url)?;
+    let location = match url.scheme() {
+        "s3" => s3(text, url, &mut query)?,
+        "file" => Location::Files(folder(text, url)?),
+        "gs" => Location::Gcs { bucket: host(text, url)?, prefix: prefix(url, 0)? },
+        "az" => azure(text, url)?,
+        _ => return Err(unknown(text)),
+    };
+    query.refuse_unknown(url.scheme())?;
+    Ok(location)
+}
+
+/// Errors quote parts of the URL. A password with a slash, as many secret keys have, is not recognized as one and may
+/// be in any part. So no error quotes a text that has the form `…:…@`.
+fn without_password(text: &str, error: Error) -> Error {
+    let before = text.rsplit_once('@').map_or("", |(before, _)| before);
+    if !before.replacen("://", "", 1).contains(':') {
+        return error;
+    }
+    Error::BadInput(format!(
+        "the store's URL is invalid and may contain a password; write it as {FORMS} without \
+         credentials, and set those in the environment, such as AWS_ACCESS_KEY_ID and \
+         AWS_SECRET_ACCESS_KEY"
+    ))
 }
 
 fn unknown(text: &str) -> Error {
@@ -139,9 +158,14 @@ fn unknown(text: &str) -> Error {
 
 fn host(text: &str, url: &Url) -> Result<String> {
     match url.host_str() {
-        Some(host) if !host.is_empty() && url.port().is_none() => Ok(host.to_owned()),
+        Some(host) if is_name(host) && url.port().is_none() => Ok(host.to_owned()),
         _ => Err(unknown(text)),
     }
+}
+
+/// No store allows a quote in the name of a bucket, an account or a container.
+fn is_name(text: &str) -> bool {
+    !text.is_empty() && !text.contains(QUOTES)
 }
 
 /// The path without its first `skip` segments.
@@ -163,7 +187,7 @@ fn folder(text: &str, url: &Url) -> Result<PathBuf> {
 fn azure(text: &str, url: &Url) -> Result<Location> {
     let container =
         url.path_segments().and_then(|mut segments| segments.next()).unwrap_or_default();
-    if container.is_empty() {
+    if !is_name(container) {
         return Err(unknown(text));
     }
     let (account, container) = (host(text, url)?, container.to_owned());

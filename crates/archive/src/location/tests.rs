@@ -64,11 +64,30 @@ fn what_cannot_be_used_is_refused_with_a_sentence_that_says_what_to_write() {
         ("file://host/folder", "three slashes"),
         ("file:///x?region=a", "its options are none"),
         ("gs://", "gs://BUCKET/PREFIX"),
+        ("gs://'bucket'/prefix", "gs://BUCKET/PREFIX"),
+        ("az://account/container'/", "az://ACCOUNT/CONTAINER"),
         ("az://account", "az://ACCOUNT/CONTAINER"),
     ] {
         let error = text.parse::<Location>().unwrap_err();
         assert_eq!(error.reason(), "BadInput", "{text}");
         assert!(error.to_string().contains(hint), "{text}: {error}");
+    }
+}
+
+#[test]
+fn no_error_shows_a_password() {
+    for text in [
+        "s3://key:plum/quince@b",
+        "s3://key:/plum+@b",
+        "s3://key:1?plum@b",
+        "key:plum@b",
+        "s3://b?endpoint=https://key:plum@h",
+        "s3://b?endpoint=https://key:plum&quince@h",
+        "s3://b?endpoint=https://:plum@h",
+        "s3://b?endpoint=https%3A%2F%2Fkey%3Aplum%40h",
+    ] {
+        let error = text.parse::<Location>().unwrap_err().to_string();
+        assert!(error.contains("without credentials") && !error.contains("plum"), "{error}");
     }
 }
 

@@ -103,11 +103,15 @@ pub(crate) fn check_url(name: &str, text: &str) -> Result<String> {
     let text = credentials::word(name, text).map_err(|error| Error::BadInput(error.to_string()))?;
     let url = Url::parse(&text).ok();
     let good = url.is_some_and(|url| {
-        matches!(url.scheme(), "http" | "https") && url.has_host() && url.username().is_empty()
+        let has_credentials = !url.username().is_empty() || url.password().is_some();
+        matches!(url.scheme(), "http" | "https") && url.has_host() && !has_credentials
     });
     let hint = "write a URL such as https://HOST:PORT, without credentials";
     if good {
         Ok(text)
+    } else if text.contains('@') {
+        // It may contain a password.
+        Err(Error::BadInput(format!("{name} cannot be used; {hint}")))
     } else {
         Err(Error::BadInput(format!("{name}={text} cannot be used; {hint}")))
     }
