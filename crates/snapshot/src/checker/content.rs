@@ -60,8 +60,8 @@ impl Content {
             }
             Bucket::Inline(page) => {
                 let slots = inline_slots(page).ok_or(flawed)?;
-                let run = if name == b"key" {
-                    records(slots.clone(), page).map_err(|_| flawed)?
+                let run = if name == b"key" && slots.clone().next().is_some() {
+                    Some(records(slots.clone(), page).ok().flatten().ok_or(flawed)?)
                 } else {
                     None
                 };
@@ -180,4 +180,26 @@ pub(super) fn items<'a>(shared: &'a [u8], numbers: &[u8]) -> Option<Vec<Item<'a>
         });
     }
     Some(items)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{build::Builder, revision::Revision};
+
+    /// The builder ends with the checker.
+    #[test]
+    fn an_inline_bucket_key_must_hold_records() {
+        let build = |key: &[u8]| {
+            let mut builder = Builder::new(tempfile::tempfile()?, 4096)?;
+            builder.bucket(b"key")?;
+            builder.row(key, b"")?;
+            builder.bucket(b"meta")?;
+            builder.finish()
+        };
+        let mut key = Revision { main: 2, sub: 0 }.to_key(false);
+        assert_eq!(build(&key).unwrap().contents.revision, 2);
+        key[8] = b'-';
+        let error = build(&key).unwrap_err().to_string();
+        assert!(error.contains("the bucket in element 0"), "{error}");
+    }
 }

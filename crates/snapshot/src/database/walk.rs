@@ -83,9 +83,9 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
             let slot = slot.map_err(flawed)?;
             end = slot.end();
             let key = slot.key_in(&bytes).map_err(flawed)?;
-            // A branch's first key may be that of its parent, and a leaf's that of its branch.
-            let is_first = slot.index == 0 || kind == Kind::Branch;
-            if last.as_slice() > key || (last.as_slice() == key && !is_first) {
+            // Only a page's first key may repeat a key: the one in its parent. bbolt has no empty keys.
+            let may_repeat = slot.index == 0 && !key.is_empty();
+            if last.as_slice() > key || (last.as_slice() == key && !may_repeat) {
                 return Err(self.database.flawed(place.page, Flaw::Order(slot.index)).into());
             }
             key.clone_into(last);
@@ -183,5 +183,31 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
             bytes = self.database.read(page * size, length.try_into().unwrap_or(usize::MAX))?;
         }
         Ok((header, bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Database, Error, Flaw, ReadAt, build::Builder};
+
+    /// bbolt would look for that key in the wrong leaf.
+    #[test]
+    fn a_branch_must_not_repeat_the_last_key_of_the_leaf_before() {
+        let file = tempfile::tempfile().unwrap();
+        let mut builder = Builder::new(file.try_clone().unwrap(), 1024).unwrap();
+        builder.bucket(b"key").unwrap();
+        builder.bucket(b"lease").unwrap();
+        (b'a'..=b'h').for_each(|name| builder.row(&[b'#', b'#', name], &[0; 400]).unwrap());
+        builder.bucket(b"meta").unwrap();
+        let size = builder.finish().unwrap().size;
+        let mut bytes = vec![0; size.try_into().unwrap()];
+        file.read_at(0, &mut bytes).unwrap();
+        Database::open(&bytes, size).unwrap().contents().unwrap();
+
+        // The branch is written after its leaves.
+        let last_in_branch = bytes.windows(2).take(bytes.len() - 32).rposition(|it| it == b"##");
+        bytes[last_in_branch.unwrap() + 2] -= 1;
+        let error = Database::open(&bytes, size).unwrap().contents().unwrap_err();
+        assert!(matches!(error, Error::Page { flaw: Flaw::Order(_), .. }), "{error}");
     }
 }
