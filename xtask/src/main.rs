@@ -5,6 +5,7 @@ mod bench;
 mod cluster;
 mod demo;
 mod first_release;
+mod fuzz;
 mod images;
 mod interrupt;
 mod kube;
@@ -39,6 +40,7 @@ enum Task {
     #[command(subcommand)]
     Bench(bench::Bench),
     Soak(soak::Options),
+    Fuzz(fuzz::Options),
     /// Check and test everything, as CI does
     Test(test::Options),
     /// Write the generated files below deploy: the definitions, install.yaml, the Helm charts' templates
@@ -62,6 +64,7 @@ async fn main() -> ExitCode {
         Task::Demo(options) => Box::pin(demo::run(options)).await,
         Task::Bench(bench) => Box::pin(bench.run()).await,
         Task::Soak(options) => Box::pin(soak::run(options)).await,
+        Task::Fuzz(options) => Box::pin(fuzz::run(options)).await,
         Task::Test(options) => Box::pin(test::run(options)).await,
         Task::Manifests { check } => manifests::run(check).map(done),
     };

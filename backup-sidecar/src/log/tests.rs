@@ -1,5 +1,7 @@
 //! Tests the stages after the watch with handmade changes.
 
+mod fuzz_seeds;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

@@ -1,0 +1,26 @@
+//! The fuzz targets. Each takes any bytes, and panics if a parser breaks one of its promises.
+
+#[cfg(any(test, feature = "all-targets"))]
+mod gzip;
+#[cfg(any(test, feature = "all-targets"))]
+mod log;
+#[cfg(any(test, feature = "all-targets"))]
+mod manifest;
+mod snapshot;
+#[cfg(any(test, feature = "all-targets"))]
+mod text;
+
+pub(crate) type Target = fn(&[u8]);
+
+/// Each name is also a folder in `seeds`.
+pub(crate) const ALL: &[(&str, Target)] = &[
+    #[cfg(any(test, feature = "all-targets"))]
+    ("gzip", gzip::run),
+    #[cfg(any(test, feature = "all-targets"))]
+    ("log", log::run),
+    #[cfg(any(test, feature = "all-targets"))]
+    ("manifest", manifest::run),
+    ("snapshot", snapshot::run),
+    #[cfg(any(test, feature = "all-targets"))]
+    ("text", text::run),
+];
