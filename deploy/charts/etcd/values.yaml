@@ -1,13 +1,23 @@
 # One etcd cluster. The operator must be there: chart etcd-operator.
+#
+# Unknown values are ignored, and listed in the notes and in the Cluster's annotation etcd.coreos.com/ignored-values.
+# Those that would protect data or access are refused. From `global` the chart reads imageRegistry, imagePullSecrets,
+# storageClass and defaultStorageClass.
 
 # The cluster is named like the release and this chart, or as fullnameOverride says. At most 48 letters, digits and dashes.
 nameOverride: ""
 fullnameOverride: ""
+# Gives the cluster a name of its own. The name above then becomes a Service that leads to ready members only, for a
+# parent chart that connects to it. Set it at the first install: a cluster with another name is a new, empty cluster.
+clusterName: ""
+# The DNS domain of Kubernetes.
+clusterDomain: cluster.local
 
 # 1 to 7 members. 3 members tolerate the loss of one, 5 of two.
 replicaCount: 3
 
 image:
+  # global.imageRegistry takes precedence. Empty: repository is the full name.
   registry: quay.io
   repository: coreos/etcd
   # An etcd version such as 3.6.16, with or without v. Empty: the operator chooses one when the cluster is made, and
@@ -31,19 +41,43 @@ auth:
     rootPassword: ""
     # Instead of rootPassword: a Secret of type kubernetes.io/basic-auth with the username root and the password.
     existingSecret: ""
+    # True: rootPassword is also stored where APISIX reads it, under etcd-root-password in the Secret <release>-etcd.
+    # auto: true if service.port or service.ports.client is set.
+    parentSecret: auto
 
 persistence:
   # False: members keep their data in their pods. It cannot be changed later.
   enabled: true
   size: 8Gi
-  # Empty: the default class.
+  # Empty: global.storageClass, global.defaultStorageClass, or the default class. "-": volumes without a class.
   storageClass: ""
+  # Empty: ReadWriteOnce. accessMode is another spelling for a single mode.
+  accessModes: []
+  accessMode: ""
+  # Labels and annotations of the PersistentVolumeClaims.
+  labels: {}
+  annotations: {}
   # True: the volumes stay when the Cluster is deleted. A new cluster of the same name then does not start before
   # you have said what becomes of them; its message has the command.
   keep: true
 
 # Backups: spec.backup of a Cluster, such as {pv: {volumeSizeInMB: 2048}} or {storageType: S3, s3: {bucket: …}}.
 backup: {}
+
+# The Service <cluster>-client.
+service:
+  # ClusterIP, NodePort or LoadBalancer. Empty: ClusterIP.
+  type: ""
+  annotations: {}
+  # Parent charts set one of these two to build etcd's address. The port is always 2379.
+  port: ""
+  ports:
+    client: ""
+
+# periodic or revision. Empty: periodic.
+autoCompactionMode: ""
+# The history to keep: a duration such as 30m, a number of hours, or a number of revisions. 0: all of it. Empty: 1h.
+autoCompactionRetention: ""
 
 # Empty: requests of 50m CPU and 128Mi memory.
 resources: {}

@@ -1,10 +1,14 @@
 //! Ways to install the operator besides `kubectl apply -k`: Helm charts, and an overlay of an earlier release.
 //!
-//! These scenarios install an operator for their own namespace. The definitions belong to all scenarios: a
-//! chart takes ownership of them and must leave them.
+//! The scenarios in this file install an operator for their own namespace. The definitions belong to all scenarios: a
+//! chart takes ownership of them and must leave them. The modules test the chart `etcd`.
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+mod cluster_chart;
+mod helm;
+mod parents;
+mod values;
+
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use api::v1beta1::Phase;
@@ -13,53 +17,15 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-use tempfile::TempDir;
-use tests::command::{command, run, run_with_input};
-use tests::localkube::{programs, workspace};
-use tests::progress::Progress;
+use tests::command::{command, run};
+use tests::localkube::workspace;
 use tests::scenario::operator::{apply_all, render};
 use tests::scenario::{Poll, Sandbox, TIMEOUT, fingerprints, namespaced_operator, request, until};
 
-/// Helm's own limit is five minutes.
-const LIMIT: Duration = Duration::from_mins(6);
+use self::helm::{Helm, LIMIT, chart, text};
+
 /// The commit with the charts of the release before. Its chart `etcd` creates etcd's user root with a Job.
 const RELEASE_BEFORE: &str = "15d7db9";
-
-/// Helm in one namespace.
-struct Helm<'a> {
-    program: PathBuf,
-    home: TempDir,
-    sandbox: &'a Sandbox,
-}
-
-impl<'a> Helm<'a> {
-    async fn new(sandbox: &'a Sandbox) -> Result<Self> {
-        let program = programs::helm(&Progress::Silent).await?;
-        Ok(Self { program, home: tempfile::tempdir()?, sandbox })
-    }
-
-    /// Runs Helm with these values for the chart.
-    async fn run(&self, args: &[&str], values: &Value) -> Result<String> {
-        let mut helm = command(&self.program);
-        for folder in ["HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"] {
-            helm.env(folder, self.home.path());
-        }
-        helm.args(["--namespace", self.sandbox.namespace()]).args(args);
-        if !values.is_null() {
-            helm.args(["--values", "-"]);
-        }
-        self.sandbox.say(&format!("helm {}", args.join(" ")));
-        Ok(run_with_input(&mut helm, &values.to_string(), LIMIT).await?)
-    }
-}
-
-fn chart(name: &str) -> Result<String> {
-    text(&workspace().join("deploy/charts").join(name))
-}
-
-fn text(path: &Path) -> Result<String> {
-    path.to_str().map(str::to_owned).context("a path is not text")
-}
 
 /// The charts `etcd-operator` and `etcd` of the release before, from the repository's history.
 async fn earlier_charts(folder: &Path) -> Result<(String, String)> {
@@ -85,7 +51,7 @@ fn operator(log_level: &str) -> Value {
 async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_its_operator()
 -> Result<()> {
     Sandbox::run("helm", async |sandbox| {
-        let helm = Helm::new(sandbox).await?;
+        let helm = Helm::new(sandbox.namespace()).await?;
         let folder = tempfile::tempdir()?;
         let (before, etcd_before) = earlier_charts(folder.path()).await?;
         let (now, etcd) = (chart("etcd-operator")?, chart("etcd")?);
@@ -98,7 +64,7 @@ async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_
         ensure!(definition(sandbox).await?.spec != present, "the chart has today's definition");
 
         let three = json!({"replicaCount": 3, "persistence": {"size": "256Mi"}});
-        let cluster = cluster_by_helm(&helm, "kv", &etcd_before, three).await?;
+        let cluster = cluster_by_helm(sandbox, &helm, "kv", &etcd_before, three).await?;
         let pods = members(sandbox, &cluster).await?;
         helm.run(&["upgrade", "operator", &now, "--wait"], &operator("debug")).await?;
         namespaced_operator::wait_ready(sandbox).await?;
@@ -119,7 +85,7 @@ async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_
         helm.run(&["install", "operator", &now, "--wait"], &operator("info")).await?;
         namespaced_operator::wait_ready(sandbox).await?;
         let one = json!({"replicaCount": 1, "persistence": {"enabled": false}});
-        cluster_by_helm(&helm, "new", &etcd, one).await?;
+        cluster_by_helm(sandbox, &helm, "new", &etcd, one).await?;
         helm.run(&["uninstall", "kv", "--wait"], &Value::Null).await?;
         sandbox.kubectl(&["get", "secret", "kv-etcd-root"], "").await?;
         let stays = ["get", "etcd", &cluster, "-o=jsonpath={.metadata.deletionTimestamp}"];
@@ -132,12 +98,12 @@ async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_
 
 /// Installs a cluster with a root user and writes a key as root. Returns the name of the cluster.
 async fn cluster_by_helm(
-    helm: &Helm<'_>,
+    sandbox: &Sandbox,
+    helm: &Helm,
     release: &str,
     chart: &str,
     mut values: Value,
 ) -> Result<String> {
-    let sandbox = helm.sandbox;
     let root = json!({"rbac": {"create": true, "rootPassword": "plum"}});
     values.as_object_mut().context("values are a map")?.insert("auth".into(), root);
     let notes = helm.run(&["install", release, chart, "--wait"], &values).await?;
@@ -185,10 +151,9 @@ async fn volumes_stay(sandbox: &Sandbox, cluster: &str) -> Result<()> {
 
 /// The API server checks the spec of a cluster, with all that the chart writes into it.
 #[tokio::test]
-#[ignore = "runs with --all"]
-async fn charts_with_any_values_make_what_kubernetes_accepts_or_say_what_to_write() -> Result<()> {
+async fn charts_with_any_values_make_what_kubernetes_accepts() -> Result<()> {
     Sandbox::run("charts", async |sandbox| {
-        let helm = Helm::new(sandbox).await?;
+        let helm = Helm::new(sandbox.namespace()).await?;
         let (operator, etcd) = (chart("etcd-operator")?, chart("etcd")?);
         for chart in [&operator, &etcd] {
             helm.run(&["lint", "--strict", chart], &Value::Null).await?;
@@ -232,30 +197,19 @@ async fn charts_with_any_values_make_what_kubernetes_accepts_or_say_what_to_writ
                 "spec": {"etcd": {"quotaBackendBytes": 8_589_934_592_u64}, "storage": {"keep": false}},
             }))),
             (&etcd, json!({"persistence": {"enabled": false}, "spec": {"paused": true}})),
+            (&etcd, json!({
+                "clusterName": "orders", "auth": {"client": {"secureTransport": true}},
+                "global": {"imageRegistry": "mirror.example", "imagePullSecrets": ["pull"], "storageClass": "-"},
+                "image": {"pullSecrets": ["pull"]}, "backup": {"pv": {"volumeSizeInMB": 64}},
+                "persistence": {"labels": {"team": "shop"}, "annotations": {"note": "a"}},
+                "service": {"type": "NodePort", "annotations": {"note": "a"}},
+                "autoCompactionRetention": 2, "extraEnvVars": [{"name": "ETCD_SNAPSHOT_COUNT", "value": "5000"}],
+            })),
         ] {
             let made = helm.run(&["template", "kv", chart], &values).await?;
             let check = ["apply", "--dry-run=server", "--server-side", "--force-conflicts",
                          "--validate=strict", "--filename=-"];
             sandbox.kubectl(&check, &made).await.with_context(|| values.to_string())?;
-        }
-        let parent = tempfile::tempdir()?;
-        let depends = json!({"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": [
-            {"name": "etcd", "version": "*", "repository": format!("file://{etcd}")}]});
-        std::fs::write(parent.path().join("Chart.yaml"), depends.to_string())?;
-        let parent = text(parent.path())?;
-        helm.run(&["dependency", "build", &parent], &Value::Null).await?;
-        let values = json!({"global": {"team": "shop"}, "etcd": {"replicaCount": 5}});
-        let made = helm.run(&["template", "shop", &parent], &values).await?;
-        ensure!(made.contains("name: shop-etcd") && made.contains("size: 5"), "{made}");
-        for (values, sentence) in [
-            (json!({"disasterRecovery": {"enabled": true}}), "absent; write backup"),
-            (json!({"replicas": 3}), "'replicas' not allowed"),
-            (json!({"auth": {"rbac": {"create": true}}}), "write auth.rbac.rootPassword"),
-            (json!({"auth": {"rbac": {"rootPassword": "plum"}}}), "write auth.rbac.create=true"),
-        ] {
-            let error = helm.run(&["template", "kv", &etcd], &values).await;
-            let error = error.err().with_context(|| format!("{values} is accepted"))?.to_string();
-            ensure!(error.contains(sentence), "{error}");
         }
         Ok(())
     })

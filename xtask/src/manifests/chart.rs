@@ -47,6 +47,7 @@ pub(super) fn files(deploy: &Path) -> Result<Vec<File>> {
         ("charts/etcd-operator/templates/podmonitors.yaml", monitors(deploy)?),
         ("charts/etcd/Chart.yaml", versions(deploy, "charts/etcd", etcd)?),
         ("charts/etcd/templates/podmonitors.yaml", monitors_of_one(deploy)?),
+        ("charts/etcd/known-keys.json", known_keys(deploy)?),
     ])
 }
 
@@ -161,6 +162,30 @@ fn monitors_of_one(deploy: &Path) -> Result<String> {
     ))
 }
 
+/// The keys that the chart `etcd` knows, which its templates cannot read from the schema. Those below `spec` and
+/// `backup` come from the CRD, because Helm 3 lets Kubernetes drop a misspelt field with only a warning.
+fn known_keys(deploy: &Path) -> Result<String> {
+    let mut schema: Value =
+        serde_json::from_str(&read(&deploy.join("charts/etcd/values.schema.json"))?)?;
+    let crd = serde_json::to_value(api::crd::cluster())?;
+    let spec = crd.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec");
+    let spec = spec.context("the CRD of clusters has no spec")?;
+    let backup = spec.pointer("/properties/backup").context("a cluster's spec has no backup")?;
+    kustomize::set(&mut schema, "/properties/spec", spec.clone());
+    kustomize::set(&mut schema, "/properties/backup", backup.clone());
+    let mut keys = keys(&schema);
+    keys.sort_all_objects();
+    Ok(format!("{keys:#}\n"))
+}
+
+/// The properties of a schema as nested objects. `true` stands for a value whose content is not checked.
+fn keys(schema: &Value) -> Value {
+    match schema.get("properties").and_then(Value::as_object) {
+        Some(all) => all.iter().map(|(name, schema)| (name.clone(), keys(schema))).collect(),
+        None => json!(true),
+    }
+}
+
 fn when(condition: &str, text: &str) -> String {
     format!("{{{{- if {condition} }}}}\n{text}{{{{- end }}}}\n")
 }
@@ -210,17 +235,25 @@ mod tests {
     }
 
     /// Adds the values that the schema does not have, and those that `values.yaml` does not have.
-    fn compare(path: &str, values: &Value, schema: &Value, differences: &mut Vec<String>) {
+    fn compare(
+        path: &str,
+        values: &Value,
+        schema: &Value,
+        is_closed: bool,
+        differences: &mut Vec<String>,
+    ) {
         let (Some(values), Some(known)) = (values.as_object(), schema["properties"].as_object())
         else {
             return;
         };
-        if schema["additionalProperties"] != false {
-            differences.push(format!("{path} takes whatever is written"));
+        if (schema["additionalProperties"] == false) != is_closed {
+            differences.push(format!("{path} has the wrong additionalProperties"));
         }
         for (name, value) in values {
             match known.get(name) {
-                Some(schema) => compare(&format!("{path}.{name}"), value, schema, differences),
+                Some(schema) => {
+                    compare(&format!("{path}.{name}"), value, schema, is_closed, differences)
+                }
                 None => differences.push(format!("{path}.{name} is not in the schema")),
             }
         }
@@ -236,11 +269,12 @@ mod tests {
 
     #[test]
     fn the_schema_of_each_chart_knows_the_values_that_there_are_and_no_others() {
-        for chart in ["etcd-operator", "etcd"] {
+        // Parent charts keep keys of their own among the values of `etcd`.
+        for (chart, is_closed) in [("etcd-operator", true), ("etcd", false)] {
             let file = deploy().join("charts").join(chart).join("values.schema.json");
             let schema: Value = serde_json::from_str(&read(&file).unwrap()).unwrap();
             let mut differences = Vec::new();
-            compare("", &values(chart), &schema, &mut differences);
+            compare("", &values(chart), &schema, is_closed, &mut differences);
             assert!(differences.is_empty(), "{chart}: {differences:#?}");
         }
     }

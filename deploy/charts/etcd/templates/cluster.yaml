@@ -1,3 +1,11 @@
+{{- $resolved := include "etcd.resolve" . | fromJson -}}
+{{- /* Helm would delete the StatefulSet of the subchart that this one replaces, and the parent would find an empty etcd. */}}
+{{- if and .Release.IsUpgrade (include "etcd.parentConnects" .) }}
+{{- $old := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "etcd.publicName" .) }}
+{{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $old) .Release.Name }}
+{{- fail (printf "this upgrade would replace the StatefulSet %s with an empty cluster; move its data to a cluster outside this release (spec.adopt), or delete the StatefulSet to start empty" $old.metadata.name) }}
+{{- end }}
+{{- end -}}
 apiVersion: etcd.coreos.com/v1beta1
 kind: Cluster
 metadata:
@@ -6,5 +14,12 @@ metadata:
   annotations:
     # Uninstalling deletes no data.
     helm.sh/resource-policy: keep
+    {{- with $resolved.ignored }}
+    # Helm does not print the notes of a subchart.
+    etcd.coreos.com/ignored-values: |
+      {{- range $path, $reason := . }}
+      {{- printf "%s: %s" $path $reason | nindent 6 }}
+      {{- end }}
+    {{- end }}
 spec:
-  {{- include "etcd.spec" . | fromJson | toYaml | nindent 2 }}
+  {{- toYaml $resolved.spec | nindent 2 }}
