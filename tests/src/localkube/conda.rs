@@ -1,4 +1,4 @@
-//! Kubernetes as conda-forge has built it. Installing it with micromamba takes seconds; compiling it takes minutes.
+//! Programs as conda-forge has built them. Installing them with micromamba takes seconds; compiling them takes minutes.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,41 +9,67 @@ use super::{cache, lock};
 use crate::command::{command, on_path, run};
 use crate::progress::Progress;
 
-const KUBERNETES: &str = "1.34.3";
-const COREDNS: &str = "1.8.4";
 const INSTALLER: &str = "micromamba";
 const EXPECTED: Duration = Duration::from_secs(15);
 const LIMIT: Duration = Duration::from_mins(10);
 
-/// How long [`kubernetes`] takes. `None` if the programs are missing and micromamba is not on PATH.
-pub(super) fn expected() -> Result<Option<Duration>, Error> {
-    if folder()?.is_dir() {
-        return Ok(Some(Duration::ZERO));
+/// Packages that are installed together.
+pub(super) struct Prebuilt {
+    name: &'static str,
+    version: &'static str,
+    /// The packages of that version.
+    packages: &'static [&'static str],
+    /// Other packages, each with its own version.
+    others: &'static [(&'static str, &'static str)],
+}
+
+pub(super) const KUBERNETES: Prebuilt = Prebuilt {
+    name: "kubernetes",
+    version: "1.34.3",
+    packages: &["kubernetes-server", "kubernetes-client"],
+    others: &[("coredns", "1.8.4")],
+};
+pub(super) const HELM: Prebuilt =
+    Prebuilt { name: "helm", version: "4.2.0", packages: &["kubernetes-helm"], others: &[] };
+pub(super) const ACTIONLINT: Prebuilt =
+    Prebuilt { name: "actionlint", version: "1.7.12", packages: &["actionlint"], others: &[] };
+
+impl Prebuilt {
+    /// How long [`Self::installed`] takes. `None` if the programs are missing and micromamba is not on PATH.
+    pub(super) fn expected(&self) -> Result<Option<Duration>, Error> {
+        if self.folder()?.is_dir() {
+            return Ok(Some(Duration::ZERO));
+        }
+        Ok(on_path(INSTALLER).map(|_| EXPECTED))
     }
-    Ok(on_path(INSTALLER).map(|_| EXPECTED))
-}
 
-/// Installs the programs if they are missing.
-pub(super) async fn kubernetes(progress: &Progress) -> Result<Built, Error> {
-    let folder = folder()?;
-    if !folder.is_dir() {
-        let _alone = lock::acquire(&folder.with_extension("lock"), LIMIT).await?;
-        let installing = cache::folder_made_once(folder.clone(), install);
-        progress.step(&format!("install kubernetes v{KUBERNETES}"), EXPECTED, installing).await?;
+    /// Installs the programs if they are missing.
+    pub(super) async fn installed(&self, progress: &Progress) -> Result<Built, Error> {
+        let (folder, version) = (self.folder()?, format!("v{}", self.version));
+        if !folder.is_dir() {
+            // One lock for all packages, because they share micromamba's cache.
+            let _alone = lock::acquire(&folder.with_file_name("conda.lock"), LIMIT).await?;
+            let installing = cache::folder_made_once(folder.clone(), |draft| self.install(draft));
+            let what = format!("install {} {version}", self.name);
+            progress.step(&what, EXPECTED, installing).await?;
+        }
+        Ok(Built { version, dir: folder.join("env/bin") })
     }
-    Ok(Built { version: format!("v{KUBERNETES}"), dir: folder.join("env/bin") })
-}
 
-fn folder() -> Result<PathBuf, Error> {
-    Ok(cache::folder()?.join(format!("programs/kubernetes-v{KUBERNETES}-coredns-v{COREDNS}")))
-}
+    fn folder(&self) -> Result<PathBuf, Error> {
+        let all = [(self.name, self.version)].into_iter().chain(self.others.iter().copied());
+        let parts: Vec<String> = all.map(|(name, version)| format!("{name}-v{version}")).collect();
+        Ok(cache::folder()?.join("programs").join(parts.join("-")))
+    }
 
-/// The programs need no other file of their environment, so the folder may be renamed.
-async fn install(folder: PathBuf) -> Result<(), Error> {
-    let mut create = command(INSTALLER);
-    create.args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"]);
-    create.arg("--prefix").arg(folder.join("env"));
-    create.args(["server", "client"].map(|part| format!("kubernetes-{part}={KUBERNETES}")));
-    run(create.arg(format!("coredns={COREDNS}")), LIMIT).await?;
-    Ok(())
+    /// The programs need no other file of their environment, so the folder may be renamed.
+    async fn install(&self, folder: PathBuf) -> Result<(), Error> {
+        let mut create = command(INSTALLER);
+        create.args(["create", "--yes", "--quiet", "--override-channels"]);
+        create.args(["--channel", "conda-forge", "--prefix"]).arg(folder.join("env"));
+        create.args(self.packages.iter().map(|name| format!("{name}={}", self.version)));
+        create.args(self.others.iter().map(|(name, version)| format!("{name}={version}")));
+        run(&mut create, LIMIT).await?;
+        Ok(())
+    }
 }

@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::cache::{self, fingerprint};
+use super::conda::{self, Prebuilt};
 use super::error::Error;
-use super::{conda, files, lock, workspace};
+use super::{files, lock, workspace};
 use crate::command::{command, run};
 use crate::progress::Progress;
 
@@ -133,22 +134,8 @@ pub async fn build(versions: Etcd, progress: &Progress) -> Result<Programs, Erro
             (all, tools)
         }
     };
-    Ok(Programs { kubernetes: kubernetes(progress).await?, etcd, etcd_tools })
-}
-
-/// The Kubernetes that is available soonest: the one of `tests/programs` if it is built already, else that of
-/// conda-forge. If that cannot be installed, the one of `tests/programs` is compiled.
-async fn kubernetes(progress: &Progress) -> Result<Built, Error> {
-    if !KUBERNETES.finished()?.1.is_dir() && conda::expected()?.is_some() {
-        match conda::kubernetes(progress).await {
-            Ok(installed) => {
-                cache::point_to(&cache::folder()?.join(KUBERNETES.folder), &installed.dir)?;
-                return Ok(installed);
-            }
-            Err(error) => progress.say(&format!("Kubernetes is compiled instead: {error}")),
-        }
-    }
-    newest_kubernetes(progress).await
+    let kubernetes = KUBERNETES.soonest(&conda::KUBERNETES, progress).await?;
+    Ok(Programs { kubernetes, etcd, etcd_tools })
 }
 
 /// Compiles the Kubernetes of `tests/programs`. The local Kubernetes runs it from its next start on.
@@ -163,7 +150,8 @@ pub fn expected(versions: Etcd) -> Result<Duration, Error> {
         Etcd::All => &["etcd-3.5", "etcd-3.6", "etcd-3.7"],
         Etcd::Scenarios => &["etcd-3.5", "etcd-3.6", "etcd-3.7", "etcd-3.5.17"],
     };
-    let kubernetes = KUBERNETES.remaining()?.min(conda::expected()?.unwrap_or(Duration::MAX));
+    let installing = conda::KUBERNETES.expected()?.unwrap_or(Duration::MAX);
+    let kubernetes = KUBERNETES.remaining()?.min(installing);
     etcd.iter().map(|folder| self::etcd(folder).remaining()).chain([Ok(kubernetes)]).sum()
 }
 
@@ -177,15 +165,32 @@ pub async fn etcd_versions(progress: &Progress) -> Result<[Built; 3], Error> {
 
 /// The program actionlint.
 pub async fn actionlint(progress: &Progress) -> Result<PathBuf, Error> {
-    Ok(ACTIONLINT.built(progress).await?.program("actionlint"))
+    Ok(ACTIONLINT.soonest(&conda::ACTIONLINT, progress).await?.program("actionlint"))
 }
 
-/// The program helm. It takes minutes to compile, so only `cargo xtask test --all` asks for it.
+/// The program helm. The first call needs the network, which scenarios do not have.
 pub async fn helm(progress: &Progress) -> Result<PathBuf, Error> {
-    Ok(HELM.built(progress).await?.program("helm"))
+    Ok(HELM.soonest(&conda::HELM, progress).await?.program("helm"))
 }
 
 impl Source {
+    /// The programs that are available soonest: those of `tests/programs` if they are built already, else those of
+    /// conda-forge. If these cannot be installed, those of `tests/programs` are compiled.
+    async fn soonest(&self, prebuilt: &Prebuilt, progress: &Progress) -> Result<Built, Error> {
+        if !self.finished()?.1.is_dir() && prebuilt.expected()?.is_some() {
+            match prebuilt.installed(progress).await {
+                Ok(installed) => {
+                    cache::point_to(&cache::folder()?.join(self.folder), &installed.dir)?;
+                    return Ok(installed);
+                }
+                Err(error) => {
+                    progress.say(&format!("{} is compiled instead: {error}", self.folder))
+                }
+            }
+        }
+        self.built(progress).await
+    }
+
     /// How long it takes until the programs are there.
     fn remaining(&self) -> Result<Duration, Error> {
         Ok(if self.finished()?.1.is_dir() { Duration::ZERO } else { self.expected })
