@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::{MANAGER, Poll, TIMEOUT, is_ready, node_of, request, until};
 use crate::localkube::images::project_folder;
+use crate::localkube::node::QUIET;
 use crate::localkube::{LocalKube, ProcessFault, workspace};
 
 /// The operator's namespace.
@@ -70,9 +71,16 @@ async fn apply(kube: &LocalKube) -> Result<()> {
     let mut manifests = render(kube, &folder).await?;
     let build = build()?;
     let deployment = manifests.iter_mut().find(|one| one.get("kind") == Some(&"Deployment".into()));
-    let template = deployment.and_then(|one| one.pointer_mut("/spec/template/metadata"));
-    let template = template.and_then(Value::as_object_mut).context("no Deployment to mark")?;
-    template.insert("annotations".to_owned(), json!({BUILD: build}));
+    let deployment = deployment.context("deploy/local has no Deployment")?;
+    for (part, field, value) in [
+        ("metadata", "annotations", json!({BUILD: build})),
+        // A leader on the node that has the faults would stall every scenario until its Lease expires.
+        ("spec", "nodeSelector", json!({QUIET.0: QUIET.1})),
+    ] {
+        let fields = deployment.pointer_mut(&format!("/spec/template/{part}"));
+        let fields = fields.and_then(Value::as_object_mut).context("no pod template")?;
+        fields.insert(field.to_owned(), value);
+    }
     apply_all(kube, &manifests).await
 }
 

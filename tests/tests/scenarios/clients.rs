@@ -75,7 +75,6 @@ async fn a_learner_is_never_behind_the_client_service() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn a_member_that_is_not_ready_is_taken_out_of_the_client_service() -> Result<()> {
     Sandbox::run("unready", async |sandbox| {
         let cluster = sandbox.cluster("unready", json!({"size": 3})).await?;

@@ -22,7 +22,6 @@ const WITHOUT_QUORUM: &str =
     r#"ALERTS{alertname=~"etcdInsufficientMembers|etcdNoLeader",job=~".*/kv"}"#;
 
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_data() -> Result<()>
 {
     Sandbox::run("watched", async |sandbox| {

@@ -18,7 +18,6 @@ use tests::scenario::{
 use crate::rolling::with_other_cpu;
 
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn a_node_that_is_cut_off_costs_a_member_only_after_replace_after() -> Result<()> {
     Sandbox::run("cut", async |sandbox| {
         restore_nodes(sandbox).await?;

@@ -9,7 +9,7 @@ use k8s_openapi::api::events::v1::Event;
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-use tests::localkube::workspace;
+use tests::localkube::{node::QUIET, workspace};
 use tests::scenario::{
     BackupStore, Bucket, Poll, Sandbox, TIMEOUT, TestCluster, get, holds_for, ip_of, is_ready,
     namespaced_operator, operator, request, until,
@@ -17,6 +17,7 @@ use tests::scenario::{
 
 use crate::data::{filled_in, keys, same_keys};
 use crate::idle;
+use crate::name_clash::wait_for_event;
 
 #[tokio::test]
 #[ignore = "runs with --all"]
@@ -186,28 +187,25 @@ async fn confined(mine: &Sandbox, theirs: &Sandbox) -> Result<()> {
 
 /// Two operators would change one cluster in turn, so the operator for all namespaces leaves this one alone.
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn a_namespace_with_an_operator_of_its_own_is_left_to_that_one() -> Result<()> {
     Sandbox::run("left", async |sandbox| {
         start_namespaced(sandbox, &[]).await?;
         namespaced_operator::wait_ready(sandbox).await?;
         let cluster = sandbox.cluster("left", json!({"size": 3})).await?;
         cluster.ready(3).await?;
+        wait_for_event(sandbox, "LeftToAnother", "").await?;
         let pods = request(sandbox.api::<Pod>().list(&ListParams::default())).await?;
-        let (mut is_left, mut steps) = (false, 0);
+        let mut steps = 0;
         for event in request(sandbox.api::<Event>().list(&ListParams::default())).await? {
             let by = event.reporting_instance.unwrap_or_default();
-            match event.reason.as_deref() {
-                Some("LeftToAnother") => is_left = true,
-                Some("PodCreated" | "LearnerAdded" | "MemberPromoted") => {
-                    let is_own = pods.iter().any(|pod| pod.name_any() == by);
-                    ensure!(is_own, "{:?} was done by {by}", event.note);
-                    steps += 1;
-                }
-                _ => {}
+            if let Some("PodCreated" | "LearnerAdded" | "MemberPromoted") = event.reason.as_deref()
+            {
+                let is_own = pods.iter().any(|pod| pod.name_any() == by);
+                ensure!(is_own, "{:?} was done by {by}", event.note);
+                steps += 1;
             }
         }
-        ensure!(is_left && steps > 0, "left alone: {is_left}, steps: {steps}");
+        ensure!(steps > 0, "no Event reports a step");
         end_namespaced(sandbox).await?;
         // The shared operator takes over.
         cluster.change(json!({"size": 2})).await?;
@@ -267,12 +265,8 @@ pub async fn end_namespaced(sandbox: &Sandbox) -> Result<()> {
 
 /// As with the 2017 operator: the operator has flags for a bucket, and the cluster's manifest names none.
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn an_empty_s3_field_uses_the_operators_default_bucket() -> Result<()> {
-    Sandbox::run("flags", async |sandbox| {
-        operator::without(&sandbox.client, async || flags(sandbox).await).await
-    })
-    .await
+    Sandbox::run("flags", flags).await
 }
 
 async fn flags(sandbox: &Sandbox) -> Result<()> {
@@ -291,6 +285,7 @@ async fn flags(sandbox: &Sandbox) -> Result<()> {
         ("BACKUP_S3_BUCKET", bucket.name()),
     ];
     start_namespaced(sandbox, &env).await?;
+    namespaced_operator::wait_ready(sandbox).await?;
     let spec = json!({"size": 1, "backup": {"storageType": "S3", "s3": {}}});
     let cluster = sandbox.cluster("kv", spec).await?;
     cluster.ready(1).await?;
@@ -313,10 +308,11 @@ fn namespaced_for(namespace: &str, more: &[(&str, &str)]) -> Result<std::path::P
     let env: Vec<Value> = env.collect();
     let patch = json!({
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "etcd-operator"},
-        "spec": {"replicas": 1, "template": {"spec": {"containers": [{
-            "name": "etcd-operator", "imagePullPolicy": "IfNotPresent",
-            "env": env,
-        }]}}},
+        "spec": {"replicas": 1, "template": {"spec": {
+            // Other scenarios disconnect node n3, and this operator has no second replica.
+            "nodeSelector": {QUIET.0: QUIET.1},
+            "containers": [{"name": "etcd-operator", "imagePullPolicy": "IfNotPresent", "env": env}],
+        }}},
     });
     let kustomization: Value = json!({
         "apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization",

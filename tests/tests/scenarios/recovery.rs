@@ -146,7 +146,6 @@ async fn majority_lost(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
 
 /// First the newest backup is damaged, and the one before it is restored. Then all backups are damaged.
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn damaged_backups_are_refused_until_one_is_sound_and_with_none_nothing_starts_empty()
 -> Result<()> {
     on_a_volume("damaged", damaged).await
@@ -213,7 +212,6 @@ async fn all_damaged(sandbox: &Sandbox, store: &BackupStore, cluster: &TestClust
 /// With `quorumLoss: Manual` the status has the plan of the recovery, and a user approves it with the value
 /// that the message names.
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn a_manual_recovery_waits_for_approval() -> Result<()> {
     on_a_volume("manual", async |sandbox, store| {
         let cluster = filled_in(sandbox, "kv", 1, store).await?;

@@ -8,6 +8,7 @@ use tests::localkube::ProcessFault;
 use tests::scenario::{Sandbox, TIMEOUT};
 
 #[tokio::test]
+#[ignore = "runs with --all"]
 async fn kubectl_scale_grows_three_to_five() -> Result<()> {
     Sandbox::run("grow", async |sandbox| {
         let cluster = sandbox.cluster("grow", json!({"size": 3})).await?;
@@ -71,7 +72,7 @@ async fn seven_to_one_to_seven_loses_no_acknowledged_write() -> Result<()> {
         sandbox.say("one member");
         writer.wait_for_puts(20).await?;
 
-        cluster.change(json!({"size": 7})).await?;
+        sandbox.kubectl(&["scale", "--replicas=7", "clusters.etcd.coreos.com/week"], "").await?;
         cluster.ready(7).await?;
         sandbox.say("seven members again");
         writer.wait_for_puts(20).await?;

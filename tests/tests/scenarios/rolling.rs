@@ -17,9 +17,10 @@ use crate::data;
 use crate::volumes::storage;
 
 const CPU: &str = "11m";
+/// What etcd logs when it exits because of [`invalid_setting`].
+const INVALID_SETTING: &str = "failed to verify flags";
 
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn members_get_other_resources_without_a_failed_write() -> Result<()> {
     Sandbox::run("rolling", async |sandbox| {
         let (in_pods, on_volumes) = tokio::try_join!(
@@ -105,7 +106,6 @@ async fn a_placement_that_no_node_fits_stops_after_the_first_member_and_can_be_r
 }
 
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn labels_and_annotations_follow_the_spec_in_pods_that_run() -> Result<()> {
     Sandbox::run("rolling-labels", async |sandbox| {
         let cluster = sandbox.cluster("labels", json!({"size": 1})).await?;
@@ -157,22 +157,33 @@ async fn members_keep_their_pods_when_kubernetes_refuses_the_new_ones() -> Resul
     .await
 }
 
-/// Runs with three members, and with a single one, whose cluster does not serve until the rollback.
+/// The cluster does not serve until the rollback.
+#[tokio::test]
+async fn the_only_member_is_rolled_back_if_it_does_not_start_in_its_new_pod() -> Result<()> {
+    Sandbox::run("rolling-back", async |sandbox| {
+        let cluster = sandbox.cluster("one", json!({"size": 1, "storage": storage("1Gi")})).await?;
+        let before = cluster.ready(1).await?;
+        is_rolled_back(sandbox, &cluster, &before, &invalid_setting(), INVALID_SETTING).await?;
+        revert(&cluster, 1, json!({"etcdEnv": null})).await
+    })
+    .await
+}
+
+/// Runs with three members that exit at once, and with a single one that no node takes.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_member_that_does_not_start_in_its_new_pod_is_rolled_back() -> Result<()> {
     Sandbox::run("rolling-returned", async |sandbox| {
-        let wrong = json!({"etcdEnv": [{"name": "ETCD_MAX_REQUEST_BYTES", "value": "plenty"}]});
+        let wrong = invalid_setting();
         let nowhere = json!({"nodeSelector": {"no-node": "has-this"}});
         let (in_pods, on_volumes) = (json!({}), json!({"storage": storage("1Gi")}));
         let mut soon = on_volumes.clone();
         soon["recovery"] = json!({"replaceAfter": "30s"});
-        let fails = (&wrong, json!({"etcdEnv": null}), "failed to verify flags");
+        let fails = (&wrong, json!({"etcdEnv": null}), INVALID_SETTING);
         let waits = (&nowhere, json!({"nodeSelector": {"no-node": null}}), "no node takes it");
         let all = [
             ("in-pods", 3, in_pods, fails.clone()),
-            ("three", 3, on_volumes.clone(), fails.clone()),
-            ("one", 1, on_volumes, fails),
+            ("three", 3, on_volumes, fails),
             ("nowhere", 1, soon, waits),
         ];
         let each = all.map(|(name, size, mut spec, (wrong, reverted, why))| async move {
@@ -185,6 +196,11 @@ async fn a_member_that_does_not_start_in_its_new_pod_is_rolled_back() -> Result<
         try_join_all(each).await.map(drop)
     })
     .await
+}
+
+/// Pod fields with which etcd exits at once.
+fn invalid_setting() -> Value {
+    json!({"etcdEnv": [{"name": "ETCD_MAX_REQUEST_BYTES", "value": "plenty"}]})
 }
 
 /// Changes the spec to pods in which no member starts, and waits until all members serve as before.

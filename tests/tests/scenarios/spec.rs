@@ -3,6 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 use api::condition::{BACKUP_HEALTHY, READY, TLS_READY, UNSUPPORTED_FIELD, UNSUPPORTED_VERSION};
+use api::image::DEFAULT_VERSION;
 use api::v1beta1::{Cluster, Phase};
 use kube::ResourceExt;
 use kube::api::ListParams;
@@ -88,10 +89,10 @@ async fn a_corrected_spec_starts_the_cluster() -> Result<()> {
         ensure!(field.message.contains("spec.selfHosted"), "{}", field.message);
         cluster.phase(Phase::Failed).await?;
 
-        cluster.change(json!({"version": "3.5.35", "selfHosted": null})).await?;
+        cluster.change(json!({"version": DEFAULT_VERSION, "selfHosted": null})).await?;
 
         let status = cluster.ready(1).await?.status;
-        ensure!(status.current_version.as_deref() == Some("3.5.35"), "{status:?}");
+        ensure!(status.current_version.as_deref() == Some(DEFAULT_VERSION), "{status:?}");
         let left: Vec<_> = status.conditions.iter().map(|one| one.type_.as_str()).collect();
         ensure!(!left.contains(&UNSUPPORTED_VERSION), "{left:?}");
         ensure!(!left.contains(&UNSUPPORTED_FIELD), "{left:?}");

@@ -69,12 +69,12 @@ async fn a_member_that_was_added_just_before_the_operator_died_joins() -> Result
 }
 
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn an_unmanaged_member_is_reported_and_left_alone() -> Result<()> {
     Sandbox::run("unmanaged", async |sandbox| {
         let cluster = sandbox.cluster("unmanaged", json!({"size": 3})).await?;
         let before = cluster.ready(3).await?;
-        let unmanaged = add_learner(&cluster, "http://192.0.2.7:2380").await?;
+        // Nothing listens on this port of a member's pod.
+        let unmanaged = add_learner(&cluster, "http://127.0.0.1:2390").await?;
 
         let words = format!("etcdctl member remove {}", unmanaged.id);
         cluster

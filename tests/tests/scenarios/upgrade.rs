@@ -88,7 +88,6 @@ async fn upgrades(sandbox: &Sandbox, name: &str, size: usize, more: Value) -> Re
 /// etcd 3.6 ends at once because of this variable, which 3.5 does not know. The image pull before the upgrade
 /// does not notice, since its pod does not have the members' environment.
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn a_member_that_does_not_start_in_an_upgrade_is_rolled_back_and_the_others_are_not_touched()
 -> Result<()> {
     Sandbox::run("put-back", async |sandbox| {

@@ -14,7 +14,6 @@ use tokio::process::Child;
 use crate::data::{backup_now, filled};
 
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn a_watch_from_before_a_recovery_is_cancelled_as_compacted() -> Result<()> {
     Sandbox::run("watches", async |sandbox| {
         let cluster = filled(sandbox, 1).await?;

@@ -170,7 +170,6 @@ async fn scheduled_backups(sandbox: &Sandbox, store: &BackupStore) -> Result<()>
 }
 
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn a_suspended_schedule_takes_no_backup_and_a_kept_one_outlasts_retention() -> Result<()> {
     Sandbox::run("keep", async |sandbox| {
         let policy = json!({"backupIntervalInSecond": 5, "maxBackups": 1, "suspend": true});

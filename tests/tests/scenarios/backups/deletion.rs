@@ -14,7 +14,6 @@ use super::{BACKUP_PVC, backup_now, backups, id_of, recorded};
 use crate::data::{delete_and_wait, in_a_bucket, on_a_volume};
 
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn on_a_volume_a_backup_is_deleted_with_its_object_only_by_deletion_policy() -> Result<()> {
     on_a_volume("delete-volume", objects).await
 }

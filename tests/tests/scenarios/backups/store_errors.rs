@@ -63,7 +63,6 @@ async fn a_missing_credentials_secret_is_reported_until_the_policy_names_another
 }
 
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn a_store_with_a_private_certificate_authority_is_used_once_the_policy_names_it()
 -> Result<()> {
     Sandbox::run("authority", async |sandbox| {

@@ -1,4 +1,4 @@
-//! One node after the other is drained, as before an upgrade of each.
+//! Nodes are drained, as before an upgrade of each.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,24 @@ use tests::scenario::{Poll, Sandbox, StrictWriter, TIMEOUT, TestCluster, node_of
 
 use super::{one_on_each_node, restore_nodes};
 use crate::volumes::storage;
+
+/// Drains only n3, which other scenarios avoid, so it can run beside them.
+#[tokio::test]
+async fn a_drain_evicts_one_member_and_no_second_one_and_no_write_fails() -> Result<()> {
+    Sandbox::run("drain-one", async |sandbox| {
+        restore_nodes(sandbox).await?;
+        let cluster = one_on_each_node(sandbox, "drained").await?;
+        cluster.ready(3).await?;
+        let writer = StrictWriter::start(&cluster);
+        let outcome = Box::pin(drained(sandbox, &cluster, "n3")).await;
+        // Also after an error, since the other scenarios need the node.
+        sandbox.kube.kubectl().run(&["uncordon", "n3"]).await?;
+        let gone = outcome?;
+        ensure!(!cluster.ready(3).await?.names().contains(&gone), "{gone} was not replaced");
+        writer.finish().await.map(drop)
+    })
+    .await
+}
 
 /// Without volumes and backups a lost quorum is lost for good, and the writers' puts fail. Without
 /// anti-affinity the drains leave two of three members on one node, so one of them has to move.

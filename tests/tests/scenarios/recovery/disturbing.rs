@@ -81,7 +81,6 @@ async fn restart_sidecars(sandbox: &Sandbox) -> Result<()> {
 /// there, so the operator does nothing. Once the node is back without them they are lost, and the survivor's
 /// data is saved. Then the node of the recovery's first member loses its power.
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn a_majority_on_a_node_that_is_away_is_not_lost_until_the_node_is_back_without_it()
 -> Result<()> {
     Sandbox::run("recovery-away", async |sandbox| {

@@ -17,14 +17,28 @@ use crate::operator::{end_namespaced, start_namespaced};
 /// that is left, and the members have to use the new ones within that third.
 const LIFE: (&str, Duration) = ("3m", Duration::from_mins(3));
 
+/// Ends after the first rotation. The next scenario also waits for the old certificates to expire.
+#[tokio::test]
+async fn members_present_certificates_of_new_cas_without_a_failed_write() -> Result<()> {
+    Sandbox::run("tls-renewal", async |sandbox| {
+        start_operator(sandbox).await?;
+        let cluster = sandbox.cluster("kv", json!({"size": 3, "TLS": {"auto": {}}})).await?;
+        cluster.ready(3).await?;
+        let writer = StrictWriter::start(&cluster);
+        rotated(sandbox, &cluster).await?;
+        writer.wait_for_puts(20).await?;
+        writer.finish().await?;
+        end_namespaced(sandbox).await
+    })
+    .await
+}
+
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn certificates_and_authorities_are_replaced_under_load_before_the_old_ones_end() -> Result<()>
 {
     Sandbox::run("tls-rotation", async |sandbox| {
-        let lives = [("TLS_CERTIFICATE_LIFE", LIFE.0), ("TLS_AUTHORITY_LIFE", LIFE.0)];
-        start_namespaced(sandbox, &lives).await?;
-        namespaced_operator::wait_ready(sandbox).await?;
+        start_operator(sandbox).await?;
         let backup = json!({"pv": {"volumeSizeInMB": 64}});
         let spec = json!({"size": 3, "TLS": {"auto": {}}, "backup": backup});
         let cluster = sandbox.cluster("kv", spec).await?;
@@ -61,6 +75,13 @@ async fn certificates_and_authorities_are_replaced_under_load_before_the_old_one
         end_namespaced(sandbox).await
     })
     .await
+}
+
+/// Starts an operator whose certificates last for [`LIFE`].
+async fn start_operator(sandbox: &Sandbox) -> Result<()> {
+    let lives = [("TLS_CERTIFICATE_LIFE", LIFE.0), ("TLS_AUTHORITY_LIFE", LIFE.0)];
+    start_namespaced(sandbox, &lives).await?;
+    namespaced_operator::wait_ready(sandbox).await
 }
 
 /// Waits until new authorities have signed new certificates and every member presents its own.

@@ -46,7 +46,6 @@ async fn members_encrypt_with_one_self_signed_certificate_and_clients_stay_plain
 
 /// TLS for clients too, as in `TestTLS` of the 2017 operator. Each side trusts the other's certificate as an authority.
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn everything_is_encrypted_with_self_signed_certificates() -> Result<()> {
     Sandbox::run("tls-pinned", async |sandbox| {
         let [peer, peer_key] = self_signed("peers", members("kv", sandbox))?;

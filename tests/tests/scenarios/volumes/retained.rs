@@ -56,7 +56,6 @@ async fn a_new_cluster_does_not_start_empty_beside_volumes_that_were_kept() -> R
 
 /// Velero, and `kubectl create` from exported objects, restore names and labels, but no owners and no status.
 #[tokio::test]
-#[ignore = "runs with --all"]
 async fn a_restored_namespace_gets_its_data_back_by_the_command_in_the_message() -> Result<()> {
     Sandbox::run("vol-restored", async |sandbox| {
         let mut storage = storage("512Mi");
