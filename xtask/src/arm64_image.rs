@@ -38,6 +38,7 @@ pub(crate) async fn check() -> Result<()> {
     programs::etcd_versions(progress).await?;
     // The image takes some gigabytes, too many for a /tmp in memory.
     let folder = workspace().join("target");
+    std::fs::create_dir_all(&folder).context("making the folder target")?;
     let storage = Storage(tempfile::tempdir_in(folder).context("making a folder for buildah")?);
     progress.step("install a Debian as the base", Duration::from_mins(3), storage.base()).await?;
     progress.step("build the image", Duration::from_mins(15), storage.build()).await?;

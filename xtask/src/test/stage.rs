@@ -5,22 +5,26 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use ::tests::command::{CommandError, line, run_shown};
+use ::tests::localkube::workspace;
 use ::tests::progress::seconds;
 use anyhow::{Context, Result, anyhow};
 use tokio::process::Command;
 
-/// Time limit of a stage. The first run on a machine compiles everything.
-const LIMIT: Duration = Duration::from_hours(1);
+use super::report::Report;
+
+/// Time limit of a stage. All scenarios take an hour on two cores.
+const LIMIT: Duration = Duration::from_hours(3);
 
 /// Counts the stages of a run.
 pub(super) struct Stages {
     number: usize,
     total: usize,
+    reports: Vec<Report>,
 }
 
 impl Stages {
     pub(super) fn new(total: usize) -> Self {
-        Self { number: 0, total }
+        Self { number: 0, total, reports: Vec::new() }
     }
 
     /// Runs `work`. `by_hand` is the command that does the same alone.
@@ -37,23 +41,55 @@ impl Stages {
         Ok(done)
     }
 
-    /// Runs `command` and shows its output. Prints nothing after the `last` one if it succeeds.
-    pub(super) async fn command(
-        &mut self,
-        name: &str,
-        command: &mut Command,
-        last: bool,
-    ) -> Result<()> {
+    /// Runs `command` and shows its output.
+    pub(super) async fn command(&mut self, name: &str, command: &mut Command) -> Result<()> {
         let start = self.begin(name);
         let ran = run_shown(command, LIMIT).await;
+        self.finish(name, command, start, ran)
+    }
+
+    /// Runs nextest with this profile. Then shows the slowest and the flaky tests, also after a failure.
+    pub(super) async fn tests(
+        &mut self,
+        name: &str,
+        profile: &str,
+        nextest: &mut Command,
+    ) -> Result<()> {
+        let junit = workspace().join("target/nextest").join(profile).join("junit.xml");
+        // The file of an earlier run would stay if nextest failed to start.
+        if junit.exists() {
+            std::fs::remove_file(&junit)
+                .with_context(|| format!("removing {}", junit.display()))?;
+        }
+        let start = self.begin(name);
+        let ran = run_shown(nextest, LIMIT).await;
+        let report = Report::read(&junit).map(|report| {
+            eprintln!("{report}");
+            self.reports.push(report);
+        });
+        self.finish(name, nextest, start, ran).and(report)
+    }
+
+    /// The line that counts the tests of all stages; `None` if none has run.
+    pub(super) fn total(&self) -> Option<String> {
+        let sum = |count: fn(&Report) -> usize| self.reports.iter().map(count).sum::<usize>();
+        let line = format!("{} passed, {} failed", sum(Report::passed), sum(Report::failed));
+        (!self.reports.is_empty()).then_some(line)
+    }
+
+    fn finish(
+        &self,
+        name: &str,
+        command: &Command,
+        start: Instant,
+        ran: Result<(), CommandError>,
+    ) -> Result<()> {
         // The output above has the reason, so the error only names the stage.
         ran.map_err(|error| match error {
             CommandError::Failed { .. } => anyhow!(failure(name, &line(command), start.elapsed())),
             other => anyhow!(other).context(failure(name, &line(command), start.elapsed())),
         })?;
-        if !last {
-            self.end(name, start);
-        }
+        self.end(name, start);
         Ok(())
     }
 

@@ -1,0 +1,101 @@
+//! The stages that run no test: format, lints, dependencies, workflows and generated files.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use ::tests::command::{self, CommandError, command};
+use ::tests::localkube::workspace;
+use anyhow::{Context, Result, ensure};
+use tokio::process::Command;
+
+use super::cargo;
+use super::stage::Stages;
+use super::tools::Tools;
+
+/// The number of stages in [`run`].
+pub(super) const STAGES: usize = 7;
+/// The variable that `.ci/run` sets, and the script that it names.
+const WRAPPER: (&str, &str) = ("RUSTC_WORKSPACE_WRAPPER", ".ci/lint-and-compile");
+
+pub(super) async fn run(stages: &mut Stages, tools: &Tools) -> Result<()> {
+    stages.command("format", &mut cargo(&["fmt", "--all", "--check"])).await?;
+    // The files are named because actionlint finds them only beside a folder `.git`, which a worktree does not
+    // have.
+    let folder = workspace().join(".github/workflows");
+    let mut actionlint = command(&tools.actionlint);
+    actionlint.current_dir(&folder).args(["-shellcheck=", "-pyflakes="]);
+    stages.command("workflows", actionlint.args(files_in(&folder)?)).await?;
+    let generated = async { crate::manifests::run(true) };
+    stages.work("generated files", "cargo xtask manifests --check", generated).await?;
+    let tree = "cargo tree --workspace --locked --invert ring";
+    stages.work("one TLS provider", tree, check_tls_provider()).await?;
+    let mut deny = command(&tools.cargo_deny);
+    deny.current_dir(workspace()).args(["--workspace", "check", "--hide-inclusion-graph"]);
+    stages.command("licences and sources", deny.args(["licenses", "bans", "sources"])).await?;
+    stages.command("lints", &mut lints()).await?;
+    // The fuzz targets are a workspace of their own.
+    let mut fuzz = cargo(&["check", "--manifest-path", "tests/fuzz/Cargo.toml", "--locked"]);
+    fuzz.args(["--no-default-features", "--target-dir", "target"]).env_remove(WRAPPER.0);
+    stages.command("fuzz targets", &mut fuzz).await
+}
+
+/// With CI's wrapper, compiling a crate also lints it.
+fn lints() -> Command {
+    let all = ["--workspace", "--all-targets", "--locked"];
+    if std::env::var_os(WRAPPER.0).is_some_and(|path| Path::new(&path).ends_with(WRAPPER.1)) {
+        return cargo(&[&["build"], &all[..]].concat());
+    }
+    cargo(&[&["clippy"], &all[..], &["--", "-D", "warnings"]].concat())
+}
+
+fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
+    let files = std::fs::read_dir(folder).and_then(|all| all.map(|it| Ok(it?.path())).collect());
+    files.with_context(|| format!("listing {}", folder.display()))
+}
+
+/// Two TLS providers in one program make the Kubernetes client panic, so ring must not be a dependency.
+async fn check_tls_provider() -> Result<()> {
+    let mut tree = cargo(&["tree", "--workspace", "--locked", "--invert", "ring"]);
+    let users = match command::run(&mut tree, Duration::from_mins(5)).await {
+        // ring is not in Cargo.lock.
+        Err(CommandError::Failed { output, .. })
+            if output.contains("did not match any packages") =>
+        {
+            return Ok(());
+        }
+        other => other?,
+    };
+    ensure!(
+        users.trim().is_empty(),
+        "the TLS provider ring came in beside aws-lc-rs; switch the feature off that brings it:\n{users}"
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_wrapper_compiles_a_clean_crate_and_refuses_one_with_a_warning_of_clippy() {
+        let folder = tempfile::tempdir().unwrap();
+        let write =
+            |file: &str, text: &str| std::fs::write(folder.path().join(file), text).unwrap();
+        write(
+            "Cargo.toml",
+            "package = { name = 'a', edition = '2024' }\nbin = [{ name = 'a', path = 'a.rs' }]",
+        );
+        let run = async || {
+            let mut cargo = command("cargo");
+            cargo.current_dir(&folder).env(WRAPPER.0, workspace().join(WRAPPER.1));
+            cargo.args(["run", "--offline", "--target-dir", "target"]);
+            command::run(&mut cargo, Duration::from_mins(2)).await
+        };
+        // `cfg(clippy)` would be set if clippy had made the binary.
+        write("a.rs", r#"fn main() { print!("{}", cfg!(clippy)); }"#);
+        assert_eq!(run().await.unwrap(), "false");
+        write("a.rs", r#"fn main() { print!("{}", [1].to_vec().len() == 0); }"#);
+        let error = run().await.unwrap_err().to_string();
+        assert!(error.contains("clippy::len_zero"), "{error}");
+    }
+}
