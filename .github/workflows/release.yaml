@@ -77,7 +77,7 @@ jobs:
 
       - name: List what is in it, and sign
         run: |
-          syft scan dir:. --select-catalogers rust --exclude './crates/snapshot/fuzz/**' --output "spdx-json=dist/sbom.spdx.json"
+          syft scan dir:. --select-catalogers rust --exclude './tests/fuzz/**' --output "spdx-json=dist/sbom.spdx.json"
           cosign sign --yes "$IMAGE@$DIGEST"
           cosign attest --yes --type spdxjson --predicate dist/sbom.spdx.json "$IMAGE@$DIGEST"
           cd dist

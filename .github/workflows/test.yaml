@@ -25,7 +25,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # --all builds the first release
+          fetch-depth: 0 # some tests use earlier releases
       # The checkout belongs to the runner's user, and git runs as root here.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-go@v5
@@ -37,4 +37,5 @@ jobs:
         with:
           path: ~/.cache/etcd-operator/programs
           key: programs-${{ hashFiles('tests/programs/**', 'tests/src/localkube/programs.rs') }}
-      - run: cargo xtask test ${{ inputs.all && '--all' || '' }}
+      # A hosted runner has 14 GB of disk; docs/development.md has the figures.
+      - run: .ci/run ${{ inputs.all && '--all --free-disk' || '' }}

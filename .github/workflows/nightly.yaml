@@ -1,0 +1,30 @@
+# What takes too long for every commit: all scenarios, and the fuzzers. Each job has a runner and a disk of its own.
+name: Nightly
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  test:
+    uses: ./.github/workflows/test.yaml
+    with:
+      all: true
+  fuzz:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container: docker.io/library/rust:1.95-bookworm
+    env:
+      CARGO_INCREMENTAL: "0"
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo xtask fuzz --minutes 10
+      - name: Keep the logs and the inputs that failed
+        if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzz-findings
+          path: |
+            target/fuzz/runs
+            !target/fuzz/runs/*/corpus
