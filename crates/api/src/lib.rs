@@ -6,6 +6,8 @@
 //! Labels, ports, condition types and object names are defined here once for all programs. This crate makes no
 //! decisions and no calls.
 
+mod compat;
+
 pub mod annotations;
 pub mod condition;
 pub mod duration;

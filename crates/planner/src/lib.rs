@@ -14,6 +14,7 @@ mod adoption;
 mod authentication;
 mod backups;
 mod cluster_view;
+mod compat;
 mod create;
 mod databases;
 mod desired;
@@ -49,6 +50,7 @@ pub use backups::{
     UnusableBackup,
 };
 pub use cluster_view::template_for_new_pods;
+pub use compat::*;
 pub use databases::{
     Alarm, AlarmKind, AutoCompaction, Database, DatabaseState, FailedTask, MaintenanceTask,
     RunningTask,
