@@ -1,0 +1,162 @@
+//! The committed lists, and how a surface differs from them.
+
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+
+use crate::LIMIT;
+use crate::surface::Surface;
+
+const FOLDER: &str = "tests/compatibility/lists";
+const UNRELEASED: &str = "unreleased.txt";
+const EXCEPTIONS: &str = "exceptions.txt";
+const PAGE: &str = "docs/compatibility.md";
+const COMMAND: &str = "cargo run --bin compatibility";
+
+/// The lists of one checkout.
+pub struct Lists {
+    root: PathBuf,
+    released: BTreeSet<String>,
+    unreleased: BTreeSet<String>,
+    exceptions: BTreeSet<String>,
+    surface: Surface,
+}
+
+impl Lists {
+    /// Reads the lists and the code of the checkout at `root`.
+    pub fn read(root: &Path) -> Result<Self> {
+        let [mut released, mut unreleased, mut exceptions] = [const { BTreeSet::new() }; 3];
+        for file in crate::entries(&root.join(FOLDER))? {
+            let text = read(&file)?;
+            let list = if file.ends_with(UNRELEASED) {
+                &mut unreleased
+            } else if file.ends_with(EXCEPTIONS) {
+                let mut paragraphs = text.split("\n\n").map(str::trim);
+                let bare = paragraphs.find(|it| !it.is_empty() && !it.starts_with("# "));
+                ensure!(
+                    bare.is_none(),
+                    "an exception in {FOLDER}/{EXCEPTIONS} has no reason; put a line \"# REASON\" above it:\n{}",
+                    bare.unwrap_or_default()
+                );
+                &mut exceptions
+            } else {
+                &mut released
+            };
+            let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+            list.extend(lines.map(str::to_owned));
+        }
+        let surface = Surface::read(root)?;
+        Ok(Self { root: root.to_owned(), released, unreleased, exceptions, surface })
+    }
+
+    /// Fails with all differences between the lists and the code, and says how to resolve each.
+    pub fn check(&self) -> Result<()> {
+        let unknown = self.exceptions.iter().filter(|line| !self.released.contains(*line));
+        let (limits, others) = self.new_lines();
+        let problems = [
+            (
+                format!(
+                    "These lines of a release no longer hold. Bring them back, for a renamed item with a deprecated \
+                     alias. If that is impossible, or a limit was loosened on purpose, copy them below a reason into \
+                     {FOLDER}/{EXCEPTIONS}"
+                ),
+                self.lost(&self.released),
+            ),
+            (
+                format!(
+                    "These lines no longer hold. If no release had them, delete them from {FOLDER}/{UNRELEASED}"
+                ),
+                self.lost(&self.unreleased),
+            ),
+            (
+                format!("No release has these lines; delete them from {FOLDER}/{EXCEPTIONS}"),
+                unknown.cloned().collect(),
+            ),
+            (
+                format!(
+                    "These new limits can refuse what a release accepted. Make sure that they do not, then run \
+                     `{COMMAND} -- \"WHY RELEASED INPUT STILL WORKS\"`"
+                ),
+                limits,
+            ),
+            (format!("These lines are new. Run `{COMMAND}` to add them"), others),
+            (
+                format!(
+                    "Released types grew. Add these rows to the table in {PAGE}, or the names to the type's row"
+                ),
+                self.missing_rows()?,
+            ),
+        ];
+        let problems = problems.iter().filter(|(_, lines)| !lines.is_empty());
+        let problems: Vec<_> =
+            problems.map(|(what, it)| format!("{what}:\n\n{}\n", it.join("\n"))).collect();
+        ensure!(problems.is_empty(), "{}", problems.join("\n"));
+        Ok(())
+    }
+
+    /// Appends the new lines to the unreleased list, and returns their number. A new limit on something released is
+    /// added only with a `reason`.
+    pub fn add(&mut self, reason: Option<&str>) -> Result<usize> {
+        let file = self.root.join(FOLDER).join(UNRELEASED);
+        let mut text = read(&file)?;
+        let (limits, mut added) = self.new_lines();
+        if !added.is_empty() {
+            writeln!(text, "\n{}", added.join("\n"))?;
+        }
+        let reason = reason.map(|it| it.split_whitespace().collect::<Vec<_>>().join(" "));
+        if let Some(reason) = reason.filter(|it| !it.is_empty() && !limits.is_empty()) {
+            writeln!(text, "\n# {reason}\n{}", limits.join("\n"))?;
+            added.extend(limits);
+        }
+        std::fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
+        let count = added.len();
+        self.unreleased.extend(added);
+        Ok(count)
+    }
+
+    fn lost(&self, list: &BTreeSet<String>) -> Vec<String> {
+        let holds = |line: &str| self.surface.lines.contains(&self.surface.in_current_names(line));
+        list.difference(&self.exceptions).filter(|line| !holds(line)).cloned().collect()
+    }
+
+    fn in_current_names(&self, list: &BTreeSet<String>) -> BTreeSet<String> {
+        list.iter().map(|line| self.surface.in_current_names(line)).collect()
+    }
+
+    /// The lines that no list has: limits on a released field or command, and all others.
+    fn new_lines(&self) -> (Vec<String>, Vec<String>) {
+        let (released, unreleased) =
+            (self.in_current_names(&self.released), self.in_current_names(&self.unreleased));
+        let subjects: BTreeSet<_> =
+            released.iter().filter_map(|it| Some(it.split_once(": ")?.0)).collect();
+        let new = self.surface.lines.difference(&released).filter(|it| !unreleased.contains(*it));
+        new.cloned().partition(|line| {
+            line.split_once(": ").is_some_and(|(subject, fact)| {
+                fact.starts_with(LIMIT) && subjects.contains(subject)
+            })
+        })
+    }
+
+    /// A new field breaks a struct literal, a new variant a `match`, and a new required method an `impl`.
+    fn missing_rows(&self) -> Result<Vec<String>> {
+        let (page, released) =
+            (read(&self.root.join(PAGE))?, self.in_current_names(&self.released));
+        let rows = self.surface.lines.difference(&released).filter_map(|line| {
+            let (path, fact) = line.strip_prefix("rust ")?.split_once(": ")?;
+            let member =
+                ["field ", "variant ", "required "].iter().find_map(|it| fact.strip_prefix(it))?;
+            let name = member.split([':', '(', ' ']).next()?;
+            let (start, name) = (format!("| `{path}` |"), format!("`{name}`"));
+            let is_listed = page.lines().any(|row| row.starts_with(&start) && row.contains(&name));
+            let breaks = released.contains(&format!("rust {path}: exhaustive"));
+            (breaks && !is_listed).then(|| format!("{start} {name} | unreleased |"))
+        });
+        Ok(rows.collect())
+    }
+}
+
+fn read(file: &Path) -> Result<String> {
+    std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))
+}
