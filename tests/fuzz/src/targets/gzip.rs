@@ -45,16 +45,16 @@ fn damage(mut input: &[u8], [place, bits]: [u8; 2], piece: usize, limit: usize) 
 /// Reads with both readers, which must agree.
 fn decode(gzip: &[u8], piece: usize, limit: usize) -> Option<Vec<u8>> {
     let _runtime = RUNTIME.enter();
-    let (mut decoded, mut unpacked) = (Vec::new(), Vec::new());
+    let (mut serial, mut parallel) = (Vec::new(), Vec::new());
     let take = |raw: &mut Vec<u8>, chunk: Bytes| {
         raw.extend_from_slice(&chunk);
         assert!(chunk.len() <= CHUNK && raw.len() <= limit, "the limit is exceeded");
         Ok(())
     };
     let limit = limit.try_into().unwrap();
-    let mut decoder = Decoder::new("it", limit, |chunk| take(&mut decoded, chunk));
+    let mut decoder = Decoder::new("it", limit, |chunk| take(&mut serial, chunk));
     let by_decoder = decoder.push(gzip).and_then(|()| decoder.finish());
-    let mut unpacker = Unpacker::new("it", limit, |chunk| take(&mut unpacked, chunk));
+    let mut unpacker = Unpacker::new("it", limit, |chunk| take(&mut parallel, chunk));
     let pushed = gzip.chunks(piece).try_for_each(|piece| unpacker.push(piece));
     let by_unpacker = pushed.and_then(|()| unpacker.finish());
     for error in [&by_decoder, &by_unpacker].into_iter().filter_map(|result| result.as_ref().err())
@@ -64,8 +64,8 @@ fn decode(gzip: &[u8], piece: usize, limit: usize) -> Option<Vec<u8>> {
     // Only the unpacker reads the length in a member's header, so only it can refuse a wrong one.
     by_unpacker.ok()?;
     assert_eq!(by_decoder, Ok(()), "only the decoder refuses");
-    assert!(decoded == unpacked, "the readers disagree");
-    Some(decoded)
+    assert!(serial == parallel, "the readers disagree");
+    Some(serial)
 }
 
 /// A gzip member with one stored block (RFC 1951, section 3.2.4). The members of a backup have their length in the

@@ -55,7 +55,7 @@ fn write_and_read(start: Position, entries: &[Entry], place: usize, bits: u8) {
     let reader = Reader::new(pieces, start.revision, Some(start.chain), piece.end.revision);
     let is_change = |entry: &Entry| matches!(entry, Entry::Change(_));
     let changes = reader.map(Result::unwrap).filter(is_change);
-    assert!(changes.eq(entries.iter().cloned().filter(is_change)), "changes are lost");
+    assert!(changes.eq(entries.iter().filter(|it| is_change(it)).cloned()), "changes are lost");
 
     let (mut damaged, place) = (piece.raw.to_vec(), place % piece.raw.len());
     match bits {
