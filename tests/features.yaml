@@ -19,6 +19,14 @@
     a new version of the operator: operator_upgrade::a_newer_operator_replaces_the_sidecar_and_recovers_from_the_volume
     the operator's default bucket: operator::an_empty_s3_field_uses_the_operators_default_bucket
 
+- area: Helm charts
+  code: []
+  features:
+    the values of both charts: installation::charts_with_any_values_make_what_kubernetes_accepts
+    helm upgrade --wait: installation::cluster_chart::an_upgrade_that_waits_hibernates_the_cluster
+    a subchart of APISIX: installation::parents::a_chart_like_apisix_writes_through_the_address_and_password_that_it_computes
+    a subchart of Milvus: installation::parents::a_chart_like_milvus_writes_to_its_subchart_as_to_an_external_etcd
+
 - area: clusters
   code: []
   features:

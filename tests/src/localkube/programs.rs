@@ -184,7 +184,7 @@ impl Source {
                     return Ok(installed);
                 }
                 Err(error) => {
-                    progress.say(&format!("{} is compiled instead: {error}", self.folder))
+                    progress.say(&format!("{} is compiled instead: {error}", self.folder));
                 }
             }
         }

@@ -161,6 +161,9 @@ impl Run {
         released.args(["--run-ignored", "all"]);
         self.stages.tests("tests with the first release", DEFAULT, &mut released).await?;
         self.stages.work("images", "cargo xtask images", images::make(Profile::Release)).await?;
+        if self.options.free_disk {
+            command::run(&mut cargo(&["clean", "--release"]), CLEAN_LIMIT).await?;
+        }
         let starting = kubernetes::start_ipv6(&self.progress);
         self.stages
             .work("Kubernetes with IPv6 alone", "cargo xtask kube up --ipv6", starting)

@@ -62,12 +62,12 @@ impl Sources {
     /// The file itself, the files that include it, and the files of scenarios that import from any of these.
     pub(super) fn users_of(&self, file: &Path) -> BTreeSet<PathBuf> {
         let (mut users, mut open) = (BTreeSet::new(), vec![file.to_owned()]);
-        while let Some(used) = open.pop() {
-            if users.insert(used.clone()) {
-                let uses = |(user, text): &(&PathBuf, &String)| {
-                    included(user, text).any(|it| it == used) || imports(user, text, &used)
+        while let Some(source) = open.pop() {
+            if users.insert(source.clone()) {
+                let is_user = |(user, text): &(&PathBuf, &String)| {
+                    included(user, text).any(|it| it == source) || imports(user, text, &source)
                 };
-                open.extend(self.0.iter().filter(uses).map(|(user, _)| user.clone()));
+                open.extend(self.0.iter().filter(is_user).map(|(user, _)| user.clone()));
             }
         }
         users
@@ -91,14 +91,14 @@ fn tests_in(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Whether one file of scenarios may import from another. A module counts as one with its submodules.
-fn imports(user: &Path, text: &str, used: &Path) -> bool {
+fn imports(user: &Path, text: &str, source: &Path) -> bool {
     let top = |file| Some(module_of(file)?.split("::").next()?.to_owned());
-    let (Some(user), Some(used)) = (top(user), top(used)) else { return false };
+    let (Some(user), Some(source)) = (top(user), top(source)) else { return false };
     let names_it = |rest: &str| {
         let statement = rest.split(';').next().unwrap_or_default();
-        statement.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == used)
+        statement.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == source)
     };
-    user == used || text.split("crate::").skip(1).any(names_it)
+    user == source || text.split("crate::").skip(1).any(names_it)
 }
 
 /// The files that are compiled into this one.

@@ -1,10 +1,12 @@
 //! Runs stages one after the other. Shows the name before each, the time after it, and the command to repeat
 //! one that fails.
 
+use std::borrow::Cow;
+use std::ffi::OsStr;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-use ::tests::command::{CommandError, line, run_shown};
+use ::tests::command::{CommandError, run_shown};
 use ::tests::localkube::workspace;
 use ::tests::progress::seconds;
 use anyhow::{Context, Result, anyhow};
@@ -86,8 +88,10 @@ impl Stages {
     ) -> Result<()> {
         // The output above has the reason, so the error only names the stage.
         ran.map_err(|error| match error {
-            CommandError::Failed { .. } => anyhow!(failure(name, &line(command), start.elapsed())),
-            other => anyhow!(other).context(failure(name, &line(command), start.elapsed())),
+            CommandError::Failed { .. } => {
+                anyhow!(failure(name, &quoted(command), start.elapsed()))
+            }
+            other => anyhow!(other).context(failure(name, &quoted(command), start.elapsed())),
         })?;
         self.end(name, start);
         Ok(())
@@ -106,4 +110,15 @@ impl Stages {
 
 fn failure(name: &str, by_hand: &str, time: Duration) -> String {
     format!("the stage `{name}` failed after {}; to run it alone: {by_hand}", seconds(time))
+}
+
+/// The command line in a form that a shell accepts: filters contain spaces and brackets.
+fn quoted(command: &Command) -> String {
+    let command = command.as_std();
+    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    let words = words.map(OsStr::to_string_lossy);
+    let quote = |word: Cow<'_, str>| {
+        if word.contains([' ', '(']) { format!("'{word}'") } else { word.into_owned() }
+    };
+    words.map(quote).collect::<Vec<_>>().join(" ")
 }
