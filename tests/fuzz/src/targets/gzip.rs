@@ -24,7 +24,7 @@ pub(super) fn run(input: &[u8]) {
     }
 }
 
-/// Valid members are read, and a damaged byte never changes what is read.
+/// Valid members are read, and a damaged byte never gives other data of the same size.
 fn damage(mut input: &[u8], [place, bits]: [u8; 2], piece: usize, limit: usize) {
     let (mut gzip, mut raw) = (Vec::new(), Vec::new());
     while let Some((&head, rest)) = input.split_first()
@@ -38,7 +38,10 @@ fn damage(mut input: &[u8], [place, bits]: [u8; 2], piece: usize, limit: usize) 
     assert_eq!(decode(&gzip, piece, limit).as_ref(), is_valid.then_some(&raw));
     if let Some(byte) = gzip.iter_mut().rev().nth(place.into()) {
         *byte ^= bits;
-        assert!(decode(&gzip, piece, limit).is_none_or(|read| read == raw), "damage passes");
+        // A damaged header can swallow the next members as its extra field. That is valid gzip, and only the size in
+        // the manifest shows it.
+        let is_safe = |read: Vec<u8>| read == raw || read.len() < raw.len();
+        assert!(decode(&gzip, piece, limit).is_none_or(is_safe), "damage passes");
     }
 }
 

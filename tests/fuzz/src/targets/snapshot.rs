@@ -54,8 +54,9 @@ pub(super) fn run(input: &[u8]) {
     }
 }
 
+/// In an inline bucket, keys out of order are a flaw of the bucket.
 fn is_order(error: &Error) -> bool {
-    matches!(error, Error::Page { flaw: Flaw::Order(_), .. })
+    matches!(error, Error::Page { flaw: Flaw::Order(_) | Flaw::Bucket(_), .. })
 }
 
 /// Corrects the checksums of the meta pages and appends the SHA-256. Otherwise nearly every input would fail on them.
