@@ -118,8 +118,9 @@ pub(crate) struct ScopeArgs {
 /// The connection to etcd. The flags have the same names as in etcdctl.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct EtcdArgs {
-    /// Client URLs of members, separated by commas; the others are found by the member list. Absent: the etcd
-    /// of this machine at port 2379, by https if certificates are given
+    /// Client URLs of members, separated by commas; the others are found by the member list. Default: in a
+    /// sidecar's pod its cluster, with the sidecar's credentials; elsewhere the etcd of this machine at port 2379, by
+    /// https if certificates are given
     #[arg(long, value_name = "URLS", value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
     pub endpoints: Vec<String>,
 

@@ -92,8 +92,32 @@ impl TryFrom<EtcdArgs> for Members {
     type Error = Usage;
 
     fn try_from(args: EtcdArgs) -> Result<Self, Usage> {
-        Self::with_defaults(args, Path::new(KUBEADM))
+        let Some(config) = own_cluster(&args)? else {
+            return Self::with_defaults(args, Path::new(KUBEADM));
+        };
+        let own = Self::of_sidecar(&config, args.user.clone().try_into()?);
+        let tls = own.tls.map(|tls| TlsFiles {
+            authorities: args.cacert.unwrap_or(tls.authorities),
+            own: args.cert.zip(args.key).or(tls.own),
+        });
+        Ok(Self { tls, ..own })
     }
+}
+
+/// The configuration of the sidecar in whose pod this command runs, unless the flags name another etcd.
+pub(crate) fn own_cluster(args: &EtcdArgs) -> Result<Option<SidecarConfig>, Usage> {
+    let path = Path::new(paths::CONFIG);
+    if !args.endpoints.is_empty() || !path.exists() {
+        return Ok(None);
+    }
+    let unreadable = |error: &dyn std::fmt::Display| {
+        Usage(format!("cannot read {} ({error}); pass --endpoints", path.display()))
+    };
+    let text = std::fs::read(path).map_err(|error| unreadable(&error))?;
+    let config: SidecarConfig =
+        serde_json::from_slice(&text).map_err(|error| unreadable(&error))?;
+    // A restore server has no etcd.
+    Ok(Some(config).filter(|config| !config.endpoints.is_empty()))
 }
 
 impl Members {

@@ -1,6 +1,7 @@
 //! `put-back`: resets the keys of a running etcd to their values at a moment.
 
 use anyhow::{anyhow, bail, ensure};
+use api::sidecar::SidecarConfig;
 use etcd::MemberClient;
 
 use super::{
@@ -9,7 +10,7 @@ use super::{
 };
 use crate::{
     args::PutBackArgs,
-    config::{Members, TlsFiles},
+    config::{Members, TlsFiles, own_cluster},
     output,
     source::{self, ConnectOptions, Purpose, ReachableMember},
 };
@@ -21,7 +22,14 @@ use difference::Difference;
 use writing::Done;
 
 pub(super) async fn run(args: PutBackArgs) -> anyhow::Result<()> {
-    let PutBackArgs { at, prefix, yes, etcd, store, scope } = args;
+    let PutBackArgs { at, prefix, yes, etcd, store, mut scope } = args;
+    if let Some(SidecarConfig { cluster, .. }) =
+        own_cluster(&etcd)?.filter(|_| scope.cluster.is_none())
+    {
+        // The store may also hold backups of other clusters, whose keys do not belong into this one.
+        scope.cluster = Some(cluster.name);
+        scope.namespace.get_or_insert(cluster.namespace);
+    }
     let members = Members::try_from(etcd)?;
     // Connect before the download, so that a wrong address fails at once.
     find(&members).await?;
@@ -69,7 +77,12 @@ async fn find(members: &Members) -> anyhow::Result<Vec<ReachableMember>> {
     let tls = members.tls.as_ref().map(TlsFiles::read).transpose()?;
     let user = members.user().map_err(|problem| anyhow!(problem))?;
     let (tls, user) = (tls.as_ref(), user.as_ref());
-    let options = ConnectOptions { tls, user, ..ConnectOptions::default() };
+    let options = ConnectOptions {
+        tls,
+        user,
+        server_name: members.server_name.as_deref(),
+        ..ConnectOptions::default()
+    };
     Ok(source::find_members(&members.endpoints, &options, None).await?)
 }
 
