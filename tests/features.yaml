@@ -41,13 +41,15 @@
     an invalid spec: spec::a_corrected_spec_starts_the_cluster
     pod and etcd settings: pod_policy::etcd_runs_in_pods_and_with_settings_as_the_spec_says
     resource quotas: missing_resources::pods_refused_by_a_quota_are_reported_and_created_once_the_quota_is_gone
+    causes in the status: causes::a_mistyped_size_a_refused_service_and_a_wrong_root_password_are_named
     no writes at rest: idle::at_rest_the_operator_writes_nothing
 
 - area: objects and members of others
-  code: [operator/src/observe/name_clash.rs]
+  code: [operator/src/observe/foreign_services.rs, operator/src/observe/name_clash.rs]
   features:
     foreign pods: name_clash::a_foreign_pod_with_our_labels_or_name_is_never_touched
-    clashing names: name_clash::a_cluster_that_needs_names_of_another_one_is_not_started
+    clashing names: name_clash::clients_never_reach_the_members_of_a_cluster_that_is_named_like_their_service
+    a Service of another etcd: shared_services::no_cluster_starts_behind_the_service_of_another_etcd_and_a_running_one_reports_it
     members added by hand: unmanaged_members::an_unmanaged_member_is_reported_and_left_alone
 
 - area: member starts
@@ -159,6 +161,8 @@
     damaged backups: recovery::damaged_backups_are_refused_until_one_is_sound_and_with_none_nothing_starts_empty
     restore into a new cluster: restore::a_cluster_is_restored_from_a_bucket_alone_in_another_namespace
     point-in-time recovery: moments::the_revision_and_the_second_before_a_mistake_come_back
+    restore under the same name, and put-back: recreate::clients_keep_working_and_a_time_finds_the_cluster_that_existed_then
+    hibernation without volumes: causes::a_hibernated_cluster_without_volumes_says_what_it_cannot_do
     watches after a restore: watches::a_watch_from_before_a_recovery_is_cancelled_as_compacted
     the etcd of kubeadm: kubeadm::the_etcd_of_kubeadm_is_backed_up_by_the_example_cron_job_restored_and_joined_by_a_node
 
@@ -176,6 +180,7 @@
   features:
     TLS.auto: tls::with_auto_a_cluster_heals_and_recovers_and_refuses_clients_without_a_certificate
     TLS.static: tls::self_signed::everything_is_encrypted_with_self_signed_certificates
+    the JSON API, and users after a restore: access::patroni_connects_with_the_secret_and_a_restore_does_not_widen_its_access
     certificate rotation: tls::rotation::members_present_certificates_of_new_cas_without_a_failed_write
     authentication, the connection Secret and outside clients: connection::applications_write_with_their_secret_also_while_authentication_is_switched_on
 
@@ -185,10 +190,14 @@
     - operator/src/controllers/freeze.rs
     - operator/src/observe/adoption
     - operator/src/observe/copy_source.rs
+    - operator/src/observe/old_etcd.rs
     - operator/src/observe/old_members.rs
+    - operator/src/observe/short_names.rs
     - restore-init/src/guard
   features:
     joining a running etcd: adoption::a_running_etcd_becomes_a_cluster_while_clients_write
+    joining with a password: adoption::passwords::an_etcd_with_a_password_is_joined
+    joining with JWT: adoption::passwords::an_etcd_with_jwt_is_joined_only_with_its_key_and_its_empty_return_is_reported
     copying a running etcd: adoption::a_frozen_etcd_is_copied_with_its_last_write
     the boot member of 2017: adoption::manual::the_boot_member_of_a_manifest_of_2017_becomes_a_cluster_of_three
 

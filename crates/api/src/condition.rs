@@ -3,7 +3,8 @@
 //! Some types are usual in Kubernetes, three are those that tools wait for, and the others are our own. Reasons are
 //! stable: they are also reasons of Events and labels of metrics.
 
-/// True while the cluster serves clients and matches its spec. It stays True while a member is replaced.
+/// True while the cluster serves clients and matches its spec. It stays True while a member is replaced, and is absent
+/// while the cluster is hibernated.
 pub const READY: &str = "Ready";
 
 /// True while the operator changes the object to match its spec; absent otherwise.
@@ -47,6 +48,13 @@ pub const RECOVERING: &str = "Recovering";
 
 /// True while the data of a majority is gone and there is no backup that can be restored.
 pub const UNRECOVERABLE: &str = "Unrecoverable";
+
+/// True if a field of the spec has no effect; the message names it. Absent otherwise.
+pub const IGNORED_FIELD: &str = "IgnoredField";
+
+/// True during the first day of a cluster that started empty although its store holds backups of an earlier cluster of
+/// the same name. Absent otherwise.
+pub const STARTED_EMPTY: &str = "StartedEmpty";
 
 /// Values of a condition's `status`.
 pub mod status {
@@ -171,4 +179,22 @@ pub mod reason {
     pub const VOLUME_NOT_GROWN: &str = "VolumeNotGrown";
     /// The spec contains a field that this release does not support.
     pub const NOT_IMPLEMENTED: &str = "NotImplemented";
+    /// A Service that the cluster does not own selects both its members and other pods.
+    pub const SERVICE_CLASH: &str = "ServiceClash";
+    /// Another etcd accepts writes at `spec.adopt.endpoints`.
+    pub const OLD_ETCD_SERVES: &str = "OldEtcdServes";
+    /// etcd grants nothing to the user in the Secret for clients.
+    pub const CLIENTS_REFUSED: &str = "ClientsRefused";
+    /// Kubernetes keeps refusing a write to one of the cluster's objects.
+    pub const KUBERNETES_REFUSED: &str = "KubernetesRefused";
+    /// The data is only in a backup, and `spec.backup` no longer says where that is.
+    pub const NO_BACKUP_POLICY: &str = "NoBackupPolicy";
+    /// The requested volumes cannot hold a member's data.
+    pub const VOLUME_TOO_SMALL: &str = "VolumeTooSmall";
+    /// `spec.restore` or `spec.adopt` has no effect, because the cluster already has data.
+    pub const CLUSTER_HAS_DATA: &str = "ClusterHasData";
+    /// `spec.backup` describes a store that its `storageType` does not select.
+    pub const OTHER_STORAGE_TYPE: &str = "OtherStorageType";
+    /// The store holds backups of an earlier cluster of the same name.
+    pub const EARLIER_BACKUPS: &str = "EarlierBackups";
 }

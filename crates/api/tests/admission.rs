@@ -68,10 +68,7 @@ fn cases() -> Vec<Entry> {
 static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
     let crd = api::crd::cluster();
     let schema = crd.spec.versions[0].schema.as_ref().unwrap();
-    let schema = serde_json::to_string(schema.open_api_v3_schema.as_ref().unwrap()).unwrap();
-    // The API server has an optional value there; the evaluator here has null or the value.
-    assert!(schema.contains("oldSelf.hasValue()"));
-    serde_json::from_str(&schema.replace("oldSelf.hasValue()", "oldSelf != null")).unwrap()
+    serde_json::to_value(schema.open_api_v3_schema.as_ref().unwrap()).unwrap()
 });
 
 #[test]

@@ -574,35 +574,44 @@
   name: kv-
   spec: {size: 3}
   refused: metadata.name must be at most 48 lower-case letters
-- case: the address of the clients of a cluster kv
+- case: a name that ends like the Service for another cluster's clients
   name: kv-client
   spec: {size: 3}
-  refused: a name that ends in -client, -backup-sidecar or -restore-reader
-- case: the address of another cluster's backup sidecar
+- case: a name that ends like another cluster's backup sidecar
   name: a-backup-sidecar
   spec: {size: 3}
-  refused: choose another ending, such as kv-client-2
-- case: the address of another cluster's restore
+- case: a name that ends like another cluster's restore reader
   name: kv-restore-reader
   spec: {size: 3}
-  refused: choose another ending
-- case: Secrets that the backups of a cluster kv need
+- case: a name that ends like the Secrets of another cluster's backups
   name: kv-backup
   spec: {size: 3, TLS: {auto: {}}}
-  refused: choose another ending
-- case: a name that is only like that of another cluster's Secrets
-  name: kv-backup
-  spec: {size: 3}
-- case: a name that is the ending alone
-  name: client
-  spec: {size: 3}
-- case: a name that is nearly the address of clients
-  name: kv-client-2
-  spec: {size: 3, TLS: {auto: {}}}
-- case: a cluster from before the rule can be edited
-  name: kv-client
+
+- case: JWT with the defaults
+  spec: {size: 3, etcd: {jwt: {keySecret: signing-key}}}
+- case: JWT with every field
+  spec: {size: 3, etcd: {jwt: {keySecret: signing-key, key: tls.key, signMethod: ES256, ttl: 10m}}}
+- case: JWT by the field and by a variable
+  spec: {size: 3, etcd: {jwt: {keySecret: signing-key}}, pod: {etcdEnv: [{name: ETCD_AUTH_TOKEN, value: simple}]}}
+  refused: remove ETCD_AUTH_TOKEN
+- case: JWT for a cluster that serves with simple tokens
   old: {size: 3}
-  spec: {size: 5}
+  spec: {size: 3, etcd: {jwt: {keySecret: signing-key}}}
+  refused: etcd.jwt cannot be added or removed
+- case: simple tokens for a cluster that serves with JWT
+  old: {size: 3, etcd: {jwt: {keySecret: signing-key}}}
+  spec: {size: 3}
+  refused: etcd.jwt cannot be added or removed
+- case: another signing key
+  old: {size: 3, etcd: {jwt: {keySecret: signing-key}}}
+  spec: {size: 3, etcd: {jwt: {keySecret: next-key}}}
+- case: JWT by a variable for a cluster that serves with simple tokens
+  old: {size: 3, auth: {enabled: true}}
+  spec: {size: 3, auth: {enabled: true}, pod: {etcdEnv: [{name: ETCD_AUTH_TOKEN, value: "jwt,sign-method=HS256,priv-key=/k"}]}}
+  refused: ETCD_AUTH_TOKEN cannot switch
+- case: the same while authentication is off
+  old: {size: 3, auth: {enabled: false}}
+  spec: {size: 3, auth: {enabled: false}, pod: {etcdEnv: [{name: ETCD_AUTH_TOKEN, value: "jwt,sign-method=HS256,priv-key=/k"}]}}
 
 - case: a lower minor version of a cluster that serves
   old: {size: 3, version: 3.6.16}

@@ -25,7 +25,52 @@ pub enum Login {
     Off,
 }
 
+/// The kind of token that a member issues for a password.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Token {
+    /// A random text that every member remembers.
+    Simple,
+    /// A JSON Web Token: header, claims and signature, separated by dots. It grants the user's access, so never log it.
+    Jwt(String),
+}
+
 impl MemberClient {
+    /// Logs in, and returns the token that this member issues. The call does not change the user of the connection.
+    pub async fn token(&self, user: &User) -> Result<Token, Error> {
+        let mut client = self.with_leader.auth_client();
+        let asking = client.authenticate(user.name.clone(), user.password.clone());
+        let answer = self.call("authenticate", self.timeouts.change, asking).await?;
+        // A simple token has one dot, before the index of its login.
+        let is_jwt = answer.token().matches('.').count() == 2;
+        Ok(if is_jwt { Token::Jwt(answer.token().to_owned()) } else { Token::Simple })
+    }
+
+    /// The roles of a user; `None` if there is no such user.
+    pub async fn roles(&self, user: &str) -> Result<Option<Vec<String>>, Error> {
+        let mut client = self.with_leader.auth_client();
+        match self.call("user get", self.timeouts.change, client.user_get(user)).await {
+            Ok(found) => Ok(Some(found.roles().to_vec())),
+            Err(Error::AuthRequired(text)) if text == "user name not found" => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Whether a user exists and may read or write at least one key.
+    pub async fn has_permissions(&self, user: &str) -> Result<bool, Error> {
+        let mut client = self.with_leader.auth_client();
+        for role in self.roles(user).await?.unwrap_or_default() {
+            if role == ROOT {
+                return Ok(true);
+            }
+            let found = self.call("role get", self.timeouts.change, client.role_get(role)).await?;
+            if !found.permissions().is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Whether etcd accepts this user with this password. The call does not change the user of the connection.
     pub async fn try_login(&self, user: &User) -> Result<Login, Error> {
         let mut client = self.with_leader.auth_client();

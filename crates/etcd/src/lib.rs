@@ -31,7 +31,7 @@ mod tls;
 mod user;
 mod watch;
 
-pub use authentication::{Login, ROOT};
+pub use authentication::{Login, ROOT, Token};
 pub use client::MemberClient;
 pub use connection::Window;
 pub use endpoint::{Endpoint, Timeouts};

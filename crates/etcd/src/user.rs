@@ -37,6 +37,11 @@ impl User {
     pub fn name(&self) -> &str {
         &self.name
     }
+
+    /// Whether the password ends with a line break, as one that was read from a file often does.
+    pub fn has_line_break(&self) -> bool {
+        self.password.ends_with(['\n', '\r'])
+    }
 }
 
 /// Shows the name but not the password.

@@ -40,6 +40,9 @@ pub(crate) fn plan(
         (Some(it), _) if !desired.hibernated => Ok(wake(desired, observed, it, view.as_ref())),
         (Some(it), _) if it.ending => Ok(Some(end(desired, observed, it, view.as_ref()))),
         (Some(it), Some(view)) => Ok(Some(save(view, it))),
+        (None, _) if desired.hibernated && !observed.has_served() => {
+            Err("a new cluster must start once before it can hibernate".to_owned())
+        }
         // Without a quorum the members return or are recovered first.
         (Some(_), None) | (None, _) => Ok(None),
     };
@@ -310,6 +313,14 @@ fn wake(
     if !observed.pods.is_empty() {
         // Too few members are left to go on, and what they hold is stored.
         return Some(end(desired, observed, it, view));
+    }
+    if observed.archive == Archive::NoPolicy {
+        let message = format!(
+            "cannot return from hibernation, because the data is only in backup {} at {} and spec.backup is missing: \
+             set spec.backup as it was",
+            backup.id, backup.location
+        );
+        return Some(Plan::wait(Phase::Failed, Requeue::Later, message));
     }
     let cause = RestoreCause::Recovery(observed.record.recoveries.saturating_add(1));
     let stage = RestoreStage::Restoring { backup: backup.clone(), saved: Some(backup.clone()) };

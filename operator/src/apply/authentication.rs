@@ -22,6 +22,7 @@ use crate::error::Error;
 use crate::k8s::watches::Caches;
 use crate::observe::last_authentication::{DesiredAuthentication, LastAuthentication};
 use crate::observe::state::ClusterState;
+use crate::sidecar::pins::cluster_in;
 use crate::spec::{SpecProblem, ValidatedCluster};
 
 /// Makes etcd's authentication as the spec says. The result is what keeps it from being so.
@@ -34,6 +35,10 @@ pub async fn follow_spec(
     last: &mut LastAuthentication,
 ) -> Option<SpecProblem> {
     let is_on = current.cluster.spec.auth.as_ref()?.enabled?;
+    if current.refuses_operator() {
+        // The condition names that cause.
+        return None;
+    }
     let users = current.certificates.users.clone();
     if !is_on && users.is_none() {
         // The operator has not switched it on.
@@ -55,7 +60,7 @@ pub async fn follow_spec(
                 return None;
             }
             let changed = if is_on {
-                Box::pin(switch_on(member, &wanted.users)).await
+                Box::pin(switch_on(member, &wanted.users, restored_user(current).as_deref())).await
             } else {
                 Box::pin(switch_off(client, cluster, member)).await.map(|()| true)
             };
@@ -122,14 +127,18 @@ fn mounts(sidecar: &Deployment, secret: &str) -> bool {
 }
 
 /// Switches authentication on. Once it is on, the users get the passwords of the Secrets: after a restore etcd has those
-/// of the backup. `false` if that is still to be checked.
-async fn switch_on(member: &MemberClient, users: &EtcdUsers) -> Result<bool, Error> {
+/// of the backup. `false` if that is still to be checked. For `restored`, see [`grant`].
+async fn switch_on(
+    member: &MemberClient,
+    users: &EtcdUsers,
+    restored: Option<&str>,
+) -> Result<bool, Error> {
     let failed = |source| Error::Etcd { what: "switching authentication on", source };
     let EtcdUsers { root, clients } = users;
     if member.try_login(root).await.map_err(failed)? == Login::Off {
         let enabled = async {
             member.set_user(clients).await?;
-            member.grant_keys(clients.name()).await?;
+            grant(member, clients.name(), restored, Login::Off).await?;
             member.set_user(root).await?;
             member.grant_role(etcd::ROOT, etcd::ROOT).await?;
             member.enable_authentication().await
@@ -147,7 +156,35 @@ async fn switch_on(member: &MemberClient, users: &EtcdUsers) -> Result<bool, Err
             }
         }
     }
-    member.grant_keys(clients.name()).await.map(|()| true).map_err(failed)
+    grant(member, clients.name(), restored, Login::Accepted).await.map(|()| true).map_err(failed)
+}
+
+/// The clients' user of the cluster that the data was restored from; `None` if it was never restored.
+fn restored_user(current: &ClusterState) -> Option<String> {
+    let last = current.cluster.status.as_ref()?.last_restore.as_ref()?;
+    Some(objects::client_user(cluster_in(&last.backup.location).unwrap_or(&current.name.name)))
+}
+
+/// Gives roles to the clients' user if it has none. A restore never widens access: the user gets the roles of
+/// `restored`, the user that clients had before. Without one it gets all keys only if those are open to everyone now.
+async fn grant(
+    member: &MemberClient,
+    user: &str,
+    restored: Option<&str>,
+    login: Login,
+) -> Result<(), etcd::Error> {
+    let Some(restored) = restored else { return member.grant_keys(user).await };
+    if member.roles(user).await?.is_some_and(|roles| !roles.is_empty()) {
+        return Ok(());
+    }
+    let roles = member.roles(restored).await?.unwrap_or_default();
+    if roles.is_empty() && login == Login::Off {
+        return member.grant_keys(user).await;
+    }
+    for role in roles {
+        member.grant_role(user, &role).await?;
+    }
+    Ok(())
 }
 
 /// Switches authentication off, and then forgets that the operator had switched it on.
@@ -185,15 +222,57 @@ mod tests {
             MemberClient::connect_as(&endpoint, None, user, &Timeouts::default()).await
         };
         let first = users("quince", "plum");
-        assert!(!switch_on(&etcd.client(0).await, &first).await.unwrap(), "it was off");
+        assert!(!switch_on(&etcd.client(0).await, &first, None).await.unwrap(), "it was off");
         let root = connect(&first.root).await.unwrap();
-        assert!(switch_on(&root, &first).await.unwrap());
+        assert!(switch_on(&root, &first, None).await.unwrap());
 
         let second = users("quince", "pear");
-        assert!(switch_on(&root, &second).await.unwrap());
+        assert!(switch_on(&root, &second, None).await.unwrap());
         assert!(connect(&first.clients).await.is_err());
         let clients = connect(&second.clients).await.unwrap();
         clients.put(b"a", b"b").await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_restore_never_widens_the_access_of_clients_on_real_etcd() {
+        let version = Version::V3_6;
+        let etcd = Cluster::start(version, 1).await;
+        let url = etcd.members[0].place.client_url.clone();
+        for words in [
+            "user add root:quince",
+            "user grant-role root root",
+            "user add kv-client:plum",
+            "role add kv-client",
+            "role grant-permission kv-client readwrite --prefix /app/",
+            "user grant-role kv-client kv-client",
+            "auth enable",
+        ] {
+            let mut ctl = std::process::Command::new(version.program("etcdctl"));
+            ctl.args(["--endpoints", &url]).args(words.split(' '));
+            assert!(ctl.output().unwrap().status.success(), "{words}");
+        }
+        let endpoint = Endpoint { url, server_name: None };
+        let connect = async |user: &User| {
+            MemberClient::connect_as(&endpoint, None, user, &Timeouts::default()).await.unwrap()
+        };
+        let root = User::new(etcd::ROOT, "quince");
+        let member = connect(&root).await;
+        let writes = async |user: &str, restored: Option<&str>| {
+            let users = EtcdUsers { root: root.clone(), clients: User::new(user, "pear") };
+            // The second call is the hourly check.
+            switch_on(&member, &users, restored).await.unwrap();
+            switch_on(&member, &users, restored).await.unwrap();
+            let client = connect(&users.clients).await;
+            let writes = [
+                client.put(b"/app/a", b"1").await.is_ok(),
+                client.put(b"/other/a", b"1").await.is_ok(),
+            ];
+            assert_eq!(member.has_permissions(user).await.unwrap(), writes[0]);
+            writes
+        };
+        assert_eq!(writes("restored-client", Some("kv-client")).await, [true, false]);
+        assert_eq!(writes("imported-client", Some("unknown-client")).await, [false, false]);
+        assert_eq!(writes("new-client", None).await, [true, true]);
     }
 
     #[test]

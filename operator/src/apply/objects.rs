@@ -9,7 +9,7 @@ use std::sync::Arc;
 use api::annotations;
 use api::labels::{self, COMPONENT_MEMBER as MEMBER};
 use api::v1beta1::Cluster;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, Resource, ResourceExt};
@@ -41,12 +41,45 @@ pub async fn apply_all(
     let budget = disruption_budget::disruption_budget(cluster, current.voters());
     let kept = apply_one(client, budgets, cluster, budget).await;
     let reached = if current.observed.record.served {
-        apply_one(client, services, cluster, services::client_service(cluster)).await
+        let wanted = services::client_service(cluster);
+        let ended = end_load_balancer(client, services, cluster, &wanted).await;
+        ended.and(apply_one(client, services, cluster, wanted).await)
     } else {
         Ok(())
     };
     // If another owner has one of these names, the other objects are still applied.
     named.and(kept).and(reached)
+}
+
+/// Kubernetes refuses another type for a load balancer while it has source ranges, which users set by hand. So both
+/// change in one write, and the load balancer is never open to everyone.
+async fn end_load_balancer(
+    client: &Client,
+    cache: &Store<Service>,
+    cluster: &ValidatedCluster,
+    wanted: &Service,
+) -> Result<(), Error> {
+    let there = cache.get(&ObjectRef::from_obj(wanted));
+    let Some(there) = there.filter(|it| is_owned(it.meta(), &cluster.uid)) else { return Ok(()) };
+    let Some(type_) = services::type_after_load_balancer(cluster, &there) else { return Ok(()) };
+    let change = json!({
+        "metadata": {"annotations": {"service.beta.kubernetes.io/load-balancer-source-ranges": null}},
+        "spec": {"type": type_.as_str(), "loadBalancerSourceRanges": null},
+    });
+    let objects = Objects::<Service>::in_namespace_of(client, wanted);
+    objects.patch_unchanged(there.as_ref(), change, "removing the load balancer").await.map(drop)
+}
+
+/// Deletes the headless Service of a cluster that never served and has to leave its name to another cluster.
+pub async fn give_up_name(
+    client: &Client,
+    caches: &Caches,
+    cluster: &ValidatedCluster,
+) -> Result<(), Error> {
+    let service = caches.services.get(&ObjectRef::from_obj(&services::headless_service(cluster)));
+    let Some(own) = service.filter(|it| is_owned(it.meta(), &cluster.uid)) else { return Ok(()) };
+    let objects = Objects::<Service>::new(client, &cluster.name.namespace);
+    objects.delete(own.as_ref(), "leaving the name of a Service to another cluster").await
 }
 
 /// Adds the labels by which Services select members to a first member from a backup, once the

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use api::condition::TLS_READY;
-use api::v1beta1::{AuthPolicy, Cluster, ClusterSpec, ServicePolicy, TlsPolicy};
+use api::condition::{BACKUP_HEALTHY, TLS_READY, status};
+use api::v1beta1::{AuthPolicy, Cluster, ClusterSpec, JwtPolicy, ServicePolicy, TlsPolicy};
 use etcd::User;
 use jiff::{SignedDuration, Timestamp};
 use kube::{Client, ResourceExt};
@@ -20,7 +20,7 @@ use crate::clock;
 use crate::error::Error;
 use crate::k8s::watches::{Caches, ReadFrom};
 use crate::spec::tls::TlsSettings;
-use crate::spec::validate;
+use crate::spec::{keeps_backups, validate};
 
 /// Secrets are not watched. Those that the operator writes are read again after this time.
 const REREAD: SignedDuration = SignedDuration::from_mins(5);
@@ -86,6 +86,8 @@ struct CertificatePolicy {
     tls: Option<TlsPolicy>,
     auth: Option<AuthPolicy>,
     service: Option<ServicePolicy>,
+    jwt: Option<JwtPolicy>,
+    keeps_backups: bool,
     /// Whether the cluster has served. Then there is a Secret for clients.
     served: bool,
     /// Whether nothing is written for the cluster.
@@ -112,10 +114,17 @@ pub async fn ensure(
 ) -> Result<Arc<Certificates>, Error> {
     let ClusterSpec { tls, auth, service, .. } = cluster.spec.clone();
     let served = cluster.status.as_ref().is_some_and(|status| status.served);
-    let policy = CertificatePolicy { tls, auth, service, served, is_held };
-    if policy.tls.is_none() && policy.auth.is_none() && !served {
+    let jwt = cluster.spec.etcd.as_ref().and_then(|etcd| etcd.jwt.clone());
+    let keeps_backups = keeps_backups(&cluster.spec);
+    let policy = CertificatePolicy { tls, auth, service, jwt, keeps_backups, served, is_held };
+    if policy.tls.is_none() && policy.auth.is_none() && policy.jwt.is_none() && !served {
         return Ok(Arc::new(Certificates::plain()));
     }
+    // The sidecar may be the first to see a changed password, since the kubelet updates its files.
+    let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
+    let backups_fail =
+        conditions.any(|it| it.type_ == BACKUP_HEALTHY && it.status == status::FALSE);
+    let freshness = if backups_fail { ReadFrom::Fresh } else { freshness };
     let now = clock::now();
     let last = memory.0.as_ref().filter(|last| last.policy == policy);
     if let Some(last) = last
@@ -141,7 +150,7 @@ impl LastRead {
     fn is_valid_for(&self, settings: &CertificateSettings, freshness: ReadFrom) -> SignedDuration {
         let is_of_user = match &self.policy.tls {
             Some(tls) => tls.auto.is_none(),
-            None => self.policy.auth.is_some(),
+            None => self.policy.auth.is_some() || self.policy.jwt.is_some(),
         };
         if !self.certificates.problems.is_empty() || self.certificates.connections.is_none() {
             REREAD_WITH_PROBLEM

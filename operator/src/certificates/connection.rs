@@ -10,7 +10,9 @@ use k8s_openapi::api::core::v1::Secret;
 use planner::names::UrlScheme;
 
 use crate::certificates::problem::CertificateProblem;
-use crate::certificates::secrets::{CURRENT, OPAQUE, SecretStore, TRUSTED, new_password, text};
+use crate::certificates::secrets::{
+    CURRENT, GATEWAY, OPAQUE, SecretStore, TRUSTED, new_password, text,
+};
 use crate::error::Error;
 use crate::k8s::is_refused;
 use crate::spec::ValidatedCluster;
@@ -21,7 +23,7 @@ const ENDPOINTS: &str = "endpoints";
 /// Keys of a user, as in every Secret of the type `kubernetes.io/basic-auth`.
 pub const USER: [&str; 2] = ["username", "password"];
 /// The other keys that the operator writes. More keys are the user's.
-const KEYS: [&str; 4] = [ENDPOINTS, TRUSTED, CURRENT.0, CURRENT.1];
+const KEYS: [&str; 6] = [ENDPOINTS, TRUSTED, CURRENT.0, CURRENT.1, GATEWAY.0, GATEWAY.1];
 
 /// The users that etcd has while the operator manages its authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,26 +39,35 @@ pub struct ConnectionSecret<'a> {
     store: SecretStore<'a>,
     cluster: &'a ValidatedCluster,
     there: Result<Option<Secret>, CertificateProblem>,
+    /// The Secret is from an earlier cluster of the name, so it does not say whether this one has authentication.
+    is_inherited: bool,
 }
 
 impl<'a> ConnectionSecret<'a> {
-    /// Reads the Secret.
+    /// Reads the Secret. `takes_over`: the cluster continues on the volumes of an earlier one.
     pub async fn read(
         store: SecretStore<'a>,
         cluster: &'a ValidatedCluster,
+        takes_over: bool,
     ) -> Result<Self, Error> {
-        let there = match store.owned(&name(cluster)).await {
+        let (name, mut is_inherited) = (name(cluster), false);
+        let read = async {
+            let Some(there) = store.get(&name).await? else { return Ok(None) };
+            is_inherited = !takes_over && !store.is_labelled(&there);
+            store.claim(&name, there).await.map(Some)
+        };
+        let there = match read.await {
             Err(error) if matches!(error, Error::Clash { .. }) || is_refused(&error) => {
                 Err(problem(&error))
             }
             there => Ok(there?),
         };
-        Ok(Self { store, cluster, there })
+        Ok(Self { store, cluster, there, is_inherited })
     }
 
-    /// The user that the Secret names.
+    /// The user that the Secret names. An inherited password is still used if the spec enables authentication.
     pub fn user(&self) -> Option<User> {
-        self.there.as_ref().ok()?.as_ref().and_then(user)
+        self.there.as_ref().ok()?.as_ref().filter(|_| !self.is_inherited).and_then(user)
     }
 
     /// Writes the Secret if it differs, and gives the user that it names then. `certificates` are those for clients,
@@ -86,7 +97,7 @@ impl<'a> ConnectionSecret<'a> {
             wanted.extend(USER.map(str::to_owned).into_iter().zip(values));
         }
         if there.as_ref().is_some_and(|there| is_written(there, &wanted)) {
-            return Ok((user, None));
+            return Ok((there.as_ref().and_then(self::user), None));
         }
         let written = self.store.write(&name(self.cluster), OPAQUE, wanted, there.as_ref()).await;
         Ok(match written {
@@ -162,7 +173,7 @@ mod tests {
         let reach = &UrlScheme { encrypted: true, domain: None };
         let certificates = [(TRUSTED.to_owned(), ByteString(authority.into()))];
         let certificates = Some(certificates.into());
-        let secret = ConnectionSecret::read(store, cluster).await.unwrap();
+        let secret = ConnectionSecret::read(store, cluster, false).await.unwrap();
         secret.write(reach, certificates, needs_user).await.unwrap()
     }
 

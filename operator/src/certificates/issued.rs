@@ -18,7 +18,7 @@ use k8s_openapi::api::core::v1::Secret;
 use planner::names::UrlScheme;
 
 use crate::certificates::secrets::{
-    CURRENT, PairKeys, SecretContent, SecretStore, TRUSTED, pair, text,
+    CURRENT, GATEWAY, PairKeys, SecretContent, SecretStore, TRUSTED, pair, text,
 };
 use crate::certificates::x509::CertifiedKey;
 use crate::certificates::x509::authority::{AuthorityOptions, CertificateAuthority, TrustedBy};
@@ -129,7 +129,7 @@ impl CertificateIssuer<'_> {
     async fn for_peers(&self, now: Timestamp) -> Result<CertificateAuthority, Error> {
         let name = &self.cluster.name;
         let authority = self.authority(&objects::peer_ca(&name.name), "peers", now).await?;
-        let requests = self.of_member(certificate_names::of_members(name, self.domain));
+        let requests = self.of_member(certificate_names::of_members(name, self.domain), &name.name);
         self.certificates(&objects::peer_tls(&name.name), &authority, &requests, now).await?;
         Ok(authority)
     }
@@ -143,14 +143,18 @@ impl CertificateIssuer<'_> {
         let name = &self.cluster.name;
         let authority = self.authority(&objects::client_ca(&name.name), "clients", now).await?;
         let others = &self.cluster.service.names;
-        let server = self.of_member(certificate_names::of_servers(name, self.domain, others));
+        // etcd's JSON API forwards requests with the member's client certificate. If that named a user, a request
+        // without a token would have that user's rights.
+        let server = self.of_member(certificate_names::of_servers(name, self.domain, others), "");
         self.certificates(&objects::server_tls(&name.name), &authority, &server, now).await?;
         let root = [(CURRENT, request(ROOT, Vec::new(), Purpose::Client))];
         let operator_tls = objects::operator_tls(&name.name);
         let secret = self.certificates(&operator_tls, &authority, &root, now).await?;
         let own = content(&operator_tls, &secret).ok_or(Error::Conflict { what: "a Secret" })?;
         let user = objects::client_user(&name.name);
-        let user = [(CURRENT, request(&user, Vec::new(), Purpose::Client))];
+        // With authentication on, etcd's JSON API refuses every certificate that has a common name.
+        let user = [(CURRENT, user.as_str()), (GATEWAY, "")];
+        let user = user.map(|(keys, name)| (keys, request(name, Vec::new(), Purpose::Client)));
         let client_tls = objects::client_tls(&name.name);
         let of_clients = match self.certificates(&client_tls, &authority, &user, now).await {
             // Members start without it.
@@ -164,12 +168,10 @@ impl CertificateIssuer<'_> {
 
     /// A member's two certificates: for its listeners, and for its own connections. The second has no names, since etcd
     /// looks up the names of a client in DNS.
-    fn of_member(&self, names: Vec<String>) -> [(PairKeys, CertificateRequest); 2] {
+    fn of_member(&self, names: Vec<String>, user: &str) -> [(PairKeys, CertificateRequest); 2] {
         let [certificate, key] = CLIENT_PAIR;
-        let common_name = &self.cluster.name.name;
-        let server = request(common_name, names, Purpose::Server);
-        let client = request(common_name, Vec::new(), Purpose::Client);
-        [(CURRENT, server), ((certificate, key), client)]
+        let server = request(&self.cluster.name.name, names, Purpose::Server);
+        [(CURRENT, server), ((certificate, key), request(user, Vec::new(), Purpose::Client))]
     }
 
     async fn authority(

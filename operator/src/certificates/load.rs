@@ -13,6 +13,7 @@ use crate::certificates::member_trust::started;
 use crate::certificates::problem::CertificateProblem;
 use crate::certificates::root_user::RootSecret;
 use crate::certificates::secrets::{SecretContent, SecretStore, TRUSTED};
+use crate::certificates::token_key::TokenKey;
 use crate::certificates::user_check::{CertificateCheck, UserCertificates};
 use crate::certificates::{user, x509};
 use crate::error::Error;
@@ -79,6 +80,10 @@ impl SecretLoader<'_> {
             _ => LoadedSecrets { for_clients: Some(Data::new()), ..LoadedSecrets::default() },
         };
         self.add_users(store, &mut loaded).await?;
+        if let Some(jwt) = &self.validated.etcd.jwt {
+            let key = TokenKey::read(self.client, &self.validated.name.namespace, jwt).await?;
+            loaded.problems.extend(key.err().map(CertificateProblem::user));
+        }
         Ok(loaded)
     }
 
@@ -92,7 +97,8 @@ impl SecretLoader<'_> {
         let AuthPolicy { enabled, root_secret } = spec.auth.clone().unwrap_or_default();
         let is_needed = enabled == Some(true);
         let connection = if self.cluster.status.as_ref().is_some_and(|status| status.served) {
-            Some(ConnectionSecret::read(store, cluster).await?)
+            let takes_over = self.cluster.annotations().contains_key(annotations::TAKE_OVER);
+            Some(ConnectionSecret::read(store, cluster, takes_over).await?)
         } else {
             None
         };

@@ -29,6 +29,7 @@ pub mod secrets;
 pub mod sidecar_secrets;
 #[cfg(test)]
 pub(crate) mod tests;
+pub mod token_key;
 pub mod user;
 pub mod user_check;
 pub mod x509;

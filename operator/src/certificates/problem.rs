@@ -26,7 +26,7 @@ impl CertificateProblem {
         Self::new(condition::TLS_READY, reason::CERTIFICATE_UNUSABLE, message)
     }
 
-    /// `spec.auth.rootSecret` cannot be used.
+    /// `spec.auth.rootSecret` or `spec.etcd.jwt.keySecret` cannot be used.
     pub fn user(message: String) -> Self {
         Self::new(condition::AUTH_READY, reason::SECRET_UNUSABLE, message).of_operator()
     }

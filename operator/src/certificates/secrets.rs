@@ -2,10 +2,11 @@
 //!
 //! Secrets are read one by one, and neither listed nor watched: a role that may list Secrets may read all of them.
 
+use api::{labels, objects};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::{Client, Resource};
+use kube::{Client, Resource, ResourceExt};
 use serde_json::json;
 use telemetry::Secret as Redacted;
 
@@ -24,6 +25,8 @@ use crate::spec::tls::{CertificateRole, SecretKeys};
 pub const TRUSTED: &str = "ca.crt";
 /// Keys of a certificate and its private key.
 pub const CURRENT: PairKeys = ("tls.crt", "tls.key");
+/// Keys of the certificate for clients of etcd's JSON API.
+pub const GATEWAY: PairKeys = ("gateway.crt", "gateway.key");
 /// Keys of an authority's successor.
 pub const NEXT: PairKeys = ("next.crt", "next.key");
 /// The type that Kubernetes gives to a Secret with a certificate.
@@ -106,26 +109,47 @@ impl<'a> SecretStore<'a> {
         read(self.client, &self.cluster.name.namespace, name).await
     }
 
-    /// Reads a Secret that the cluster owns, and refuses one of another owner. A Secret that an earlier cluster of the
-    /// name has left in a restored namespace gets this cluster as its owner, unless this one is paused.
+    /// Reads a Secret of the cluster, see [`Self::claim`].
     pub async fn owned(&self, name: &str) -> Result<Option<Secret>, Error> {
         let Some(there) = self.get(name).await? else { return Ok(None) };
+        self.claim(name, there).await.map(Some)
+    }
+
+    /// Refuses a Secret of another owner, and takes over one that an earlier cluster of the name has left. Adds or
+    /// removes the owner reference, as [`Self::outlives`] says. Nothing is changed for a cluster that is paused.
+    pub async fn claim(&self, name: &str, there: Secret) -> Result<Secret, Error> {
         let (meta, cluster) = (&there.metadata, self.cluster);
-        if is_owned(meta, &cluster.uid) {
-            Ok(Some(there))
-        } else if is_orphan(meta, &cluster.name.name) {
-            if cluster.desired.paused {
-                return Ok(Some(there));
-            }
-            let change = json!({"metadata": owned_by(cluster)});
-            self.objects().patch_unchanged(&there, change, "taking a Secret over").await.map(Some)
-        } else if is_garbage(meta, cluster) {
-            Err(Error::Conflict {
-                what: "waiting until the Secret of an earlier cluster is deleted",
-            })
-        } else {
-            Err(Error::Clash { kind: "Secret", name: name.to_owned() })
+        let has_owner = is_owned(meta, &cluster.uid);
+        if !has_owner && !is_orphan(meta, &cluster.name.name) {
+            let what = "waiting until the Secret of an earlier cluster is deleted";
+            let clash = Error::Clash { kind: "Secret", name: name.to_owned() };
+            return Err(if is_garbage(meta, cluster) { Error::Conflict { what } } else { clash });
         }
+        let metadata = match (self.outlives(name), has_owner) {
+            _ if cluster.desired.paused => return Ok(there),
+            (false, true) => return Ok(there),
+            (true, false) if self.is_labelled(&there) => return Ok(there),
+            (false, false) => owned_by(cluster),
+            (true, _) => {
+                let labels = json!({labels::CLUSTER_UID: cluster.uid, labels::INSTANCE: null});
+                json!({"labels": labels, "ownerReferences": null})
+            }
+        };
+        let change = json!({"metadata": metadata});
+        self.objects().patch_unchanged(&there, change, "setting the owner of a Secret").await
+    }
+
+    /// Whether the Secret has this cluster's UID, and not that of an earlier cluster of the name.
+    pub fn is_labelled(&self, secret: &Secret) -> bool {
+        secret.labels().get(labels::CLUSTER_UID) == Some(&self.cluster.uid)
+    }
+
+    /// Whether this Secret stays when the cluster is deleted. Clients depend on the CA and on their password, so both
+    /// last as long as the backups from which the cluster can be created again.
+    fn outlives(&self, name: &str) -> bool {
+        let of_clients = [objects::client_ca, objects::connection];
+        self.cluster.keeps_backups
+            && of_clients.iter().any(|of| of(&self.cluster.name.name) == name)
     }
 
     /// Writes a Secret of the cluster over `there`, the one that [`Self::owned`] has read. A Secret that has changed
@@ -137,7 +161,8 @@ impl<'a> SecretStore<'a> {
         data: Data,
         there: Option<&Secret>,
     ) -> Result<Secret, Error> {
-        let mut wanted = secret(self.cluster, name, type_, data);
+        let wanted = secret(self.cluster, name, type_, data);
+        let mut wanted = if self.outlives(name) { without_owner(wanted) } else { wanted };
         expect_version(wanted.meta_mut(), there.map(Resource::meta));
         self.objects().apply(&wanted, "applying a Secret").await
     }
@@ -149,8 +174,7 @@ impl<'a> SecretStore<'a> {
         type_: &str,
         data: Data,
     ) -> Result<Secret, Error> {
-        let mut wanted = secret(self.cluster, name, type_, data);
-        wanted.metadata.owner_references = None;
+        let mut wanted = without_owner(secret(self.cluster, name, type_, data));
         expect_version(wanted.meta_mut(), None);
         self.objects().apply(&wanted, "applying a Secret").await
     }
@@ -174,6 +198,12 @@ pub fn secret(cluster: &ValidatedCluster, name: &str, type_: &str, data: Data) -
         data: Some(data),
         ..Secret::default()
     }
+}
+
+fn without_owner(mut secret: Secret) -> Secret {
+    secret.metadata.owner_references = None;
+    secret.metadata.labels = secret.metadata.labels.map(labels::without_owner);
+    secret
 }
 
 /// Reads a Secret of any owner.

@@ -24,6 +24,7 @@ use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::k8s::{finalizer, is_namespace_ending};
 use crate::metrics::{StepResult, step_name};
 use crate::observe::history::History;
+use crate::observe::name_clash;
 use crate::sidecar::state::BackupState;
 use crate::status::outcome::StepOutcome;
 
@@ -87,14 +88,11 @@ async fn one_step(
     ctx: &Context,
     memory: &mut ClusterMemory,
 ) -> Result<Action, Error> {
-    if let Some(guarded) = ctx.caches.clusters.get(key)
-        && let Ok(cluster) = &guarded.0
-        && (Box::pin(freeze::end_if_overdue(cluster, ctx, &memory.history)).await?
-            || takeover::carry_out(&ctx.client, &ctx.caches, cluster).await?)
-    {
+    let history = &mut memory.history;
+    let prepared = Box::pin(prepare(key, ctx, history)).await;
+    if matches!(prepared, Ok(true)) {
         return Ok(Action::requeue(CAUGHT_UP));
     }
-    let history = &mut memory.history;
     let Some(decided) = Box::pin(decide(key, ctx, ReadFrom::Cached, history)).await? else {
         return Ok(Action::await_change());
     };
@@ -104,10 +102,16 @@ async fn one_step(
 
     // First what surrounds the members, then at most one step on a member.
     let (decided, backups) = Box::pin(backups(decided, ctx, history)).await;
-    let surroundings = apply_surroundings(&decided, ctx, history).await;
+    let is_prepared = prepared.is_ok();
+    let surroundings = match prepared {
+        Ok(_) => apply_surroundings(&decided, ctx, history).await,
+        Err(error) => Err(error),
+    };
     let (decided, attempt) = match surroundings {
         // A cluster that may hold data is repaired, whatever is wrong with the objects around it.
-        Err(error) if !decided.current.observed.has_served() => (decided, Err(error)),
+        Err(error) if !is_prepared || !decided.current.observed.has_served() => {
+            (decided, Err(error))
+        }
         surroundings => {
             let (decided, attempt) = Box::pin(step(decided, key, ctx, history)).await?;
             (decided, surroundings.and(attempt))
@@ -115,6 +119,11 @@ async fn one_step(
     };
 
     let decided = Box::pin(authenticate(decided, ctx, history)).await;
+    // While there is a backup policy, the condition `BackupHealthy` has the errors of its objects.
+    let of_backups =
+        backups.error.as_ref().filter(|_| decided.current.cluster.spec.backup.is_none());
+    let refused = history.refused_writes.note(attempt.as_ref().err().or(of_backups), now());
+    let decided = decided.with_problem(refused);
     report(&decided, &attempt, &backups, ctx).await?;
     let has_changed = attempt? == Some(StepOutcome::Done);
     match backups.error {
@@ -123,6 +132,19 @@ async fn one_step(
     }
     let pause = memory.requeue.next(decided.plan.requeue, has_changed);
     Ok(Action::requeue(if stay.is_empty() { pause } else { pause.min(pod_shutdown::AGAIN) }))
+}
+
+/// Ends an overdue freeze, and takes over what an earlier cluster has left. Returns whether anything was changed. No
+/// step may be taken until this has succeeded.
+async fn prepare(
+    key: &ObjectRef<GuardedCluster>,
+    ctx: &Context,
+    history: &History,
+) -> Result<bool, Error> {
+    let Some(guarded) = ctx.caches.clusters.get(key) else { return Ok(false) };
+    let Ok(cluster) = &guarded.0 else { return Ok(false) };
+    Ok(Box::pin(freeze::end_if_overdue(cluster, ctx, history)).await?
+        || takeover::carry_out(&ctx.client, &ctx.caches, cluster).await?)
 }
 
 /// Applies Services, the disruption budget, volume sizes and the pods' metadata. Nothing changes
@@ -139,6 +161,9 @@ async fn apply_surroundings(
     }
     // Clients reach a cluster that serves, whatever the user has to fix.
     let is_failed = decided.plan.phase == Phase::Failed && !decided.current.observed.has_served();
+    if is_failed && name_clash::is_held(&ctx.caches, &decided.current.cluster) {
+        return objects::give_up_name(&ctx.client, &ctx.caches, &decided.cluster).await;
+    }
     if decided.plan.phase == Phase::Paused || is_failed {
         return Ok(());
     }
@@ -189,12 +214,17 @@ async fn backups(
     (decided.with_object(object), backups)
 }
 
-/// Switches etcd's authentication on or off. The status says what keeps the operator from it.
+/// Switches etcd's authentication on or off. The status says what keeps the operator from it, or that clients are
+/// refused.
 async fn authenticate(decided: Decision, ctx: &Context, history: &mut History) -> Decision {
     let Decision { current, cluster, plan } = &decided;
     let last = &mut history.authentication;
     let problem =
         authentication::follow_spec(&ctx.client, &ctx.caches, cluster, current, plan, last).await;
+    let problem = match problem {
+        None => history.client_access.problem(current, now()).await,
+        problem => problem,
+    };
     decided.with_problem(problem)
 }
 

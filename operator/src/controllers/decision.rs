@@ -23,7 +23,8 @@ use crate::observe::missing_pods::with_unconfirmed;
 use crate::observe::state::ClusterState;
 use crate::observe::{adoption, earlier_cluster, name_clash, read};
 use crate::spec::pod_template::PodTemplate;
-use crate::spec::{SpecProblem, ValidatedCluster, validate};
+use crate::spec::{SpecProblem, ValidatedCluster, pitfalls, validate};
+use crate::status::root_user;
 
 /// What a decision depends on, and the decision.
 pub struct Decision {
@@ -68,7 +69,10 @@ pub async fn decide(
     let (client, caches) = (&ctx.client, &ctx.caches);
     let reading = Box::pin(read(client, caches, &ctx.certificates, key, from, history));
     let Some(current) = reading.await? else { return Ok(None) };
-    let cluster = validated(&current, ctx, history);
+    let shared = Box::pin(history.foreign_services.problem(client, &current, from, now())).await?;
+    let old_etcd = Box::pin(history.old_etcd.problem(client, &current, now())).await;
+    let mut cluster = validated(&current, ctx, history);
+    cluster.problems.extend(old_etcd.into_iter().chain(shared));
     let refused = &history.refused_pods;
     let observed = Observed {
         pods: current.with_outdated_pods(&cluster, &ctx.init_image),
@@ -110,7 +114,8 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
         .chain(volume_sizes::problems(&cluster, current, &history.refused_sizes))
         .chain(freeze::problem(&current.cluster))
         .chain(name_clash::problem(&ctx.caches, &current.cluster))
-        .chain(earlier_cluster::problem(&ctx.caches, &current.cluster));
+        .chain(earlier_cluster::problem(&ctx.caches, &current.cluster))
+        .chain(pitfalls::find(&current.cluster, &ctx.backup.defaults, now()));
     let cluster = ValidatedCluster {
         tls: current.certificates.tls.clone(),
         sees_nodes: ctx.caches.nodes.is_some(),
@@ -131,6 +136,13 @@ fn plan(cluster: &ValidatedCluster, current: &ClusterState, now: Timestamp) -> P
             blocked(problem)
         }
         _ => planner::plan(&cluster.desired, &current.observed, now),
+    };
+    // The planner does not know whether the operator has a password, and would ask for one.
+    let plan = match root_user::refusal(current) {
+        Some(message) if plan.phase == Phase::Failed && cluster.blocked().is_none() => {
+            Plan { message, ..plan }
+        }
+        _ => plan,
     };
     match current.certificates.problem() {
         Some(problem) => without_certificates::limit(plan, problem, &current.observed),

@@ -41,6 +41,7 @@ pub struct CopySource {
 /// Secrets of a deleted namespace may go before the freeze is ended.
 pub struct CopyAccess {
     policy: AdoptPolicy,
+    namespace: String,
     /// The resource versions of the Secrets.
     versions: Vec<Option<String>>,
     connections: EtcdConnections,
@@ -68,15 +69,33 @@ pub async fn find(
         *kept = None;
         return None;
     };
-    let new = match Box::pin(access(client, &cluster.namespace().unwrap_or_default(), policy)).await
-    {
-        Ok(new) => new,
+    let namespace = cluster.namespace().unwrap_or_default();
+    let access = match Box::pin(renewed(client, &namespace, policy, kept)).await {
+        Ok(access) => access,
         Err(why) => return Some(Err(why)),
     };
-    let same = kept.take().filter(|it| it.policy == new.policy && it.versions == new.versions);
-    let access = kept.insert(same.unwrap_or(new));
     let found = Box::pin(ask(access)).await;
     Some(found.inspect(|source| access.reader = Some(source.client.clone())))
+}
+
+/// Reads the Secrets again, and keeps the connections unless the Secrets or the policy have changed.
+pub(super) async fn renewed<'a>(
+    client: &Client,
+    namespace: &str,
+    policy: &AdoptPolicy,
+    kept: &'a mut Option<CopyAccess>,
+) -> Result<&'a mut CopyAccess, String> {
+    let new = access(client, namespace, policy).await?;
+    let same = kept.take().filter(|it| it.policy == new.policy && it.versions == new.versions);
+    Ok(kept.insert(same.unwrap_or(new)))
+}
+
+impl CopyAccess {
+    /// Asks the members at the endpoints of the policy.
+    pub(super) async fn ask_all(&self) -> Vec<OldMemberAnswer> {
+        let urls = self.policy.endpoints.iter().map(|url| without_slash(url)).collect();
+        ask_all(&urls, &self.namespace, &self.connections).await
+    }
 }
 
 /// Asks the etcd that is frozen, by the kept connections if they still work.
@@ -96,9 +115,7 @@ pub async fn find_frozen(
 }
 
 async fn ask(access: &CopyAccess) -> Result<Box<CopySource>, String> {
-    let CopyAccess { policy, connections, tls, .. } = access;
-    let urls: BTreeSet<String> = policy.endpoints.iter().map(|url| without_slash(url)).collect();
-    let mut answers = ask_all(&urls, connections).await;
+    let mut answers = access.ask_all().await;
     if let Some(reader) = &access.reader
         && answers.iter().all(|one| one.answer.status.is_err())
     {
@@ -135,7 +152,8 @@ async fn ask(access: &CopyAccess) -> Result<Box<CopySource>, String> {
     }
     let is_frozen = statuses.iter().any(|status| status.is_frozen());
     let size = statuses.iter().map(|status| status.db_size).max().unwrap_or_default();
-    Ok(Box::new(CopySource { tls: tls.clone(), client: reader, list, version, is_frozen, size }))
+    let tls = access.tls.clone();
+    Ok(Box::new(CopySource { tls, client: reader, list, version, is_frozen, size }))
 }
 
 impl CopySource {
@@ -223,6 +241,7 @@ async fn access(
     let connections = EtcdConnections::new(settings.clients.clone(), certificate, root);
     Ok(CopyAccess {
         policy: policy.without_timeout(),
+        namespace: namespace.to_owned(),
         versions,
         connections,
         tls: settings,

@@ -142,10 +142,23 @@ impl EtcdState {
         })
     }
 
-    /// Whether this member refuses the operator, since it serves authenticated users only.
-    pub fn asks_for_user(&self, number: u32) -> bool {
+    /// Whether this member refuses the operator, since it serves authenticated users only. That does not count for a
+    /// learner, see [`Self::is_unreadable_learner`].
+    pub fn asks_for_user(&self, number: u32, name: &ClusterName) -> bool {
+        let mut members = self.list.iter().flat_map(|(list, _)| &list.members);
+        let is_it = |url: &String| name.number_of_peer_url(url) == Some(number);
+        self.refuses(number) && !members.any(|it| it.is_learner && it.peer_urls.iter().any(is_it))
+    }
+
+    fn refuses(&self, number: u32) -> bool {
         let status = self.answers.get(&number).map(|answer| &answer.status);
         matches!(status, Some(Err(etcd::Error::AuthRequired(_))))
+    }
+
+    /// Whether this learner runs, but gives its status only after a login. It accepts no login itself, and no token of
+    /// a voter that signs with another key. It counts as healthy: etcd refuses its promotion until it is in sync.
+    fn is_unreadable_learner(&self, member: &etcd::Member, number: Option<u32>) -> bool {
+        member.is_learner && !member.name.is_empty() && number.is_some_and(|it| self.refuses(it))
     }
 
     /// The data positions of the members without a leader that answer for the etcd cluster `known`.
@@ -189,6 +202,7 @@ impl EtcdState {
                 && status.leader.map(|id| id.0) == leader
                 && leader.is_some()
         });
+        let healthy = healthy || self.is_unreadable_learner(member, number);
         let healthy = healthy && !number.is_some_and(|number| self.is_corrupt(number));
         let started = !member.name.is_empty();
         planner::Member { id: member.id.0, number, started, learner: member.is_learner, healthy }
@@ -331,7 +345,8 @@ mod tests {
         let answers =
             (0..).zip(answers.map(|status| MemberAnswer { client: None, status })).collect();
         let view = EtcdState { answers, ..EtcdState::default() };
-        let asking: Vec<u32> = (0..4).filter(|number| view.asks_for_user(*number)).collect();
+        let name = ClusterName { namespace: "shop".into(), name: "kv".into() };
+        let asking: Vec<u32> = (0..4).filter(|number| view.asks_for_user(*number, &name)).collect();
         assert_eq!(asking, [0]);
     }
 
@@ -398,5 +413,26 @@ mod tests {
         ] {
             assert_eq!(number(urls, answers_as, cluster), expected, "{urls:?} {answers_as}");
         }
+    }
+
+    /// As in a join: the learner gives its status only after a login, and refuses the token of an old member.
+    #[test]
+    fn a_learner_that_refuses_the_operator_is_healthy_and_a_voter_is_not() {
+        let name = ClusterName { namespace: "shop".into(), name: "kv".into() };
+        let status = Err(etcd::Error::AuthRequired("invalid auth token".into()));
+        let answers = BTreeMap::from([(0, MemberAnswer { client: None, status })]);
+        let view = EtcdState { answers, ..EtcdState::default() };
+        let is_healthy = |member_name: &str, is_learner: bool| {
+            let peer_urls = vec![name.peer_url(0, &planner::names::UrlScheme::default())];
+            let (id, client_urls) = (MemberId(2), Vec::new());
+            let member =
+                etcd::Member { id, name: member_name.into(), peer_urls, client_urls, is_learner };
+            let list =
+                MemberList { cluster_id: CLUSTER, answered_by: MemberId(1), members: Vec::new() };
+            view.member(&member, &name, &list, Some(1)).healthy
+        };
+        assert!(is_healthy("kv-0000", true));
+        assert!(!is_healthy("", true), "it has not started");
+        assert!(!is_healthy("kv-0000", false));
     }
 }

@@ -3,14 +3,18 @@
 //! A restart of the operator loses all of it. Then these times start again, and requests that
 //! Kubernetes refused are sent once more.
 
+use crate::observe::client_access::ClientAccess;
 use crate::observe::copy_source::CopyAccess;
 use crate::observe::crash_loops::CrashLoops;
+use crate::observe::foreign_services::ForeignServices;
 use crate::observe::last_authentication::LastAuthentication;
 use crate::observe::lost_volume_nodes::LostVolumeNodes;
 use crate::observe::maintenance_tasks::MaintenanceTasks;
 use crate::observe::missing_pods::MissingPods;
+use crate::observe::old_etcd::OldEtcd;
 use crate::observe::refused_pods::RefusedPods;
 use crate::observe::refused_sizes::RefusedSizes;
+use crate::observe::refused_writes::RefusedWrites;
 use crate::observe::shared_nodes::VolumeNodes;
 use crate::sidecar::pins::BackupPin;
 
@@ -37,4 +41,12 @@ pub struct History {
     pub authentication: LastAuthentication,
     /// The connections to the running etcd that is copied.
     pub copy_access: Option<CopyAccess>,
+    /// Whether the etcd that was taken over accepts writes of its own.
+    pub old_etcd: OldEtcd,
+    /// Services that select both the members and other pods.
+    pub foreign_services: ForeignServices,
+    /// Whether etcd accepts the user in the Secret for clients.
+    pub client_access: ClientAccess,
+    /// Since when writes fail.
+    pub refused_writes: RefusedWrites,
 }

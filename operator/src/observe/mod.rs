@@ -6,6 +6,7 @@
 
 pub mod adoption;
 pub mod backups;
+pub mod client_access;
 pub mod containers;
 pub mod copy_source;
 pub mod corruption;
@@ -15,6 +16,7 @@ pub mod earlier_cluster;
 pub mod etcd;
 pub mod etcd_container;
 pub mod etcd_log;
+pub mod foreign_services;
 pub mod history;
 pub mod last_address;
 pub mod last_authentication;
@@ -27,6 +29,7 @@ pub mod member_timeout;
 pub mod missing_pods;
 pub mod name_clash;
 pub mod nodes;
+pub mod old_etcd;
 pub mod old_members;
 pub mod pod_image;
 pub mod pod_shutdown;
@@ -34,9 +37,11 @@ pub mod pods;
 pub mod record;
 pub mod refused_pods;
 pub mod refused_sizes;
+pub mod refused_writes;
 pub mod revisions;
 pub mod scheduling;
 pub mod shared_nodes;
+pub mod short_names;
 pub mod state;
 pub mod unlabelled_pods;
 pub mod volumes;
@@ -343,7 +348,7 @@ fn member_pods(
         let is_wrong = etcd.is_corrupt(number) && etcd.wrong != Corruption::Disputed;
         let state = match seen.state {
             PodState::Running { .. } if is_wrong => PodState::Corrupt,
-            PodState::Running { ready, .. } if etcd.asks_for_user(number) => {
+            PodState::Running { ready, .. } if etcd.asks_for_user(number, name) => {
                 PodState::AuthRequired { ready }
             }
             PodState::Pending(_) if volumes::has_lost_its_claim(pod, claims.get(&number)) => {

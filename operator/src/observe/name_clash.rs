@@ -1,11 +1,10 @@
 //! Two clusters in one namespace that need an object of the same name: clients of `kv` connect to
 //! the Service `kv-client`, by which a cluster `kv-client` finds its own members.
 //!
-//! Admission refuses such names (`NAME_APART` in `crates/api`), but older clusters may have them.
-//! Of two clusters that have not served yet, the operator starts the one that was created first. It
-//! creates no object for the other one, so clients of the first never reach the second.
+//! Only one of the two is started, and the operator creates no object for the other one. A cluster that has served
+//! always has precedence. Otherwise `kv` has precedence over `kv-client`, so that its clients never reach the wrong
+//! members, and in all other cases the older cluster has.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use api::condition::{self, reason};
@@ -62,30 +61,47 @@ fn name_conflict(clusters: &Store<GuardedCluster>, cluster: &Cluster) -> Option<
     };
     let others = clusters.state_filter(is_neighbour);
     let first = others.iter().filter_map(|other| other.0.as_ref().ok());
-    first.filter(|other| rank(other) > rank(cluster)).find_map(|other| {
+    first.filter(|other| has_precedence(other, cluster)).find_map(|other| {
         let (kind, name) = needed(other).intersection(&ours).next().cloned()?;
         let kind = match kind {
             Kind::Service => "Service",
             Kind::Secret => "Secret",
         };
         let (own, other) = (cluster.name_any(), other.name_any());
+        let warning = if other == objects::client_service(&own) {
+            format!("; the address {other} leads to that other cluster, so do not give it to clients of {own}")
+        } else {
+            String::new()
+        };
         Some(format!(
-            "the cluster is not started, for it needs {kind} {name}, and so does the Cluster {other}, which was there \
-             first: create {own} under another name"
+            "the cluster is not started, for it needs {kind} {name}, and so does the Cluster {other}: create {own} \
+             under another name{warning}"
         ))
     })
 }
 
-/// The cluster with the higher rank has precedence.
-fn rank(cluster: &Cluster) -> impl Ord + use<> {
-    let made = cluster.metadata.creation_timestamp.as_ref().map(|time| time.0);
-    (has_served(cluster), Reverse((made, cluster.uid())))
+/// Whether `one` is started, and not `other`, if both need the same name.
+fn has_precedence(one: &Cluster, other: &Cluster) -> bool {
+    let rank = |it: &Cluster, rival: &Cluster| {
+        let loses_clients = objects::client_service(&it.name_any()) == rival.name_any();
+        let created = it.creation_timestamp().map(|time| time.0);
+        (has_served(it), loses_clients, std::cmp::Reverse((created, it.uid())))
+    };
+    rank(one, other) > rank(other, one)
 }
 
+/// The names that the present spec needs. If a later spec needs one that is taken, the status says so then.
 fn needed(cluster: &Cluster) -> BTreeSet<(Kind, String)> {
-    let spec = &cluster.spec;
+    let (spec, name) = (&cluster.spec, cluster.name_any());
     let makes_certificates = spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
-    objects::needed(&cluster.name_any(), makes_certificates, spec.backup.is_some())
+    let mut needed = objects::needed(&name, makes_certificates, spec.backup.is_some());
+    if spec.backup.is_none() {
+        needed.remove(&(Kind::Service, objects::backup_sidecar(&name)));
+    }
+    if has_served(cluster) || spec.restore.is_none() && spec.copied().is_none() {
+        needed.remove(&(Kind::Service, objects::restore_reader(&name)));
+    }
+    needed
 }
 
 #[cfg(test)]
@@ -120,15 +136,27 @@ mod tests {
 
     #[test]
     fn of_two_clusters_that_need_one_name_the_first_is_started_in_whatever_order_they_are_seen() {
-        let plain = json!({"size": 1});
-        for other in ["kv-client", "kv-backup-sidecar", "kv-restore-reader"] {
+        let backup = json!({"pv": {"volumeSizeInMB": 64}});
+        let spec = json!({"size": 1, "backup": backup, "restore": {"backupClusterName": "kv"}});
+        for other in ["kv-backup-sidecar", "kv-restore-reader"] {
             let both =
-                |kv, late| [cluster("kv", kv, false, &plain), cluster(other, late, false, &plain)];
+                |kv, late| [cluster("kv", kv, false, &spec), cluster(other, late, false, &spec)];
             assert_eq!(held(&both(1, 2)), [other]);
             assert_eq!(held(&both(2, 1)), ["kv"]);
             let [first, second] = both(1, 2);
             assert_eq!(held(&[second, first]), [other]);
             assert_eq!(held(&both(1, 1)).len(), 1, "one of them also within a second");
+        }
+    }
+
+    /// As when both are applied from Git after a disaster.
+    #[test]
+    fn a_cluster_whose_clients_would_reach_another_one_is_started_first() {
+        let plain = json!({"size": 1});
+        for (kv, other) in [(1, 2), (2, 1), (1, 1)] {
+            let both =
+                [cluster("kv", kv, false, &plain), cluster("kv-client", other, false, &plain)];
+            assert_eq!(held(&both), ["kv-client"]);
         }
     }
 
@@ -149,6 +177,10 @@ mod tests {
         assert!(pair(&backed_up, &plain).is_empty());
         assert!(pair(&plain, &encrypted).is_empty());
         assert_eq!(pair(&backed_up, &encrypted), ["kv-backup"], "Secrets kv-backup-client-tls");
+        for name in ["kv-backup-sidecar", "kv-restore-reader", "cart-client"] {
+            let both = [cluster("kv", 1, false, &plain), cluster(name, 2, false, &plain)];
+            assert!(held(&both).is_empty(), "{name}");
+        }
         let mut elsewhere = cluster("kv-client", 2, false, &plain);
         elsewhere["metadata"]["namespace"] = json!("cart");
         assert!(held(&[cluster("kv", 1, false, &plain), elsewhere]).is_empty());

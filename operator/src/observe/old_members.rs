@@ -13,7 +13,7 @@ use planner::names::ClusterName;
 use crate::certificates::connections::EtcdConnections;
 use crate::observe::etcd::EtcdState;
 use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer};
-use crate::observe::record;
+use crate::observe::{record, short_names};
 
 /// Time for the first answer. A member that does not answer must not delay the others for long.
 const LIMIT: Duration = Duration::from_secs(3);
@@ -49,7 +49,7 @@ pub async fn ask(
             || one.answer.status.is_err()
     };
 
-    let mut old = ask_all(&named, access).await;
+    let mut old = ask_all(&named, &name.namespace, access).await;
     old.retain(has_data);
     // Before the adoption, a list of own members is that of another etcd cluster.
     let list = match etcd.list.filter(|(list, _)| Some(list.cluster_id) == known) {
@@ -63,7 +63,7 @@ pub async fn ask(
         let announced =
             unreachable.flat_map(|member| &member.client_urls).map(|url| without_slash(url));
         let announced = announced.filter(|url| !named.contains(url)).collect();
-        old.extend(ask_all(&announced, access).await);
+        old.extend(ask_all(&announced, &name.namespace, access).await);
         old.retain(has_data);
     }
     EtcdState { old, list, ..etcd }
@@ -78,14 +78,17 @@ pub(super) fn without_slash(url: &str) -> String {
     url.trim_end_matches('/').to_owned()
 }
 
+/// Asks the members at these URLs, as a pod of this namespace would resolve them.
 pub(super) async fn ask_all(
     urls: &BTreeSet<String>,
+    namespace: &str,
     access: &EtcdConnections,
 ) -> Vec<OldMemberAnswer> {
     let asked = urls.iter().map(|url| async move {
         let answer = match address(url, access) {
             Ok((address, host)) => {
-                let (client, status) = Box::pin(access.ask(address, host, LIMIT)).await;
+                let address = short_names::complete(address, namespace).await;
+                let (client, status) = Box::pin(access.ask(&address, host, LIMIT)).await;
                 MemberAnswer { client, status }
             }
             Err(detail) => {

@@ -59,6 +59,11 @@ impl ClusterState {
         self.members().map_or_else(|| recorded() + unmanaged(), listed)
     }
 
+    /// Whether a member refuses the operator's user, or asks for one.
+    pub fn refuses_operator(&self) -> bool {
+        self.observed.pods.values().any(|pod| matches!(pod.state, PodState::AuthRequired { .. }))
+    }
+
     /// Whether a member has no pod, as far as this reconcile knows.
     pub fn misses_a_pod(&self) -> bool {
         let listed = self.members().map(Members::numbers).unwrap_or_default();

@@ -10,7 +10,7 @@ use planner::version::Version;
 use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER};
 use crate::resources::member_start::MemberStart;
 use crate::resources::mounts::{DATA_DIR, DATA_MOUNT, DATA_VOLUME, container_security, mount};
-use crate::resources::{RESTORE_INIT, certificates, pod_settings, pre_stop, program};
+use crate::resources::{RESTORE_INIT, certificates, pod_settings, pre_stop, program, token_key};
 use crate::spec::ValidatedCluster;
 
 /// etcd's variable for the number of learners. All members that apply a change must have the same value, so the
@@ -89,7 +89,7 @@ fn etcd_env(cluster: &ValidatedCluster) -> Vec<EnvVar> {
 
 fn etcd_mounts(cluster: &ValidatedCluster) -> Vec<VolumeMount> {
     let data = std::iter::once(mount(DATA_VOLUME, DATA_MOUNT, false));
-    data.chain(certificates::etcd_mounts(cluster)).collect()
+    data.chain(certificates::etcd_mounts(cluster)).chain(token_key::etcd_mount(cluster)).collect()
 }
 
 /// etcd replays its log at the start, which can take minutes with a large database. In some versions a learner
@@ -134,6 +134,7 @@ fn etcd_args(cluster: &ValidatedCluster, number: u32, start: &MemberStart) -> Ve
     ];
     args.extend(pod_settings::etcd_args(&pod_settings::etcd_settings(cluster)));
     args.extend(certificates::etcd_args(cluster));
+    args.extend(token_key::etcd_arg(cluster));
     args
 }
 

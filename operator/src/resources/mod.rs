@@ -16,6 +16,7 @@ pub mod services;
 pub mod sidecar;
 #[cfg(test)]
 pub(crate) mod tests;
+pub mod token_key;
 pub mod volume;
 
 use std::collections::BTreeMap;

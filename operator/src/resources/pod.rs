@@ -18,6 +18,7 @@ use crate::resources::member_start::MemberStart;
 use crate::resources::mounts::DATA_VOLUME;
 use crate::resources::{
     certificates, etcd_container, merged, metadata, pod_settings, pre_stop, restore_container,
+    token_key,
 };
 use crate::spec::ValidatedCluster;
 use crate::spec::pod_template::{hash, template_hash};
@@ -44,6 +45,7 @@ pub fn member_pod(
     let mut init = vec![etcd_container::guard(cluster, number, start, init_image)];
     let mut volumes = vec![data_volume(cluster, &member), podinfo_volume()];
     volumes.extend(certificates::volumes(cluster));
+    volumes.extend(token_key::volume(cluster));
     if let MemberStart::Restored(origin) = start {
         init.push(restore_container::container(cluster, number, origin));
         volumes.push(restore_container::volume(origin));

@@ -4,7 +4,7 @@ use api::v1beta1::{ServicePolicy, ServiceType};
 use api::{annotations, objects, ports};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::resources::{merged, metadata, selector};
 use crate::spec::ValidatedCluster;
@@ -55,6 +55,21 @@ pub fn client_service(cluster: &ValidatedCluster) -> Service {
         }),
         status: None,
     }
+}
+
+/// The type that the Service for clients gets, if it is a load balancer and the spec no longer asks for one.
+pub fn type_after_load_balancer(
+    cluster: &ValidatedCluster,
+    there: &Service,
+) -> Option<ServiceType> {
+    let balancer = ServiceType::LoadBalancer.as_str();
+    there.spec.as_ref().filter(|spec| spec.type_.as_deref() == Some(balancer))?;
+    let given = there.metadata.annotations.as_ref().and_then(|all| all.get(annotations::GIVEN));
+    let given = given.and_then(|given| serde_json::from_str::<Value>(given).ok());
+    let was_asked_for =
+        given.is_some_and(|given| given.get("type").is_some_and(|it| it == balancer));
+    let wanted = cluster.service.type_.or(was_asked_for.then_some(ServiceType::ClusterIP));
+    wanted.filter(|wanted| *wanted != ServiceType::LoadBalancer)
 }
 
 fn port(name: &str, number: u16) -> ServicePort {

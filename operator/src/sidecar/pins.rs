@@ -91,6 +91,11 @@ pub fn uid_in(location: &str) -> Option<String> {
     archive.rsplit('/').next().filter(|uid| !uid.is_empty()).map(str::to_owned)
 }
 
+/// The name of that cluster.
+pub fn cluster_in(location: &str) -> Option<&str> {
+    location.rsplit_once("/snapshots/")?.0.rsplit('/').nth(1)
+}
+
 #[cfg(test)]
 mod tests {
     use axum::Router;

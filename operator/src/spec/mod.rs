@@ -7,6 +7,7 @@ pub mod backup;
 pub mod backup_age;
 pub mod backup_defaults;
 pub mod certificate_names;
+pub mod pitfalls;
 pub mod pod_template;
 pub mod restore;
 pub mod store_access;
@@ -52,6 +53,8 @@ pub struct ValidatedCluster {
     pub service: ServicePolicy,
     /// Whether a restored cluster continues from the backup's own revision.
     pub keep_revisions: bool,
+    /// Whether backups stay when the cluster is deleted.
+    pub keeps_backups: bool,
     /// The TLS settings. They are empty until the certificates were read.
     pub tls: TlsSettings,
     /// Whether the operator may read nodes.
@@ -134,6 +137,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
         // A frozen etcd has nothing newer than its copy, so that clients may go on from the revision that they know.
         keep_revisions: spec.restore.as_ref().is_some_and(|restore| restore.keep_revisions)
             || spec.copied().is_some_and(|policy| policy.freeze),
+        keeps_backups: keeps_backups(spec),
         tls: TlsSettings::default(),
         sees_nodes: true,
         problems,
@@ -197,6 +201,11 @@ fn client_secret(spec: &ClusterSpec, name: &str) -> Option<String> {
     let tls = spec.tls.as_ref()?;
     let secret = tls.static_tls.as_ref().and_then(|given| given.operator_secret.clone());
     secret.or_else(|| tls.auto.as_ref().map(|_| objects::operator_tls(name)))
+}
+
+/// Whether backups stay when the cluster is deleted.
+pub fn keeps_backups(spec: &ClusterSpec) -> bool {
+    spec.backup.as_ref().is_some_and(|backup| !backup.cleanup_backups_on_cluster_delete)
 }
 
 /// The setting for etcd's automatic compaction.

@@ -5,7 +5,7 @@ use api::objects;
 use api::v1beta1::{
     Backup, BackupPolicy, Cluster, PvSource, RestoreLocation, RestorePolicy, StorageType,
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
 use crate::spec::backup;
@@ -15,6 +15,9 @@ use crate::spec::pod_template::hash;
 use crate::spec::store_access::StoreAccess;
 use crate::spec::store_url::volume as volume_store;
 use crate::spec::tls::TlsSettings;
+
+/// How far the clock of the user may be ahead of the operator's.
+const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(10);
 
 /// The description of the backup to restore.
 #[derive(Clone, Debug, PartialEq)]
@@ -117,6 +120,25 @@ pub fn read<'a>(
         claim,
         copied: None,
     })
+}
+
+/// Refuses a time in the future, which is usually a local time written as UTC. It would restore the newest data, with
+/// the mistake that the user wants to undo. So the refusal stays when that time arrives, until the spec changes.
+pub fn refuse_future(
+    cluster: &Cluster,
+    target: BackupTarget,
+    now: Timestamp,
+) -> Result<(), String> {
+    let BackupTarget::Time(time) = target else { return Ok(()) };
+    let refusal = format!(
+        "spec.restore.target.time {time} was in the future when it was set: check its time zone (Z means UTC), or \
+         remove the target to restore the newest data"
+    );
+    let status =
+        cluster.status.as_ref().filter(|it| it.observed_generation == cluster.metadata.generation);
+    let was_refused =
+        status.and_then(|it| it.message.as_ref()).is_some_and(|it| it.contains(&refusal));
+    if was_refused || time.duration_since(now) > CLOCK_SKEW { Err(refusal) } else { Ok(()) }
 }
 
 /// A hash of the requested restore and its store, or of the etcd to copy; `None` without either. With another hash the
@@ -383,5 +405,26 @@ mod tests {
         let found = query(&s3(), &volume, None).unwrap();
         assert_eq!(found.claim.as_deref(), Some("c"));
         assert_eq!(found.target, BackupTarget::Time("2026-11-24T03:00:00Z".parse().unwrap()));
+    }
+
+    #[test]
+    fn a_time_in_the_future_is_refused_also_once_it_has_arrived() {
+        let with = |status: serde_json::Value| -> Cluster {
+            let object =
+                json!({"metadata": {"generation": 1}, "spec": {"size": 1}, "status": status});
+            serde_json::from_value(object).unwrap()
+        };
+        let (now, hour) = (Timestamp::UNIX_EPOCH, SignedDuration::from_hours(1));
+        let target = BackupTarget::Time(now + hour);
+        assert_eq!(refuse_future(&with(json!({})), BackupTarget::Time(now), now), Ok(()));
+        let message = refuse_future(&with(json!({})), target, now).unwrap_err();
+        let refused =
+            |generation: i64| with(json!({"observedGeneration": generation, "message": message}));
+        assert!(refuse_future(&refused(1), target, now + hour).is_err());
+        assert_eq!(
+            refuse_future(&refused(0), target, now + hour),
+            Ok(()),
+            "the spec has changed since"
+        );
     }
 }

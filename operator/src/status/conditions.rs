@@ -1,8 +1,6 @@
 //! The standard conditions.
 
 use api::condition::{self, reason, status};
-use api::objects;
-use api::v1beta1::AuthPolicy;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use planner::{Phase, Plan, PodState, quorum};
@@ -11,7 +9,7 @@ use crate::observe::pods::restore::failure_reason;
 use crate::observe::state::ClusterState;
 use crate::spec::ValidatedCluster;
 use crate::status::condition::ConditionValue;
-use crate::status::{alarms, recovery};
+use crate::status::{alarms, recovery, root_user};
 
 /// The conditions after this reconcile. A condition that did not change keeps its transition time.
 pub fn conditions(
@@ -40,6 +38,8 @@ pub fn conditions(
                 if condition.1 == status::FALSE || condition.3 == problem.message {
                     *condition =
                         (problem.condition, status::TRUE, problem.reason, problem.message.clone());
+                } else if !condition.3.contains(&problem.message) {
+                    condition.3 = format!("{}; {}", condition.3, problem.message);
                 }
             }
             Some((.., message)) => *message = format!("{message}; {}", problem.message),
@@ -78,28 +78,8 @@ fn certificates_and_user(
     };
     let tls = (condition::TLS_READY, status::TRUE, why, message);
     let tls = spec.tls.as_ref().map(|_| tls);
-    let auth = spec.auth.as_ref().and_then(|auth| etcd_user(current, auth));
+    let auth = spec.auth.as_ref().and_then(|auth| root_user::condition(current, auth));
     tls.into_iter().chain(auth).filter(|(type_, ..)| is_well(type_)).collect()
-}
-
-/// Whether authentication is on as the spec says, and etcd accepts the user in the Secret.
-fn etcd_user(current: &ClusterState, auth: &AuthPolicy) -> Option<ConditionValue> {
-    let is_enabled = auth.enabled == Some(true);
-    let default = is_enabled.then(|| objects::root_secret(&current.name.name));
-    let secret = auth.root_secret.clone().or(default)?;
-    let needs_user = |pod: &planner::MemberPod| matches!(pod.state, PodState::AuthRequired { .. });
-    if current.observed.pods.values().any(needs_user) {
-        let refused = format!(
-            "etcd refuses the user and password in Secret {secret}: write those of etcd's user root there"
-        );
-        return Some((condition::AUTH_READY, status::FALSE, reason::AUTH_REQUIRED, refused));
-    }
-    let (reason, message) = if is_enabled {
-        (reason::AUTH_ENABLED, "etcd's authentication is on")
-    } else {
-        (reason::SECRET_READ, "etcd's user was read from its Secret")
-    };
-    Some((condition::AUTH_READY, status::TRUE, reason, message.to_owned()))
 }
 
 /// Whether clients cannot write because the spec says that the cluster hibernates.
@@ -165,9 +145,7 @@ fn served_without_operator(current: &ClusterState) -> Option<String> {
 
 /// Whether the cluster only waits for the credentials of an etcd user.
 fn needs_user(current: &ClusterState, plan: &Plan) -> bool {
-    let mut pods = current.observed.pods.values();
-    plan.phase == Phase::Failed
-        && pods.any(|pod| matches!(pod.state, PodState::AuthRequired { .. }))
+    plan.phase == Phase::Failed && current.refuses_operator()
 }
 
 fn progressing(
@@ -192,6 +170,15 @@ fn progressing(
         Phase::Scaling => (status::TRUE, reason::SCALING),
         Phase::Upgrading => (status::TRUE, reason::UPGRADING),
         Phase::Healing => (status::TRUE, reason::HEALING),
+        // The plan's message says what the hibernation waits for. Only the user can add a place for the data.
+        Phase::Running if cluster.desired.hibernated => {
+            let can_keep_data = cluster.storage.is_some() || current.cluster.spec.backup.is_some();
+            if can_keep_data {
+                (status::TRUE, reason::SCALING)
+            } else {
+                (status::FALSE, reason::WAITING)
+            }
+        }
         Phase::Running => (status::FALSE, reason::AS_SPECIFIED),
         Phase::Paused => (status::FALSE, reason::PAUSED),
         Phase::Hibernated => (status::FALSE, reason::HIBERNATED),

@@ -72,7 +72,16 @@ pub fn name_clash_event(
 
 /// Reasons of conditions that have an Event: etcd's alarms, errors of a restore, and problems with what members
 /// need. A new phase with the same message replaces the Event.
-const PROBLEMS: [(&str, &str); 15] = [
+const PROBLEMS: [(&str, &str); 24] = [
+    (api::condition::DEGRADED, reason::SERVICE_CLASH),
+    (api::condition::DEGRADED, reason::OLD_ETCD_SERVES),
+    (api::condition::DEGRADED, reason::CLIENTS_REFUSED),
+    (api::condition::DEGRADED, reason::KUBERNETES_REFUSED),
+    (api::condition::DEGRADED, reason::NO_BACKUP_POLICY),
+    (api::condition::IGNORED_FIELD, reason::CLUSTER_HAS_DATA),
+    (api::condition::IGNORED_FIELD, reason::OTHER_STORAGE_TYPE),
+    (api::condition::STARTED_EMPTY, reason::EARLIER_BACKUPS),
+    (api::condition::STORAGE_READY, reason::VOLUME_TOO_SMALL),
     (api::condition::DEGRADED, reason::NAME_CLASH),
     (api::condition::DEGRADED, reason::FAILED_CREATE),
     (api::condition::DEGRADED, reason::NO_SPACE),

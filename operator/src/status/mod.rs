@@ -12,6 +12,7 @@ pub mod pod_readiness;
 pub mod ready;
 pub mod recovery;
 pub mod rollout_events;
+pub mod root_user;
 pub mod spec_problems;
 
 use api::v1beta1::{AdoptionStatus, ClusterStatus, MembersStatus, Phase};

@@ -2,7 +2,7 @@
 //! meaning that the library kstatus defines, and follow from the other conditions. Pure.
 
 use api::condition::{self, reason, status};
-use api::v1beta1::{Backup, BackupPhase, BackupStatus, ClusterStatus};
+use api::v1beta1::{Backup, BackupPhase, BackupStatus, ClusterStatus, Phase};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -35,7 +35,12 @@ pub fn with_ready(
     let was_ready =
         before.conditions.iter().any(|it| is_ready(it) && it.observed_generation == generation);
     let has_size = after.reached_size == size;
-    let derived = derived_conditions(&after.conditions, was_ready, has_size, now);
+    let was_ready = was_ready && after.phase != Some(Phase::Failed);
+    let mut derived = derived_conditions(&after.conditions, was_ready, has_size, now);
+    if after.phase == Some(Phase::Hibernated) {
+        // Helm and Flux wait for as long as `Ready` is False, and True would say that the cluster serves.
+        derived.retain(|(type_, ..)| *type_ != condition::READY);
+    }
     let new = derived.into_iter().map(|(type_, status, because)| Condition {
         type_: type_.to_owned(),
         status: status.to_owned(),
@@ -93,22 +98,22 @@ fn progress(of: &Condition) -> Option<Progress> {
     };
     use reason::{
         AS_SPECIFIED, CORRUPT, FAILED_CREATE, FREEZE_TIMED_OUT, HIBERNATED, INVALID_POLICY,
-        NAME_CLASH, NO_QUORUM, PAUSED, RESTORE_FAILS, RESTORE_STORE_FAILS, VOLUME_GROWING,
-        VOLUME_NOT_KEPT, VOLUME_PENDING,
+        KUBERNETES_REFUSED, NAME_CLASH, NO_BACKUP_POLICY, NO_QUORUM, PAUSED, RESTORE_FAILS,
+        RESTORE_STORE_FAILS, VOLUME_GROWING, VOLUME_NOT_KEPT, VOLUME_PENDING,
     };
     let progress = match (&*of.type_, &*of.status, &*of.reason) {
         (PROGRESSING, status::FALSE, AS_SPECIFIED | HIBERNATED | PAUSED | NO_QUORUM) => {
             return None;
         }
         (PROGRESSING, status::FALSE, RESTORE_STORE_FAILS | RESTORE_FAILS)
-        | (DEGRADED, status::TRUE, FAILED_CREATE)
+        | (DEGRADED, status::TRUE, FAILED_CREATE | KUBERNETES_REFUSED)
         | (STORAGE_READY, status::FALSE, VOLUME_PENDING)
         | (TLS_READY | AUTH_READY, status::FALSE, _) => Progress::Waiting,
         (PROGRESSING, status::TRUE, _)
         | (STORAGE_READY, status::FALSE, VOLUME_GROWING | VOLUME_NOT_KEPT) => Progress::Working,
         (PROGRESSING | STORAGE_READY, status::FALSE, _)
         | (UNRECOVERABLE | UNSUPPORTED_FIELD | UNSUPPORTED_VERSION, status::TRUE, _)
-        | (DEGRADED, status::TRUE, NAME_CLASH | CORRUPT | FREEZE_TIMED_OUT)
+        | (DEGRADED, status::TRUE, NAME_CLASH | CORRUPT | FREEZE_TIMED_OUT | NO_BACKUP_POLICY)
         | (BACKUP_HEALTHY, status::FALSE, INVALID_POLICY) => Progress::Stopped,
         _ => return None,
     };

@@ -22,6 +22,7 @@ mod network;
 pub mod node;
 mod node_config;
 pub mod packages;
+pub mod patroni;
 mod pki;
 pub mod process;
 pub mod programs;

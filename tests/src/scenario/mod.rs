@@ -35,7 +35,7 @@ pub use backup_store::{BackupStore, backup_volume};
 pub use bucket::Bucket;
 pub use cluster::{ETCDCTL_TLS_FLAGS, ReadyCluster, TestCluster, away_from};
 pub use http::get;
-pub use old_etcd::OldEtcd;
+pub use old_etcd::{OldEtcd, OldEtcdSetup};
 pub use pod::{
     fingerprints, in_url, ip_of, is_node_ready, is_ready, member_numbers, node_of, restarts, uids,
     wait_for_node,

@@ -17,6 +17,36 @@ use crate::writer::{Connect, TIMEOUTS};
 
 const MEMBERS: usize = 3;
 
+/// How the old etcd is set up.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct OldEtcdSetup<'a> {
+    /// The version of etcd.
+    pub version: &'a str,
+    /// The number of members.
+    pub members: usize,
+    /// The Secret with the members' certificate. If it is set, clients use the certificate in the Secret `roots`.
+    pub tls_secret: Option<&'a str>,
+    /// The Secret whose entry `jwt-token.pem` signs tokens with RS256.
+    pub jwt_secret: Option<&'a str>,
+    /// Members announce names such as `etcd-0.etcd`, as in etcd's own manifest.
+    pub has_short_names: bool,
+}
+
+impl Default for OldEtcdSetup<'_> {
+    /// Three members of the default version.
+    fn default() -> Self {
+        let version = api::image::DEFAULT_VERSION;
+        Self {
+            version,
+            members: MEMBERS,
+            tls_secret: None,
+            jwt_secret: None,
+            has_short_names: false,
+        }
+    }
+}
+
 /// The old etcd. [`OldEtcd::client`] also finds the members that an adoption has added.
 #[derive(Clone)]
 pub struct OldEtcd {
@@ -43,13 +73,23 @@ impl OldEtcd {
         version: &str,
         secret: Option<&str>,
     ) -> Result<Self> {
+        let setup = OldEtcdSetup { version, tls_secret: secret, ..OldEtcdSetup::default() };
+        Self::start_with(client, namespace, setup).await
+    }
+
+    /// As [`OldEtcd::start_in`], with any setup.
+    pub async fn start_with(
+        client: &Client,
+        namespace: &str,
+        setup: OldEtcdSetup<'_>,
+    ) -> Result<Self> {
         let services: Api<Service> = Api::namespaced(client.clone(), namespace);
         let params = PostParams::default();
         request(services.create(&params, &serde_json::from_value(service())?)).await?;
         let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
-        let set = serde_json::from_value(stateful_set(namespace, version, secret))?;
+        let set = serde_json::from_value(stateful_set(namespace, setup))?;
         request(sets.create(&params, &set)).await?;
-        let tls = match secret {
+        let tls = match setup.tls_secret {
             Some(_) => Some(root_certificate(client, namespace).await?),
             None => None,
         };
@@ -57,7 +97,7 @@ impl OldEtcd {
         let old = Self { pods, namespace: namespace.to_owned(), tls };
         until("the old etcd", TIMEOUT, async || {
             let ready = old.members().await?.iter().filter(|pod| is_ready(pod)).count();
-            Ok(Poll::ready_if(ready == MEMBERS, || format!("{ready} members are ready")))
+            Ok(Poll::ready_if(ready == setup.members, || format!("{ready} members are ready")))
         })
         .await?;
         Ok(old)
@@ -77,7 +117,7 @@ impl OldEtcd {
             let pem = authority.sign(&authority.pem, owner, &hosts, false)?;
             put(sandbox, secret, OPERATOR, pem).await?;
         }
-        let old = Self::start(sandbox, "3.5.35", Some("members")).await?;
+        let old = Self::start(sandbox, api::image::DEFAULT_VERSION, Some("members")).await?;
         old.fill(sandbox).await?;
         for words in ["user add root:plum", "user grant-role root root", "auth enable"] {
             old.etcdctl(sandbox, words).await?;
@@ -217,12 +257,16 @@ fn service() -> Value {
     })
 }
 
-fn stateful_set(namespace: &str, version: &str, secret: Option<&str>) -> Value {
+fn stateful_set(namespace: &str, setup: OldEtcdSetup<'_>) -> Value {
+    let OldEtcdSetup { version, members, tls_secret: secret, jwt_secret, has_short_names } = setup;
     let scheme = if secret.is_some() { "https" } else { "http" };
-    let host = format!("$(POD).etcd.{namespace}.svc.cluster.local");
-    let url = |number| {
-        format!("etcd-{number}={scheme}://etcd-{number}.etcd.{namespace}.svc.cluster.local:2380")
+    let domain = if has_short_names {
+        "etcd".to_owned()
+    } else {
+        format!("etcd.{namespace}.svc.cluster.local")
     };
+    let host = format!("$(POD).{domain}");
+    let url = |number| format!("etcd-{number}={scheme}://etcd-{number}.{domain}:2380");
     let mut args = vec![
         "--name=$(POD)".to_owned(),
         "--data-dir=/data/etcd".to_owned(),
@@ -231,7 +275,7 @@ fn stateful_set(namespace: &str, version: &str, secret: Option<&str>) -> Value {
         "--listen-metrics-urls=http://0.0.0.0:2381".to_owned(),
         format!("--initial-advertise-peer-urls={scheme}://{host}:2380"),
         format!("--advertise-client-urls={scheme}://{host}:2379"),
-        format!("--initial-cluster={}", (0..MEMBERS).map(url).collect::<Vec<_>>().join(",")),
+        format!("--initial-cluster={}", (0..members).map(url).collect::<Vec<_>>().join(",")),
     ];
     let prefix = if version.starts_with("3.5.") { "EXPERIMENTAL_" } else { "" };
     let mut volumes = vec![json!({"name": "data", "emptyDir": {}})];
@@ -248,10 +292,17 @@ fn stateful_set(namespace: &str, version: &str, secret: Option<&str>) -> Value {
         volumes.push(json!({"name": "tls", "secret": {"secretName": secret}}));
         mounts.push(json!({"name": "tls", "mountPath": "/tls"}));
     }
+    if let Some(secret) = jwt_secret {
+        args.push(
+            "--auth-token=jwt,priv-key=/jwt/jwt-token.pem,sign-method=RS256,ttl=10m".to_owned(),
+        );
+        volumes.push(json!({"name": "jwt", "secret": {"secretName": secret}}));
+        mounts.push(json!({"name": "jwt", "mountPath": "/jwt"}));
+    }
     json!({
         "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "etcd"},
         "spec": {
-            "serviceName": "etcd", "replicas": MEMBERS, "podManagementPolicy": "Parallel",
+            "serviceName": "etcd", "replicas": members, "podManagementPolicy": "Parallel",
             "selector": {"matchLabels": {"app": "old-etcd"}},
             "template": {
                 "metadata": {"labels": {"app": "old-etcd"}},

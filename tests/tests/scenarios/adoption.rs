@@ -1,15 +1,16 @@
 //! A running etcd, from a `StatefulSet` as charts make it, becomes a Cluster while clients write.
 
 mod manual;
+mod passwords;
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use api::image::DEFAULT_VERSION;
 use api::v1beta1::{ClusterStatus, Phase};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::scenario::certificates::{Authority, OPERATOR, put};
-use tests::scenario::data::etcdctl;
 use tests::scenario::namespaced_operator::{self, Images};
 use tests::scenario::{OldEtcd, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, until};
 use tests::watcher::Watcher;
@@ -19,7 +20,7 @@ use crate::data::{all_keys, delete_and_wait};
 
 const PREFIX: &str = "fill/";
 
-/// After the adoption the cluster heals and can be upgraded like any other.
+/// After the adoption the cluster heals and can be upgraded like any other, so the old etcd has an older version.
 #[tokio::test]
 async fn a_running_etcd_becomes_a_cluster_while_clients_write() -> Result<()> {
     Sandbox::run("adopt", async |sandbox| {
@@ -69,6 +70,10 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
         let (other, host) = (Authority::new()?, format!("*.kv.{}.svc.cluster.local", sandbox.namespace()));
         put(sandbox, "others", OPERATOR, other.sign(&other.pem, "members", &[host], false)?).await?;
         refused(sandbox, "kv", spec("others"), "do not trust each other").await?;
+        let mut by_certificate = spec("members");
+        by_certificate["TLS"]["static"]["operatorSecret"] = json!("roots");
+        by_certificate["auth"] = json!({});
+        refused(sandbox, "kv", by_certificate, "simple tokens or JWT").await?;
         let cluster = sandbox.cluster("kv", spec("members")).await?;
         let joined = |status: &ClusterStatus| {
             status.phase == Some(Phase::Running) && status.ready.as_deref() == Some("3/3")
@@ -86,51 +91,12 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
     .await
 }
 
-/// Charts set up a password without TLS by default. etcd 3.5.17 answers most calls without a login.
-#[tokio::test]
-#[ignore = "runs with --all"]
-async fn adopting_an_etcd_with_passwords_needs_the_root_password() -> Result<()> {
-    Sandbox::run("adopt-password", async |sandbox| {
-        let old = OldEtcd::start(sandbox, "3.5.17", None).await?;
-        for words in ["put fig leaf", "user add root:plum", "user add app:pear", "user grant-role root root", "auth enable"] {
-            old.etcdctl(sandbox, words).await?;
-        }
-        for (secret, user, password) in [("typo", "root", "plun"), ("app", "app", "pear"), ("root", "root", "plum")] {
-            sandbox.put_user(secret, user, password).await?;
-        }
-        let copy = |secret: &str, freeze: bool| {
-            let adopt = json!({"endpoints": old.urls(1), "mode": "Copy", "freeze": freeze, "auth": {"rootSecret": secret}});
-            json!({"size": 1, "version": "3.5.35", "adopt": adopt, "auth": {"rootSecret": "root"}})
-        };
-        let join = |secret: &str| json!({"size": 1, "adopt": old.endpoints(1), "auth": {"rootSecret": secret}});
-        for secret in ["typo", "app"] {
-            for spec in [copy(secret, true), join(secret)] {
-                refused(sandbox, "wrong", spec, "those of its user root").await?;
-            }
-        }
-        old.etcdctl(sandbox, "--user=root:plum put late write").await?;
-
-        for (name, spec) in [("copy", copy("root", false)), ("kv", join("root"))] {
-            let cluster = sandbox.cluster(name, spec).await?;
-            let is_ready = |status: &ClusterStatus| {
-                status.phase == Some(Phase::Running) && status.adoption.is_none()
-            };
-            cluster.until("it serves alone", TIMEOUT, is_ready).await?;
-            let get = ["--user=root:plum", "get", "--prefix", ""];
-            let keys = etcdctl(sandbox, &cluster, &format!("{name}-0000"), &get).await?;
-            ensure!(keys.split_whitespace().eq(["fig", "leaf", "late", "write"]), "{name}: {keys}");
-        }
-        Ok(())
-    })
-    .await
-}
-
 /// A copy is for an etcd that pods cannot join. If the Cluster is deleted before it serves, the old etcd accepts writes
 /// again.
 #[tokio::test]
 async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
     Sandbox::run("adopt-copy", async |sandbox| {
-        let old = OldEtcd::start(sandbox, "3.5.35", None).await?;
+        let old = OldEtcd::start(sandbox, DEFAULT_VERSION, None).await?;
         let before = old.fill(sandbox).await?;
         let adopt = old.copy();
         let stuck = unschedulable_copy(sandbox, &old, &adopt).await?;
@@ -159,7 +125,10 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
         sandbox.say(&message);
         let finalizers = cluster.get().await?.finalizers().to_vec();
         ensure!(finalizers.is_empty(), "{finalizers:?}");
-        Ok(())
+
+        sandbox.say("the old etcd accepts writes again");
+        source.unfreeze().await?;
+        cluster.condition_that("the warning", |it| it.reason == "OldEtcdServes").await.map(drop)
     })
     .await
 }
@@ -202,7 +171,7 @@ async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
 #[ignore = "runs with --all"]
 async fn a_freeze_ends_by_itself_if_the_copy_does_not_serve_in_time() -> Result<()> {
     Sandbox::run("adopt-late", async |sandbox| {
-        let old = OldEtcd::start(sandbox, "3.6.16", None).await?;
+        let old = OldEtcd::start(sandbox, DEFAULT_VERSION, None).await?;
         sandbox
             .kubectl(&["create", "quota", "full", "--hard=count/deployments.apps=0"], "")
             .await?;
@@ -256,7 +225,7 @@ async fn a_freeze_ends_with_its_cluster_although_the_secrets_went_first() -> Res
 #[ignore = "runs with --all"]
 async fn an_adoption_that_keeps_old_members_can_be_cancelled() -> Result<()> {
     Sandbox::run("adopt-back", async |sandbox| {
-        let old = OldEtcd::start(sandbox, "3.6.16", None).await?;
+        let old = OldEtcd::start(sandbox, DEFAULT_VERSION, None).await?;
         let before = old.fill(sandbox).await?;
         let mut adopt = old.endpoints(3);
         adopt["removeOldMembers"] = json!(false);
@@ -289,7 +258,7 @@ async fn an_adoption_that_keeps_old_members_can_be_cancelled() -> Result<()> {
 #[ignore = "runs with --all"]
 async fn a_running_etcd_that_does_not_fit_is_left_alone() -> Result<()> {
     Sandbox::run("adopt-not", async |sandbox| {
-        let old = OldEtcd::start(sandbox, "3.6.16", None).await?;
+        let old = OldEtcd::start(sandbox, DEFAULT_VERSION, None).await?;
         let other = sandbox.cluster("other", json!({"size": 1})).await?;
         other.ready(1).await?;
         let namespace = sandbox.namespace();

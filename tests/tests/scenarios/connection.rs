@@ -102,7 +102,7 @@ async fn without_tls_operator_and_sidecar_use_the_generated_root_password() -> R
 }
 
 /// Lets the operator switch authentication on, and waits until it is.
-async fn switch_on(cluster: &TestCluster) -> Result<()> {
+pub(crate) async fn switch_on(cluster: &TestCluster) -> Result<()> {
     cluster.change(json!({"auth": {"enabled": true}})).await?;
     let is_on = |it: &Condition| {
         it.type_ == condition::AUTH_READY
@@ -113,7 +113,10 @@ async fn switch_on(cluster: &TestCluster) -> Result<()> {
 }
 
 /// The Secret for applications, once it is as expected.
-async fn connection(sandbox: &Sandbox, is_so: impl Fn(&Secret) -> bool) -> Result<Secret> {
+pub(crate) async fn connection(
+    sandbox: &Sandbox,
+    is_so: impl Fn(&Secret) -> bool,
+) -> Result<Secret> {
     until("the Secret for applications", TIMEOUT, async || {
         let there = request(sandbox.api::<Secret>().get_opt(&objects::connection("kv"))).await?;
         Ok(match there {
@@ -126,11 +129,11 @@ async fn connection(sandbox: &Sandbox, is_so: impl Fn(&Secret) -> bool) -> Resul
     .await
 }
 
-fn has_user(secret: &Secret) -> bool {
+pub(crate) fn has_user(secret: &Secret) -> bool {
     text(secret, "username").is_ok() && text(secret, "password").is_ok()
 }
 
-fn text(secret: &Secret, key: &str) -> Result<String> {
+pub(crate) fn text(secret: &Secret, key: &str) -> Result<String> {
     let value = secret.data.as_ref().and_then(|data| data.get(key));
     Ok(String::from_utf8(value.with_context(|| format!("no {key}"))?.0.clone())?)
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use api::condition::{DEGRADED, READY};
+use api::condition::{AVAILABLE, DEGRADED, READY, RECONCILING, STALLED};
 use api::v1beta1::{HibernationStatus, Phase};
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -112,11 +112,14 @@ async fn hibernate_and_return(
     cluster.change(json!({"hibernated": true})).await?;
     let status = cluster.phase(Phase::Hibernated).await?;
     ensure!(cluster.pods().await?.is_empty(), "a member runs");
-    for (type_, expected) in [(READY, "False"), (DEGRADED, "False")] {
+    for type_ in [AVAILABLE, DEGRADED] {
         let condition = status.conditions.iter().find(|one| one.type_ == type_);
         let condition = condition.with_context(|| format!("no condition {type_}"))?;
-        ensure!(condition.status == expected && condition.reason == "Hibernated", "{condition:?}");
+        ensure!(condition.status == "False" && condition.reason == "Hibernated", "{condition:?}");
     }
+    // Helm and Flux wait for as long as one of these is there.
+    let is_awaited = |type_: &str| [READY, RECONCILING, STALLED].contains(&type_);
+    ensure!(!status.conditions.iter().any(|one| is_awaited(&one.type_)), "{:?}", status.conditions);
     sandbox.say("the cluster is hibernated");
 
     cluster.change(json!({"hibernated": false})).await?;

@@ -9,10 +9,12 @@
 //!
 //! `cargo xtask test` leaves out scenarios marked `ignore`; `cargo xtask test --all` runs all.
 
+mod access;
 mod adoption;
 mod api_server;
 mod auth;
 mod backups;
+mod causes;
 mod clients;
 mod connection;
 mod demo;
@@ -39,10 +41,12 @@ mod pod_policy;
 mod quorum;
 mod readme;
 mod recovery;
+mod recreate;
 mod replicas;
 mod resize;
 mod restore;
 mod rolling;
+mod shared_services;
 mod shell;
 mod spec;
 mod tls;

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};
 use k8s_openapi::api::events::v1::Event;
 use kube::ResourceExt;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use serde_json::json;
+use tests::localkube::node::QUIET;
 use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, holds_for, request, until};
 
 #[tokio::test]
@@ -78,22 +79,46 @@ async fn a_foreign_pod_with_our_labels_or_name_is_never_touched() -> Result<()> 
     .await
 }
 
-/// Both clusters need the Secrets `kv-backup-client-tls` and `kv-backup-server-tls`. The API server refuses to
-/// create a cluster of such a name with `TLS.auto`. This one gets the field by an update, as a cluster from an
-/// earlier release may have it.
+/// Clients of `kv` connect to the Service `kv-client`, and a cluster of that name needs it for its own members.
 #[tokio::test]
+async fn clients_never_reach_the_members_of_a_cluster_that_is_named_like_their_service()
+-> Result<()> {
+    Sandbox::run("clash-clients", async |sandbox| {
+        // It was applied first, and has its Service but no running member when `kv` arrives.
+        let nowhere = json!({"nodeSelector": {"moon": "yes"}});
+        let other = sandbox.cluster("kv-client", json!({"size": 1, "pod": nowhere})).await?;
+        reported(&other, "its pod is pending").await?;
+        let kv = sandbox.cluster("kv", json!({"size": 1})).await?;
+        reported(&other, "for it needs Service kv-client, and so does the Cluster kv").await?;
+        until("the Service of kv", TIMEOUT, async || {
+            let service = request(sandbox.api::<Service>().get_opt("kv-client")).await?;
+            let owner = service.and_then(|it| Some(it.owner_references().first()?.uid.clone()));
+            Ok(Poll::ready_if(owner.as_ref() == Some(&kv.uid), || format!("{owner:?}")))
+        })
+        .await?;
+
+        sandbox.say("without kv the name is as good as any other");
+        crate::data::delete_and_wait(sandbox, &kv).await?;
+        other.change(json!({"pod": {"nodeSelector": {"moon": null, QUIET.0: QUIET.1}}})).await?;
+        other.ready(1).await?;
+        let late = sandbox.cluster("kv", json!({"size": 1})).await?;
+        reported(&late, "the address kv-client leads to that other cluster").await?;
+        ensure!(late.pods().await?.is_empty(), "kv was started");
+        Ok(())
+    })
+    .await
+}
+
+/// Both clusters need the Secrets `kv-backup-client-tls` and `kv-backup-server-tls`.
+#[tokio::test]
+#[ignore = "runs with --all"]
 async fn a_cluster_that_needs_names_of_another_one_is_not_started() -> Result<()> {
     Sandbox::run("clash-names", async |sandbox| {
-        let refused = sandbox.cluster("kv-client", json!({"size": 1})).await.err();
-        let refused = format!("{:#}", refused.context("the cluster was created")?);
-        ensure!(refused.contains("choose another ending"), "{refused}");
-
         let store = BackupStore::Volume;
         let first = sandbox.cluster("kv", store.spec(&json!({}))).await?;
         // Of two clusters that were created in the same second, either may count as the first.
         first.ready(1).await?;
-        let second = sandbox.cluster("kv-backup", json!({"size": 1, "paused": true})).await?;
-        second.change(json!({"TLS": {"auto": {}}, "paused": false})).await?;
+        let second = sandbox.cluster("kv-backup", json!({"size": 1, "TLS": {"auto": {}}})).await?;
         reported(&second, "the cluster is not started, for it needs Secret kv-backup-").await?;
         first.condition(api::condition::BACKUP_HEALTHY).await?;
         let secret = request(sandbox.api::<Secret>().get("kv-backup-client-tls")).await?;
@@ -118,7 +143,7 @@ async fn still_there(sandbox: &Sandbox, pods: &[&Pod]) -> Result<()> {
     Ok(())
 }
 
-async fn reported(cluster: &tests::scenario::TestCluster, words: &str) -> Result<()> {
+pub(crate) async fn reported(cluster: &tests::scenario::TestCluster, words: &str) -> Result<()> {
     let says = |status: &api::v1beta1::ClusterStatus| {
         status.message.as_ref().is_some_and(|message| message.contains(words))
     };

@@ -221,7 +221,7 @@ impl Run {
     }
 }
 
-/// Builds or installs the Go programs that are missing.
+/// Builds or installs the programs that the tests need and that are missing.
 async fn build_programs(has_scenarios: bool, all: bool, progress: &Progress) -> Result<()> {
     programs::etcd_versions(progress).await?;
     if all {
@@ -230,6 +230,7 @@ async fn build_programs(has_scenarios: bool, all: bool, progress: &Progress) -> 
     if has_scenarios {
         programs::build(if all { Etcd::Scenarios } else { Etcd::All }, progress).await?;
         programs::helm(progress).await?;
+        localkube::patroni::patronictl(progress).await?;
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
 
+use super::JwtPolicy;
 #[cfg(feature = "crd")]
 use super::rules;
 use crate::duration::Duration;
@@ -44,6 +45,11 @@ pub struct EtcdPolicy {
         schemars(extend("x-kubernetes-validations" = rules::SNAPSHOT_COUNT))
     )]
     pub snapshot_count: Option<i32>,
+
+    /// Members issue JSON Web Tokens (JWT) to clients that log in with a password. Required to join an etcd that uses
+    /// JWT. Cannot be added or removed once the cluster has members. Default: etcd's simple tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jwt: Option<JwtPolicy>,
 }
 
 /// The unit of autoCompactionRetention: Periodic (a duration) or Revision (a number of revisions). Absent: Periodic.

@@ -14,6 +14,7 @@ mod backup_service;
 mod cluster;
 mod etcd;
 mod hibernation_status;
+mod jwt;
 mod pod;
 mod recovery;
 mod restore;
@@ -41,6 +42,7 @@ pub use {
     cluster::ClusterSpec,
     etcd::{AutoCompaction, CompactionMode, EtcdPolicy, EtcdSettings},
     hibernation_status::HibernationStatus,
+    jwt::{JwtPolicy, SignMethod},
     pod::{EtcdVariable, PodPolicy},
     recovery::{QuorumLossPolicy, RecoveryPolicy},
     restore::{ClaimSource, RestoreLocation, RestorePolicy, RestoreTarget},

@@ -16,7 +16,8 @@ use super::stores::{AzureSource, GcsSource, S3Source};
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::RESTORE)))]
 pub struct RestorePolicy {
     /// The cluster whose newest backup is restored. A recreated cluster may give its own name. If several clusters had
-    /// the name in this namespace, the backup that finished last is used. The status names that backup.
+    /// the name in this namespace, the one that existed at the target is used, or else the last one. If the last one
+    /// has less history than an earlier one, the restore waits until you choose one by location.uid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -67,7 +68,7 @@ pub struct RestoreLocation {
     #[cfg_attr(feature = "crd", schemars(length(max = 63)))]
     pub namespace: Option<String>,
 
-    /// The UID of that cluster, if several clusters had the name. Absent: the cluster whose backup finished last.
+    /// The UID of that cluster, if several clusters had the name. Default: chosen as for backupClusterName.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 64)))]
     pub uid: Option<String>,
@@ -110,6 +111,7 @@ pub struct RestoreTarget {
     pub revision: Option<i64>,
 
     /// A time, such as 2026-11-24T03:00:00Z. Without a change log it means the last backup that was complete by then.
+    /// A time in the future is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
 }

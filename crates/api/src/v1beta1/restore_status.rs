@@ -137,4 +137,9 @@ pub struct LastRestoreStatus {
     /// the original backup again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub backed_up: bool,
+
+    /// A hash of the spec.restore that the cluster was created from. The operator reports a spec.restore that differs,
+    /// because it is not carried out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub asked: Option<String>,
 }

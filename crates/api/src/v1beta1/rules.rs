@@ -36,16 +36,6 @@ impl From<Rule> for kube::core::Rule {
     }
 }
 
-/// A rule that applies only on creation. Existing objects can be edited even if they break the rule.
-pub(crate) struct CreationRule(Rule);
-
-impl From<CreationRule> for kube::core::Rule {
-    fn from(CreationRule(rule): CreationRule) -> Self {
-        // Without it, a rule with `oldSelf` is not looked at when an object is created.
-        Self::from(rule).optional_old_self(true)
-    }
-}
-
 impl From<Rule> for ValidationRule {
     fn from(Rule { rule, message }: Rule) -> Self {
         Self { rule: rule.to_owned(), message: Some(message.to_owned()), ..Self::default() }
@@ -59,18 +49,6 @@ pub(crate) const NAME: Rule = Rule {
     message: "metadata.name must be at most 48 lower-case letters, digits and dashes, begin with \
               a letter and not end with a dash, such as kv-store: host names are made of it",
 };
-
-/// Names whose objects are those that another cluster needs ([`crate::objects`]): clients of `kv` connect to the
-/// Service `kv-client`, which for a cluster of that name leads to its own members.
-pub(crate) const NAME_APART: CreationRule = CreationRule(Rule {
-    rule: "oldSelf.hasValue() || \
-            !self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?-(client|backup-sidecar|restore-reader)$') && \
-            !(has(self.spec.TLS) && has(self.spec.TLS.auto) && \
-            self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?-backup$'))",
-    message: "a name that ends in -client, -backup-sidecar or -restore-reader, or with TLS.auto in -backup, is that \
-              of objects which another cluster needs: clients of a cluster kv connect to kv-client, for one; choose \
-              another ending, such as kv-client-2",
-});
 
 pub(crate) const SPEC: [Rule; 5] = [
     Rule {

@@ -628,6 +628,52 @@ spec:
                     description: "How much history of the keys is kept: a duration such as 1h or 30m, or with mode Revision a number such as 10000. Older revisions cannot be read or watched, and their space is reused. 0: keep all history until a client compacts it. Absent: 1h."
                     maxLength: 24
                     x-kubernetes-int-or-string: true
+                  jwt:
+                    description: "Members issue JSON Web Tokens (JWT) to clients that log in with a password. Required to join an etcd that uses JWT. Cannot be added or removed once the cluster has members. Default: etcd's simple tokens."
+                    properties:
+                      key:
+                        description: "The entry of that Secret that holds the private key, in PEM format. Default: jwt-token.pem."
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      keySecret:
+                        description: >-
+                          Secret with the private key that signs the tokens. Every member mounts it, so
+                          it must exist as long as the cluster does.
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                          rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                      signMethod:
+                        default: RS256
+                        description: The signature algorithm.
+                        enum:
+                        - RS256
+                        - RS384
+                        - RS512
+                        - PS256
+                        - PS384
+                        - PS512
+                        - ES256
+                        - ES384
+                        - ES512
+                        - HS256
+                        - HS384
+                        - HS512
+                        type: string
+                      ttl:
+                        description: "How long a token is valid, such as 10m. Default: 5m."
+                        maxLength: 24
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+                          rule: >-
+                            self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
+                            self.matches('[1-9]')
+                    required:
+                    - keySecret
+                    type: object
                   quotaBackendBytes:
                     description: "Maximum size of the database, 16Mi to 100Gi. At this size etcd refuses writes until data is deleted. Absent: 2Gi, or half of a member's volume if that is less. The volume, or else the node's disk, must hold at least twice this size. etcd's authors recommend at most 8Gi."
                     maxLength: 32
@@ -2135,8 +2181,9 @@ spec:
                   backupClusterName:
                     description: >-
                       The cluster whose newest backup is restored. A recreated cluster may give its
-                      own name. If several clusters had the name in this namespace, the backup that
-                      finished last is used. The status names that backup.
+                      own name. If several clusters had the name in this namespace, the one that existed
+                      at the target is used, or else the last one. If the last one has less history
+                      than an earlier one, the restore waits until you choose one by location.uid.
                     maxLength: 48
                     type: string
                     x-kubernetes-validations:
@@ -2357,7 +2404,7 @@ spec:
                         - message: "the store's authorities are in one place: write caSecret or caConfigMap, not both"
                           rule: "!has(self.caSecret) || !has(self.caConfigMap)"
                       uid:
-                        description: "The UID of that cluster, if several clusters had the name. Absent: the cluster whose backup finished last."
+                        description: "The UID of that cluster, if several clusters had the name. Default: chosen as for backupClusterName."
                         maxLength: 64
                         type: string
                     required:
@@ -2386,7 +2433,7 @@ spec:
                       time:
                         description: >-
                           A time, such as 2026-11-24T03:00:00Z. Without a change log it means the last
-                          backup that was complete by then.
+                          backup that was complete by then. A time in the future is refused.
                         format: date-time
                         type: string
                     type: object
@@ -3009,6 +3056,11 @@ spec:
               lastRestore:
                 description: The last completed restore.
                 properties:
+                  asked:
+                    description: >-
+                      A hash of the spec.restore that the cluster was created from. The operator
+                      reports a spec.restore that differs, because it is not carried out.
+                    type: string
                   backedUp:
                     description: >-
                       True once the restored cluster has its own backup. Until then, a cluster that
@@ -3460,12 +3512,6 @@ spec:
           rule: >-
             self.metadata.name.size() <= 48 &&
             self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: "a name that ends in -client, -backup-sidecar or -restore-reader, or with TLS.auto in -backup, is that of objects which another cluster needs: clients of a cluster kv connect to kv-client, for one; choose another ending, such as kv-client-2"
-          optionalOldSelf: true
-          rule: >-
-            oldSelf.hasValue() ||
-            !self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?-(client|backup-sidecar|restore-reader)$') && !(has(self.spec.TLS) &&
-            has(self.spec.TLS.auto) && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?-backup$'))
         - message: "version cannot go down to a lower minor version, since etcd's data has another form by now: write the one in status.currentVersion or a later one, or restore a backup from before into a new cluster"
           rule: "!has(self.spec.version) || !has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || (has(oldSelf.spec.version) && oldSelf.spec.version == self.spec.version) || int(self.spec.version.replace('v', '').split('.')[1]) >= int((has(oldSelf.status.currentVersion) ? oldSelf.status.currentVersion : has(oldSelf.spec.version) ? oldSelf.spec.version : self.spec.version).replace('v', '').split('.')[1])"
         - message: "TLS cannot be turned on or off, or be changed, once the cluster has members: leave it as it was; for other certificates put them into the same Secrets, and for other TLS make a new cluster with it from a backup of this one, by spec.restore"
@@ -3474,6 +3520,12 @@ spec:
           rule: "!has(oldSelf.status) || !has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0 || has(self.spec.storage) == has(oldSelf.spec.storage)"
         - message: "of volumes with data only the size may change, and labels and annotations: put storageClassName and accessModes back, or make a new cluster from a backup of this one"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || !has(self.spec.storage) || !has(self.spec.storage.volumeClaimTemplate) || !has(oldSelf.spec.storage) || !has(oldSelf.spec.storage.volumeClaimTemplate) || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && (!has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || self.spec.storage.volumeClaimTemplate.spec.storageClassName == oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && has(self.spec.storage.volumeClaimTemplate.spec.accessModes) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes) && (!has(self.spec.storage.volumeClaimTemplate.spec.accessModes) || self.spec.storage.volumeClaimTemplate.spec.accessModes == oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)"
+        - message: "etcd.jwt and the variable ETCD_AUTH_TOKEN configure the same thing: remove ETCD_AUTH_TOKEN from pod.etcdEnv"
+          rule: "!has(self.spec.etcd) || !has(self.spec.etcd.jwt) || !has(self.spec.pod) || !has(self.spec.pod.etcdEnv) || self.spec.pod.etcdEnv.all(v, v.name != 'ETCD_AUTH_TOKEN')"
+        - message: "etcd.jwt cannot be added or removed once the cluster has members, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster"
+          rule: "!has(oldSelf.status) || (!has(oldSelf.status.served) || !oldSelf.status.served) && (!has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0) || (has(self.spec.etcd) && has(self.spec.etcd.jwt)) == (has(oldSelf.spec.etcd) && has(oldSelf.spec.etcd.jwt))"
+        - message: "ETCD_AUTH_TOKEN cannot switch between simple tokens and JWT while authentication is on, because simple tokens can be guessed while both kinds are in use: revert the change, or set auth.enabled to false first"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || !has(self.spec.auth) || has(self.spec.auth.enabled) && !self.spec.auth.enabled || (has(self.spec.pod) && has(self.spec.pod.etcdEnv) && self.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt')))) == (has(oldSelf.spec.pod) && has(oldSelf.spec.pod.etcdEnv) && oldSelf.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt'))))"
     served: true
     storage: true
     subresources:

@@ -10,6 +10,7 @@
 //! credentials that the spec names there, and serves only this cluster. It is deleted once the cluster serves.
 
 mod copy;
+mod namesakes;
 pub mod selection;
 
 use std::sync::Arc;
@@ -163,7 +164,7 @@ async fn exactly(
     server: &SidecarClient,
     all: &[StoredBackup],
 ) -> Result<Option<BackupSelection>, String> {
-    let uid = query.uid.as_ref().or_else(|| all.first().map(|newest| &newest.cluster_uid));
+    let uid = namesakes::meant(query, all).ok().flatten();
     let (Some(to), Some(uid)) = (query.target.name(), uid) else { return Ok(None) };
     let point = server.restore_point(&to, uid).await.map_err(|error| error.to_string())?;
     Ok(point.and_then(|point| selection::exact(query, &point, all)))
@@ -267,7 +268,9 @@ fn query(current: &ClusterState, at: &BackupContext<'_>) -> Result<BackupQuery, 
         let mut named = backups.iter().filter_map(|backup| backup.0.as_ref().ok());
         named.find(|backup| backup.name_any() == name)
     };
-    restore::read(&current.cluster, &at.memory.defaults, backup)
+    let query = restore::read(&current.cluster, &at.memory.defaults, backup)?;
+    restore::refuse_future(&current.cluster, query.target, clock::now())?;
+    Ok(query)
 }
 
 /// The problem if the `PersistentVolumeClaim` of the backups does not exist: a pod with it would wait for ever.

@@ -6,6 +6,7 @@ use api::sidecar::{RestorePoint, StoredBackup};
 use api::v1beta1::LastRestoreStatus;
 use planner::BackupRef;
 
+use crate::apply::restore_source::namesakes;
 use crate::observe::backups::reference;
 #[cfg(test)]
 use crate::sidecar::pins::uid_in;
@@ -31,17 +32,21 @@ pub enum BackupSelection {
     None(String),
 }
 
-/// Selects from a list, newest first. If several clusters have had the name, the newest backup decides whose backups
-/// count: revisions of different clusters cannot be compared.
+/// Selects from a list, newest first. Only the backups of one cluster count: revisions of different clusters cannot be
+/// compared.
 pub fn choose(query: &BackupQuery, all: &[StoredBackup]) -> BackupSelection {
+    let uid = match namesakes::meant(query, all) {
+        Ok(uid) => uid,
+        Err(why) => return BackupSelection::None(why),
+    };
     let is_meant = |backup: &&StoredBackup| {
-        query.uid.as_ref().is_none_or(|uid| backup.cluster_uid == *uid)
+        Some(backup.cluster_uid.as_str()) == uid
             && query.id.as_ref().is_none_or(|id| backup.id == *id)
     };
-    let mut meant: Vec<&StoredBackup> = all.iter().filter(is_meant).collect();
-    let uids: BTreeSet<&str> = meant.iter().map(|backup| backup.cluster_uid.as_str()).collect();
-    let Some(newest) = meant.first().copied() else { return none(query, &meant) };
-    meant.retain(|it| it.cluster_uid == newest.cluster_uid);
+    let meant: Vec<&StoredBackup> = all.iter().filter(is_meant).collect();
+    if meant.is_empty() {
+        return none(query, &meant);
+    }
     let mut fit = meant.iter().filter(|backup| is_at_or_before(backup, query.target));
     let Some(chosen) = fit.next().copied() else { return too_early(query, &meant) };
     let before = fit.find(|backup| backup.damaged.is_none()).map(|backup| backup.id.clone());
@@ -51,7 +56,7 @@ pub fn choose(query: &BackupQuery, all: &[StoredBackup]) -> BackupSelection {
     BackupSelection::One {
         backup: Box::new(reference(chosen)),
         before,
-        message: message(query, chosen, &uids),
+        message: message(query, chosen, all),
         highest: highest(all),
         // One that was named, or is from before the moment, is taken as it is.
         revision: (query.id.is_some() || query.target != BackupTarget::Latest)
@@ -82,10 +87,11 @@ pub fn exact(
         backup: Box::new(reference(chosen)),
         before: None,
         message: format!(
-            "revision {}{before}, from backup {} of {}",
+            "revision {}{before}, from backup {} of {}{}",
             point.revision,
             chosen.id,
-            description(query)
+            description(query),
+            others(query, chosen, all)
         ),
         highest: highest(all),
         revision: Some(point.revision),
@@ -200,7 +206,7 @@ fn too_early(query: &BackupQuery, meant: &[&StoredBackup]) -> BackupSelection {
     BackupSelection::None(format!("there is no backup of {} {target}{oldest}", description(query)))
 }
 
-fn message(query: &BackupQuery, chosen: &StoredBackup, uids: &BTreeSet<&str>) -> String {
+fn message(query: &BackupQuery, chosen: &StoredBackup, all: &[StoredBackup]) -> String {
     let mut words = format!(
         "backup {} (revision {}, complete at {}) of {}",
         chosen.id,
@@ -219,15 +225,20 @@ fn message(query: &BackupQuery, chosen: &StoredBackup, uids: &BTreeSet<&str>) ->
             format!("{words}, {before:#} before {time}, which was asked for")
         }
     };
-    if uids.len() < 2 {
-        return words;
+    format!("{words}{}", others(query, chosen, all))
+}
+
+/// Names the other clusters of the name, unless the user has chosen one.
+fn others(query: &BackupQuery, chosen: &StoredBackup, all: &[StoredBackup]) -> String {
+    let uids = all.iter().map(|backup| backup.cluster_uid.as_str());
+    let others: BTreeSet<&str> = uids.filter(|uid| *uid != chosen.cluster_uid).collect();
+    if others.is_empty() || query.uid.is_some() || query.id.is_some() {
+        return String::new();
     }
-    let others: Vec<&str> = uids.iter().copied().filter(|uid| *uid != chosen.cluster_uid).collect();
     format!(
-        "{words}; of the cluster with UID {}, whose backup is the newest: for another of the name \
-         write its uid in spec.restore.location ({})",
+        "; of the cluster with UID {}: for another cluster of this name, set its uid in spec.restore.location ({})",
         chosen.cluster_uid,
-        others.join(", ")
+        Vec::from_iter(others).join(", ")
     )
 }
 
@@ -276,8 +287,48 @@ mod tests {
             stored("new", "c", 30, 30, &json!({})),
             stored("new", "b", 20, 20, &json!({})),
             stored("new", "a", 10, 10, &json!({})),
-            stored("old", "x", 900, 5, &json!({})),
+            stored("old", "x", 4, 5, &json!({})),
         ]
+    }
+
+    /// A cluster, and one that was restored from it under the same name at 03:20.
+    fn restored_once() -> Vec<StoredBackup> {
+        let started = |minute: u32, compacted: i64| json!({"startTime": format!("2026-11-24T03:{minute:02}:00Z"), "compactRevision": compacted});
+        vec![
+            stored("second", "n", 1_000_000_950, 30, &started(30, 1_000_000_900)),
+            stored("second", "m", 1_000_000_900, 20, &started(20, 1_000_000_900)),
+            stored("first", "b", 900, 15, &started(15, 0)),
+            stored("first", "a", 500, 5, &started(5, 0)),
+        ]
+    }
+
+    #[test]
+    fn a_target_means_the_cluster_of_the_name_that_existed_then() {
+        let at = |minute: u32| {
+            let time = format!("2026-11-24T03:{minute:02}:30Z").parse().unwrap();
+            chosen(&query(BackupTarget::Time(time)), &restored_once()).0
+        };
+        assert_eq!([at(10), at(17), at(25), at(40)], ["a", "b", "m", "n"]);
+        let to = |revision| chosen(&query(BackupTarget::Revision(revision)), &restored_once()).0;
+        assert_eq!([to(600), to(950), to(1_000_000_920), to(2_000_000_000)], ["a", "b", "m", "n"]);
+        assert_eq!(chosen(&query(BackupTarget::Latest), &restored_once()).0, "n");
+    }
+
+    #[test]
+    fn a_cluster_that_started_empty_is_not_preferred_to_the_one_before_it() {
+        let all =
+            [stored("empty", "e", 3, 30, &json!({})), stored("full", "f", 900, 5, &json!({}))];
+        let BackupSelection::None(why) = choose(&query(BackupTarget::Latest), &all) else {
+            panic!()
+        };
+        for part in ["UID empty, revision 3", "UID full, revision 900", "uid: UID"] {
+            assert!(why.contains(part), "{why}");
+        }
+        for (uid, id) in [("empty", "e"), ("full", "f")] {
+            let named = BackupQuery { uid: Some(uid.into()), ..query(BackupTarget::Latest) };
+            assert_eq!(chosen(&named, &all).0, id);
+        }
+        assert_eq!(chosen(&query(BackupTarget::Revision(950)), &all).0, "f");
     }
 
     fn chosen(query: &BackupQuery, all: &[StoredBackup]) -> (String, Option<String>, String) {
@@ -295,7 +346,7 @@ mod tests {
         let (id, before, message) =
             chosen(&BackupQuery { uid: Some("old".into()), ..query(BackupTarget::Latest) }, &all());
         assert_eq!((id.as_str(), before), ("x", None));
-        assert!(!message.contains("another of the name"), "{message}");
+        assert!(!message.contains("another cluster of this name"), "{message}");
     }
 
     #[test]
@@ -383,8 +434,9 @@ mod tests {
             }))
             .unwrap()
         };
+        let with_earlier = [all(), vec![stored("older", "w", 900, 1, &json!({}))]].concat();
         let BackupSelection::One { backup, before, message, highest, revision } =
-            same(&query(BackupTarget::Latest), &origin("b", "ab"), 17, &all())
+            same(&query(BackupTarget::Latest), &origin("b", "ab"), 17, &with_earlier)
         else {
             panic!()
         };

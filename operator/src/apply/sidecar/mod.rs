@@ -18,6 +18,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use kube::Client;
 use kube::runtime::reflector::ObjectRef;
+use planner::names::ClusterName;
 
 use crate::apply::backup_objects::BackupObjects;
 use crate::apply::backup_volume::{BackupClaim, kept_class, refused_size};
@@ -98,10 +99,10 @@ impl BackupContext<'_> {
         };
         let mut shortage = None;
         if let DesiredBackup::Valid(backup) = &wanted {
-            self.update_backup_objects(backup, &seen).await;
+            let refused = self.update_backup_objects(backup, &seen).await;
             let short = self.obstacle(backup, &seen).await;
             let short = short.or_else(|| self.volume_shortage(backup.volume.as_ref()?, refusals));
-            let all = [short, self.backup_objects(backup).lost()].into_iter().flatten();
+            let all = [short, refused, self.backup_objects(backup).lost()].into_iter().flatten();
             shortage = Some(all.collect::<Vec<_>>().join("; ")).filter(|all| !all.is_empty());
         }
         let answers = seen.unreachable.is_none() && seen.status.is_some();
@@ -119,24 +120,26 @@ impl BackupContext<'_> {
     }
 
     /// Makes the `Backup` objects match the stored backups. A failure does not make the backups unhealthy, since a later
-    /// reconcile tries again.
-    async fn update_backup_objects(&self, backup: &ValidatedBackup, seen: &SidecarReport) {
+    /// reconcile tries again. Returns a sentence for the condition if Kubernetes refuses them.
+    async fn update_backup_objects(
+        &self,
+        backup: &ValidatedBackup,
+        seen: &SidecarReport,
+    ) -> Option<String> {
         let is_current = seen.unreachable.is_none() && seen.unlisted.is_none();
-        let Some(stored) = seen.backups.as_ref().filter(|_| is_current) else { return };
-        let Some(sidecar) = self.memory.watches.client(&self.cluster.uid) else { return };
-        let cluster = self.cluster;
+        let stored = seen.backups.as_ref().filter(|_| is_current)?;
+        let sidecar = self.memory.watches.client(&self.cluster.uid)?;
         match self.backup_objects(backup).apply(stored, &sidecar).await {
             Ok(false) | Err(Error::Conflict { .. }) => {}
             Ok(true) => self.memory.watches.trigger(&self.key()),
             Err(error) => {
-                tracing::warn!(
-                    namespace = cluster.name.namespace,
-                    name = cluster.name.name,
-                    error = error.message(),
-                    "not all Backup objects were written"
-                );
+                let ClusterName { namespace, name } = &self.cluster.name;
+                let message = format!("not all Backup objects were written: {}", error.message());
+                tracing::warn!(namespace, name, "{message}");
+                return matches!(error, Error::Kubernetes { .. }).then_some(message);
             }
         }
+        None
     }
 
     fn backup_objects(&self, backup: &ValidatedBackup) -> BackupObjects<'_> {

@@ -188,7 +188,9 @@ fn alone(name: String, node: Option<String>) -> MemberStatus {
 fn conclude(status: &mut ClusterStatus, restored: &RestoreReport, is_copy: bool) {
     let has_slept = status.hibernation.take().is_some_and(|hibernation| hibernation.ending);
     let Some(restore) = status.restore.take() else { return };
-    let RestoreStatus { cause, backup, raised_by, refused, message, revision: up_to, .. } = restore;
+    let RestoreStatus {
+        cause, backup, raised_by, refused, message, revision: up_to, asked, ..
+    } = restore;
     let Some(backup) = backup else { return };
     let last = restored.revision.and_then(|it| i64::try_from(it).ok()).unwrap_or(backup.revision);
     let revision = last.saturating_add(raised_by.unwrap_or_default());
@@ -220,8 +222,10 @@ fn conclude(status: &mut ClusterStatus, restored: &RestoreReport, is_copy: bool)
     let (message, backed_up) = (Some(message), false);
     // A restore from the same backup goes exactly as far.
     let up_to = Some(last);
+    // A recovery does not change what the cluster was created from.
+    let asked = status.last_restore.take().and_then(|last| last.asked).or(asked);
     status.last_restore =
-        Some(LastRestoreStatus { cause, backup, revision, up_to, time, message, backed_up });
+        Some(LastRestoreStatus { cause, backup, revision, up_to, time, message, backed_up, asked });
 }
 
 /// The highest revision that the status, a backup or a member names.

@@ -30,7 +30,9 @@ async fn what_the_first_release_has_stored_is_used_as_it_is() {
         assert_eq!(server.changes(), Vec::<String>::new(), "{name}");
         let issued = ensure(&server, &trusts, now).await.unwrap();
         // The members' certificate for clients lacks 127.0.0.1 and ::1. They read the new one without a restart.
-        assert_eq!(server.changes(), [format!("PATCH {SECRETS}orders-server-tls")], "{name}");
+        // The clients' Secret gains the certificate for the JSON API.
+        let changed = ["server", "client"].map(|it| format!("PATCH {SECRETS}orders-{it}-tls"));
+        assert_eq!(server.changes(), changed, "{name}");
         assert_eq!(issued.tls.trusts.as_ref(), trusts.first(), "{name}");
         assert!(issued.next_authorities.is_empty() && issued.notice.is_none(), "{name}");
         let (client, _serving) = server.serve();

@@ -30,7 +30,7 @@ pub enum Purpose {
 /// A certificate that is needed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateRequest {
-    /// Common name of the subject.
+    /// Common name of the subject; empty for a certificate that names no user.
     pub common_name: String,
     /// DNS names and IP addresses.
     pub names: Vec<String>,
@@ -58,7 +58,11 @@ impl CertificateRequest {
     ) -> Result<CertifiedKey, CertificateError> {
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
-        params.distinguished_name.push(DnType::CommonName, self.common_name.as_str());
+        match self.common_name.as_str() {
+            // A certificate without other names must have a subject (RFC 5280, section 4.1.2.6).
+            "" => params.distinguished_name.push(DnType::OrganizationName, "etcd clients"),
+            name => params.distinguished_name.push(DnType::CommonName, name),
+        }
         for name in &self.names {
             params.subject_alt_names.push(match name.parse() {
                 Ok(address) => SanType::IpAddress(address),
@@ -104,7 +108,14 @@ impl CertificateRequest {
             |name: &String| name.parse().map_or(name.clone(), |it: IpAddr| it.to_string());
         let wanted: Vec<_> = self.names.iter().map(canonical).collect();
         let is_same_key = authority_key(&leaf) == subject_key(&issuer);
-        Some(is_same_key && leaf.issuer() == issuer.subject() && names == wanted)
+        let has_unwanted_user =
+            self.common_name.is_empty() && leaf.subject().iter_common_name().next().is_some();
+        Some(
+            is_same_key
+                && leaf.issuer() == issuer.subject()
+                && names == wanted
+                && !has_unwanted_user,
+        )
     }
 }
 

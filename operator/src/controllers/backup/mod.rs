@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use api::finalizers;
 use api::sidecar::{BackupOrder, BackupRequest, store_identity};
-use api::v1beta1::{Backup, BackupPhase, BackupStatus, Cluster};
+use api::v1beta1::{Backup, BackupPhase, BackupStatus, Cluster, Phase};
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, Resource, ResourceExt};
@@ -102,6 +102,8 @@ async fn source(backup: &Backup, ctx: &Context) -> (BackupSource, Option<Arc<Sid
     };
     let Ok(cluster) = &guarded.0 else { return (BackupSource::NoPolicy, None) };
     let uid = cluster.uid().unwrap_or_default();
+    let phase = cluster.status.as_ref().and_then(|status| status.phase);
+    let is_hibernated = cluster.spec.hibernated && phase == Some(Phase::Hibernated);
     match sidecar(cluster, ctx).await {
         // The sidecar still removes backups of a cluster that is being deleted, and takes no orders for it.
         Ok(Some(sidecar)) if cluster.metadata.deletion_timestamp.is_some() => {
@@ -109,6 +111,7 @@ async fn source(backup: &Backup, ctx: &Context) -> (BackupSource, Option<Arc<Sid
         }
         _ if cluster.metadata.deletion_timestamp.is_some() => (BackupSource::Deleted { uid }, None),
         _ if cluster.spec.backup.is_none() => (BackupSource::NoPolicy, None),
+        Ok(Some(sidecar)) if is_hibernated => (BackupSource::Hibernated { uid }, Some(sidecar)),
         Ok(Some(sidecar)) => (BackupSource::Ready { uid }, Some(sidecar)),
         Ok(None) => (BackupSource::Unreachable("the backup sidecar does not run yet".into()), None),
         Err(error) => (BackupSource::Unreachable(error.message()), None),

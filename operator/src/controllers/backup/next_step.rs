@@ -25,6 +25,11 @@ pub enum BackupSource {
         /// Its UID.
         uid: String,
     },
+    /// The cluster is hibernated: its sidecar can be called, but no member runs.
+    Hibernated {
+        /// Its UID.
+        uid: String,
+    },
     /// The cluster's sidecar cannot be reached, and why.
     Unreachable(String),
     /// The cluster's sidecar can be called.
@@ -38,7 +43,7 @@ impl BackupSource {
     /// The UID of the cluster whose sidecar can be called.
     pub fn uid(&self) -> Option<&str> {
         match self {
-            Self::Deleted { uid } | Self::Ready { uid } => Some(uid),
+            Self::Deleted { uid } | Self::Hibernated { uid } | Self::Ready { uid } => Some(uid),
             Self::NoCluster | Self::NoPolicy | Self::Unreachable(_) => None,
         }
     }
@@ -199,6 +204,14 @@ fn order(backup: &Backup, source: &BackupSource, now: Timestamp) -> BackupStep {
         }
         BackupSource::Deleted { .. } => {
             return failed(format!("the cluster {name} is being deleted"));
+        }
+        // The sidecar may have stored an earlier order before the members stopped.
+        BackupSource::Hibernated { uid } if ordered_from == Some(uid) => return BackupStep::Order,
+        BackupSource::Hibernated { .. } => {
+            return failed(format!(
+                "the cluster {name} is hibernated, so no member can be backed up: set spec.hibernated to false, then \
+                 create another Backup"
+            ));
         }
         BackupSource::Unreachable(why) => return pending(format!("waiting: {why}"), backup),
         BackupSource::NoCluster => format!(

@@ -5,6 +5,7 @@
 mod health;
 mod owners;
 mod peers;
+mod tokens;
 
 use api::objects;
 use futures::future::join_all;
@@ -104,8 +105,11 @@ async fn to_join(
     let peers = peer_certificate(client, current, cluster).await?;
     let members = found.members.iter().map(|(member, _)| *member);
     let urls = members.flat_map(|member| member.peer_urls.iter().map(move |url| (member, url)));
-    let reached = urls.map(async |(member, url)| is_reached(member, url, peers.as_ref()).await);
+    let namespace = &cluster.name.namespace;
+    let reached =
+        urls.map(async |(member, url)| is_reached(member, url, namespace, peers.as_ref()).await);
     join_all(reached).await.into_iter().collect::<Result<(), String>>()?;
+    Box::pin(tokens::check(client, current)).await?;
     Ok(found.running())
 }
 

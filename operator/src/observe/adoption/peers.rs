@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::health::Found;
 use crate::certificates::check::readable;
 use crate::certificates::secrets::{SecretContent, read as read_secret};
+use crate::observe::short_names;
 use crate::observe::state::ClusterState;
 use crate::spec::ValidatedCluster;
 use crate::spec::tls::CertificateRole;
@@ -92,17 +93,26 @@ pub(super) async fn peer_certificate(
 pub(super) async fn is_reached(
     member: &Member,
     url: &str,
+    namespace: &str,
     tls: Option<&Tls>,
 ) -> Result<(), String> {
     let Member { name, id, .. } = member;
-    connect(url).await.map_err(|why| {
+    let announced = address(url);
+    let completed = short_names::complete(announced, namespace).await;
+    connect(&completed).await.map_err(|why| {
         format!(
             "new members must reach {name} at {url}, which does not work from here ({why}): correct its peer URL with \
              `etcdctl member update {id} --peer-urls=`, or open the way"
         )
     })?;
     let Some(tls) = tls else { return Ok(()) };
-    let endpoint = Endpoint { url: url.to_owned(), server_name: None };
+    let endpoint = Endpoint {
+        url: url.replace(announced, &completed),
+        server_name: announced
+            .rsplit_once(':')
+            .filter(|_| completed != announced)
+            .map(|it| it.0.to_owned()),
+    };
     match etcd::refusal(&endpoint, Some(tls), CONNECT).await {
         Some(etcd::Error::Tls { detail, .. }) => Err(format!(
             "its member {name} and the certificate of TLS.static.member.peerSecret do not trust each other ({detail}): \
@@ -112,9 +122,12 @@ pub(super) async fn is_reached(
     }
 }
 
+fn address(url: &str) -> &str {
+    url.split_once("://").map_or(url, |(_, rest)| rest).trim_end_matches('/')
+}
+
 pub(super) async fn connect(url: &str) -> Result<(), String> {
-    let address = url.split_once("://").map_or(url, |(_, rest)| rest).trim_end_matches('/');
-    match timeout(CONNECT, TcpStream::connect(address)).await {
+    match timeout(CONNECT, TcpStream::connect(address(url))).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err(format!("no connection within {CONNECT:?}")),

@@ -21,7 +21,7 @@ const PAGE: &str = include_str!("../../../../docs/move.md");
 #[ignore = "runs with --all"]
 async fn a_stateful_set_moves_by_the_commands_of_the_manual() -> Result<()> {
     Sandbox::run("move-set", async |sandbox| {
-        let old = OldEtcd::start(sandbox, "3.6.16", None).await?;
+        let old = OldEtcd::start(sandbox, api::image::DEFAULT_VERSION, None).await?;
         let before = old.fill(sandbox).await?;
         let commands = commands(PAGE, "From a StatefulSet")?;
         let commands = commands.replace(".shop.", &format!(".{}.", sandbox.namespace()));

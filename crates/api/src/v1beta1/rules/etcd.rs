@@ -34,3 +34,34 @@ pub(crate) const SNAPSHOT_COUNT: [Rule; 1] = [Rule {
     rule: "self >= 100 && self <= 1000000",
     message: "snapshotCount must be 100 to 1000000; leave it out for 10000",
 }];
+
+/// etcd does not start if a variable repeats a flag.
+pub(crate) const ONE_TOKEN_SETTING: Rule = Rule {
+    rule: "!has(self.spec.etcd) || !has(self.spec.etcd.jwt) || !has(self.spec.pod) || !has(self.spec.pod.etcdEnv) || \
+           self.spec.pod.etcdEnv.all(v, v.name != 'ETCD_AUTH_TOKEN')",
+    message: "etcd.jwt and the variable ETCD_AUTH_TOKEN configure the same thing: remove ETCD_AUTH_TOKEN from \
+              pod.etcdEnv",
+};
+
+/// A rollout between the two kinds of token would run both at once. A member with JWT logs each login without a random
+/// part, and a member with simple tokens turns that entry into a token that anyone can guess (`assign` in etcd's
+/// `server/auth/simple_token.go`).
+pub(crate) const JWT_STAYS: Rule = Rule {
+    rule: "!has(oldSelf.status) || (!has(oldSelf.status.served) || !oldSelf.status.served) && \
+           (!has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0) || \
+           (has(self.spec.etcd) && has(self.spec.etcd.jwt)) == (has(oldSelf.spec.etcd) && has(oldSelf.spec.etcd.jwt))",
+    message: "etcd.jwt cannot be added or removed once the cluster has members, because simple tokens can be guessed \
+              while both kinds are in use: revert the change, or restore a backup into a new cluster",
+};
+
+/// The same for the variable. Without authentication no member issues tokens.
+pub(crate) const TOKEN_VARIABLE_STAYS: Rule = Rule {
+    rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || \
+           !has(self.spec.auth) || has(self.spec.auth.enabled) && !self.spec.auth.enabled || \
+           (has(self.spec.pod) && has(self.spec.pod.etcdEnv) && self.spec.pod.etcdEnv.exists(v, \
+           v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt')))) == \
+           (has(oldSelf.spec.pod) && has(oldSelf.spec.pod.etcdEnv) && oldSelf.spec.pod.etcdEnv.exists(v, \
+           v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt'))))",
+    message: "ETCD_AUTH_TOKEN cannot switch between simple tokens and JWT while authentication is on, because simple \
+              tokens can be guessed while both kinds are in use: revert the change, or set auth.enabled to false first",
+};

@@ -1,0 +1,85 @@
+//! Whether etcd grants anything to the user in the Secret `<cluster>-connection`.
+//!
+//! A restored cluster has the users of its backup, and an administrator may enable authentication by hand. In both
+//! cases the members are healthy while every client is refused.
+
+use api::condition::{self, reason};
+use api::objects;
+use etcd::{Login, MemberClient, User};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::observe::state::ClusterState;
+use crate::spec::SpecProblem;
+
+/// The result of the last check.
+#[derive(Default)]
+pub struct ClientAccess(Option<Check>);
+
+struct Check {
+    at: Timestamp,
+    /// The ID of the etcd cluster and the generation of the spec. If either changes, the check is repeated at once.
+    of: (u64, Option<i64>),
+    access: Access,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Access {
+    /// Authentication is off.
+    Open,
+    Granted,
+    Refused,
+}
+
+impl Access {
+    /// The time until the next check. Reading a user adds an entry to etcd's log; a login that is not needed does not.
+    fn lasts(self) -> SignedDuration {
+        match self {
+            Self::Open => SignedDuration::from_mins(1),
+            Self::Granted => SignedDuration::from_hours(1),
+            Self::Refused => SignedDuration::from_secs(20),
+        }
+    }
+}
+
+impl ClientAccess {
+    /// The problem, if the Secret names a user by a certificate or a password, and etcd refuses that user.
+    pub async fn problem(&mut self, current: &ClusterState, now: Timestamp) -> Option<SpecProblem> {
+        let (spec, name) = (&current.cluster.spec, &current.name.name);
+        let has_certificate = spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
+        let serves = current.observed.has_served() && current.observed.record.restore.is_none();
+        if !serves || !has_certificate && current.certificates.users.is_none() {
+            return None;
+        }
+        let user = objects::client_user(name);
+        if let Some((list, member)) = &current.etcd.list {
+            let of = (list.cluster_id.0, current.cluster.metadata.generation);
+            let is_recent =
+                |it: &Check| it.of == of && now.duration_since(it.at) < it.access.lasts();
+            if !self.0.as_ref().is_some_and(is_recent)
+                && let Ok(access) = Box::pin(check(member, &user)).await
+            {
+                self.0 = Some(Check { at: now, of, access });
+            }
+        }
+        self.0.as_ref().filter(|check| check.access == Access::Refused)?;
+        let remedy = if spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true)) {
+            format!("as root, give it a role with `etcdctl user grant-role {user} ROLE`")
+        } else {
+            "set spec.auth.enabled to true, or create that user as root".to_owned()
+        };
+        let message = format!(
+            "etcd rejects clients that use Secret {}, because authentication is on and the user {user} is missing or \
+             has no permissions: {remedy}",
+            objects::connection(name)
+        );
+        let (condition, reason) = (condition::DEGRADED, reason::CLIENTS_REFUSED);
+        Some(SpecProblem { condition, reason, message, blocks: false })
+    }
+}
+
+async fn check(member: &MemberClient, user: &str) -> Result<Access, etcd::Error> {
+    if member.try_login(&User::new("etcd-operator-probe", "none")).await? == Login::Off {
+        return Ok(Access::Open);
+    }
+    Ok(if member.has_permissions(user).await? { Access::Granted } else { Access::Refused })
+}

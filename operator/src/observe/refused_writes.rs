@@ -1,0 +1,63 @@
+//! Since when writes to the objects of a cluster fail.
+
+use api::condition::{self, reason};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::error::Error;
+use crate::k8s::{is_namespace_ending, is_refused};
+use crate::spec::SpecProblem;
+
+/// A failure that may pass by itself, such as a webhook that restarts, is reported after this time.
+const REPORTED_AFTER: SignedDuration = SignedDuration::from_secs(20);
+
+/// When the first of the failures in a row happened.
+#[derive(Default)]
+pub struct RefusedWrites(Option<Timestamp>);
+
+impl RefusedWrites {
+    /// Notes how the writes of a reconcile ended, and returns the problem if Kubernetes keeps refusing them.
+    pub fn note(&mut self, error: Option<&Error>, now: Timestamp) -> Option<SpecProblem> {
+        let reason = match error {
+            Some(Error::Clash { .. }) => reason::NAME_CLASH,
+            Some(error @ (Error::Kubernetes { .. } | Error::Timeout { .. }))
+                if !is_namespace_ending(error) =>
+            {
+                reason::KUBERNETES_REFUSED
+            }
+            _ => {
+                self.0 = None;
+                return None;
+            }
+        };
+        let has_lasted = now.duration_since(*self.0.get_or_insert(now)) >= REPORTED_AFTER;
+        let message = error.filter(|error| has_lasted || is_refused(error))?.message();
+        Some(SpecProblem { condition: condition::DEGRADED, reason, message, blocks: false })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::core::Status;
+
+    use super::*;
+
+    fn answer(code: u16) -> Error {
+        let status = Status::failure("no", "Reason").with_code(code);
+        Error::Kubernetes {
+            what: "applying an object",
+            source: Box::new(kube::Error::Api(status.boxed())),
+        }
+    }
+
+    #[test]
+    fn a_refusal_is_reported_at_once_and_a_failure_when_it_lasts() {
+        let (mut writes, start) = (RefusedWrites::default(), Timestamp::UNIX_EPOCH);
+        let later = start + REPORTED_AFTER;
+        assert_eq!(writes.note(Some(&answer(422)), start).unwrap().reason, "KubernetesRefused");
+        assert_eq!(writes.note(None, start), None);
+        assert_eq!(writes.note(Some(&answer(500)), start), None);
+        assert!(writes.note(Some(&answer(500)), later).is_some());
+        assert_eq!(writes.note(Some(&Error::Conflict { what: "a write" }), later), None);
+        assert_eq!(writes.note(Some(&answer(500)), later), None, "the time starts again");
+    }
+}

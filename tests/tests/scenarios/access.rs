@@ -1,0 +1,107 @@
+//! What clients can do with `TLS.auto` and `auth.enabled`: through etcd's JSON API, and after a restore.
+
+use anyhow::{Result, ensure};
+use api::condition::{DEGRADED, READY, reason};
+use serde_json::json;
+use tests::command::run;
+use tests::localkube::patroni::patronictl;
+use tests::progress::Progress;
+use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, until};
+
+use crate::connection::{connection, has_user, switch_on, text};
+use crate::data::{backup_now, etcdctl};
+
+#[tokio::test]
+async fn patroni_connects_with_the_secret_and_a_restore_does_not_widen_its_access() -> Result<()> {
+    Sandbox::run("access", async |sandbox| {
+        let backup = BackupStore::Volume.policy(&json!({}));
+        let mut spec = json!({"size": 1, "TLS": {"auto": {}}, "backup": backup});
+        let source = sandbox.cluster("kv", spec.clone()).await?;
+        source.ready(1).await?;
+        switch_on(&source).await?;
+        let root = format!("--user=root:{}", root_password(sandbox).await?);
+        for words in [
+            "role grant-permission kv-client readwrite --prefix /app/",
+            "role revoke-permission kv-client --from-key ",
+        ] {
+            let args: Vec<&str> = std::iter::once(root.as_str()).chain(words.split(' ')).collect();
+            etcdctl(sandbox, &source, "kv-0000", &args).await?;
+        }
+        ensure!(Box::pin(writes(&source)).await? == [true, false], "the role was not narrowed");
+        Box::pin(patroni_changes_its_configuration(sandbox, &source)).await?;
+        backup_now(sandbox, "narrowed").await?;
+
+        sandbox.say("restored under another name, and without spec.auth");
+        spec["restore"] = json!({"backup": "narrowed"});
+        let restored = sandbox.cluster("kv-restored", spec).await?;
+        let is_ready = |it: &api::v1beta1::ClusterStatus| {
+            it.conditions.iter().any(|it| it.type_ == READY && it.status == "True")
+        };
+        let status = restored.until("it is ready", TIMEOUT, is_ready).await?;
+        let is_warned = status
+            .conditions
+            .iter()
+            .any(|it| it.type_ == DEGRADED && it.reason == reason::CLIENTS_REFUSED);
+        ensure!(is_warned, "{:?}", status.conditions);
+
+        switch_on(&restored).await?;
+        restored.condition_that("no warning", |it| it.reason == reason::MEMBERS_HEALTHY).await?;
+        ensure!(
+            Box::pin(writes(&restored)).await? == [true, false],
+            "the access differs from the source's"
+        );
+        Ok(())
+    })
+    .await
+}
+
+async fn root_password(sandbox: &Sandbox) -> Result<String> {
+    let template = "--output=go-template={{.data.password | base64decode}}";
+    sandbox.kubectl(&["get", "secret", "kv-root", template], "").await
+}
+
+/// Whether the clients' certificate may write below `/app/`, and elsewhere.
+async fn writes(cluster: &TestCluster) -> Result<[bool; 2]> {
+    let client = cluster.client().await?;
+    let may = async |key: &[u8]| match client.put(key, b"{\"ttl\": 30}").await {
+        Ok(_) => Ok(true),
+        Err(etcd::Error::AuthRequired(_)) => Ok(false),
+        Err(error) => Err(error),
+    };
+    Ok([may(b"/app/db/config").await?, may(b"/other/key").await?])
+}
+
+/// Patroni has nothing but the Secret. It logs in, reads its configuration from etcd and writes it back.
+async fn patroni_changes_its_configuration(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+    let (secret, folder) = (connection(sandbox, has_user).await?, tempfile::tempdir()?);
+    let file = |key: &str| {
+        let path = folder.path().join(key);
+        std::fs::write(&path, text(&secret, key)?)?;
+        anyhow::Ok(path)
+    };
+    let etcd = json!({
+        "host": text(&secret, "endpoints")?.trim_start_matches("https://"), "protocol": "https",
+        "cacert": file("ca.crt")?, "cert": file("gateway.crt")?, "key": file("gateway.key")?,
+        "username": text(&secret, "username")?, "password": text(&secret, "password")?,
+    });
+    let configuration = folder.path().join("patroni.yaml");
+    std::fs::write(
+        &configuration,
+        json!({"scope": "db", "namespace": "/app/", "etcd3": etcd}).to_string(),
+    )?;
+    let mut patroni = patronictl(&Progress::Silent).await?;
+    patroni.arg("--config-file").arg(configuration).args([
+        "edit-config",
+        "--set",
+        "ttl=41",
+        "--force",
+        "--quiet",
+    ]);
+    run(&mut patroni, TIMEOUT).await?;
+    until("what Patroni has written", TIMEOUT, async || {
+        let stored = cluster.client().await?.get_prefix(b"/app/db/config").await?;
+        let has_it = stored.iter().any(|it| String::from_utf8_lossy(&it.value).contains("41"));
+        Ok(Poll::ready_if(has_it, || format!("{stored:?}")))
+    })
+    .await
+}

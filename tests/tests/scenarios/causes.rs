@@ -1,0 +1,100 @@
+//! The status names the real cause of a problem.
+
+use anyhow::{Context, Result, ensure};
+use api::condition::{self, reason};
+use api::v1beta1::{ClusterStatus, Phase};
+use k8s_openapi::api::core::v1::Service;
+use serde_json::json;
+use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, request, until};
+
+use crate::connection::switch_on;
+use crate::data::{backup_now, filled, keys, same_keys};
+use crate::name_clash::{reported, wait_for_event};
+use crate::volumes::storage;
+
+#[tokio::test]
+async fn a_mistyped_size_a_refused_service_and_a_wrong_root_password_are_named() -> Result<()> {
+    Sandbox::run("causes", async |sandbox| {
+        sandbox.put_user("root", "root", "plum").await?;
+        let spec = json!({"size": 1, "storage": storage("512m"), "auth": {"rootSecret": "root"}});
+        let cluster = sandbox.cluster("kv", spec).await?;
+        cluster.condition_that("the size", |it| it.reason == reason::VOLUME_TOO_SMALL).await?;
+        ensure!(cluster.pods().await?.is_empty(), "a member was started");
+        cluster
+            .change(json!({"storage": storage("512Mi"), "service": {"type": "LoadBalancer"}}))
+            .await?;
+        cluster.ready(1).await?;
+
+        let ranges = json!({"spec": {"loadBalancerSourceRanges": ["192.0.2.0/24"]}}).to_string();
+        has_type(sandbox, "LoadBalancer").await?;
+        sandbox
+            .kubectl(&["patch", "service", "kv-client", "--type=merge", "-p", &ranges], "")
+            .await?;
+        cluster.change(json!({"service": null})).await?;
+        has_type(sandbox, "ClusterIP").await?;
+        sandbox.kubectl(&["create", "quota", "none", "--hard=services.nodeports=0"], "").await?;
+        cluster.change(json!({"service": {"type": "NodePort"}})).await?;
+        wait_for_event(sandbox, reason::KUBERNETES_REFUSED, "quota: none").await?;
+        cluster.change(json!({"service": null})).await?;
+        cluster.condition_that("no warning", |it| it.reason == reason::MEMBERS_HEALTHY).await?;
+
+        switch_on(&cluster).await?;
+        sandbox.put_user("typo", "root", "plum\n").await?;
+        cluster.change(json!({"auth": {"rootSecret": "typo"}})).await?;
+        let status = cluster.phase(Phase::Failed).await?;
+        let of = |type_: &str| {
+            status.conditions.iter().find(|it| it.type_ == type_).context("no such condition")
+        };
+        for message in
+            [status.message.as_deref().unwrap_or_default(), &of(condition::AUTH_READY)?.message]
+        {
+            ensure!(
+                message.starts_with("etcd refuses the user and password in Secret typo"),
+                "{message}"
+            );
+            ensure!(message.contains("ends with a line break"), "{message}");
+        }
+        ensure!(of(condition::READY)?.status == "False", "{status:?}");
+        cluster.change(json!({"auth": {"rootSecret": "root"}})).await?;
+        cluster.phase(Phase::Running).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_hibernated_cluster_without_volumes_says_what_it_cannot_do() -> Result<()> {
+    Sandbox::run("causes-asleep", async |sandbox| {
+        let cluster = filled(sandbox, 1).await?;
+        let before = keys(&cluster).await?;
+        cluster.change(json!({"hibernated": true})).await?;
+        cluster.phase(Phase::Hibernated).await?;
+        let refused = backup_now(sandbox, "asleep").await.err().context("a backup was stored")?;
+        ensure!(format!("{refused:#}").contains("is hibernated"), "{refused:#}");
+
+        cluster.change(json!({"backup": null})).await?;
+        cluster.condition_that("the policy", |it| it.reason == reason::NO_BACKUP_POLICY).await?;
+        cluster.change(json!({"hibernated": false})).await?;
+        reported(&cluster, "cannot return from hibernation").await?;
+        let policy = BackupStore::Volume.policy(&json!({"s3": {"bucket": "far"}}));
+        cluster.change(json!({"backup": policy})).await?;
+        cluster.ready(1).await?;
+        same_keys(&cluster, &before).await?;
+        let is_named = |status: &ClusterStatus| {
+            status
+                .conditions
+                .iter()
+                .any(|it| it.type_ == condition::IGNORED_FIELD && it.message.contains("backup.s3"))
+        };
+        cluster.until("the unused bucket", TIMEOUT, is_named).await.map(drop)
+    })
+    .await
+}
+
+async fn has_type(sandbox: &Sandbox, type_: &str) -> Result<()> {
+    until(&format!("a Service of type {type_}"), TIMEOUT, async || {
+        let service = request(sandbox.api::<Service>().get_opt("kv-client")).await?;
+        let found = service.and_then(|it| it.spec?.type_);
+        Ok(Poll::ready_if(found.as_deref() == Some(type_), || format!("{found:?}")))
+    })
+    .await
+}
