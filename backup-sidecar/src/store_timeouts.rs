@@ -8,6 +8,8 @@ use archive::store::Timeouts;
 use crate::config::Usage;
 
 const VARIABLE: &str = "ETCD_BACKUP_PATIENCE";
+/// Deadlines are calculated from the timeout, and must not overflow.
+const LONGEST: std::time::Duration = std::time::Duration::from_hours(24);
 
 pub(crate) fn from_env() -> Result<Timeouts, Usage> {
     match std::env::var_os(VARIABLE) {
@@ -20,6 +22,9 @@ pub(crate) fn from_env() -> Result<Timeouts, Usage> {
 fn parse(text: &str) -> Result<Timeouts, Usage> {
     let call: Duration = text.parse().map_err(|error| Usage(format!("{VARIABLE}: {error}")))?;
     let call = std::time::Duration::from(call);
+    if call > LONGEST {
+        return Err(Usage(format!("{VARIABLE} must be 24h or less, such as 90s")));
+    }
     Ok(Timeouts { call, idle: call, attempt: call * 5 / 12 })
 }
 
@@ -35,7 +40,7 @@ mod tests {
 
     #[test]
     fn what_is_no_time_is_refused() {
-        for text in ["", "5", "0s", "soon"] {
+        for text in ["", "5", "0s", "soon", "2000000000000000h"] {
             let refused = parse(text).unwrap_err().to_string();
             assert!(refused.contains(VARIABLE) && refused.contains("90s"), "{refused}");
         }
