@@ -2,12 +2,12 @@
 
 use jiff::SignedDuration;
 use planner::{
-    Archive, BackupRef, Hibernation, MemberVolume, NodeState, OrderState, Phase, PodData,
+    Archive, BackupRef, Hibernation, MemberVolume, NodeState, OrderState, Phase, PodData, PodState,
     RecordChange, RestoreStage, Step,
 };
 
 use crate::archive::backup;
-use crate::builder::{CLUSTER_ID, Cluster, FIRST, ago, cluster, now};
+use crate::builder::{CLUSTER_ID, Cluster, FIRST, ago, cluster, now, unserved};
 
 const ALL: [u32; 3] = [FIRST, FIRST + 1, FIRST + 2];
 /// The revision of the cluster.
@@ -284,4 +284,18 @@ fn the_status_says_what_to_do_about_a_node_that_fails_while_its_member_ends() {
         let message = last.node_is(FIRST, NodeState::Away(now())).no_quorum().waits();
         assert!(message.contains("taint it node.kubernetes.io/out-of-service"), "{message}");
     }
+}
+
+#[test]
+fn without_its_backup_policy_a_cluster_without_volumes_says_why_it_cannot_return() {
+    let mut woken = ending().ended(&ALL).no_quorum().hibernated(false);
+    woken.observed.archive = Archive::NoPolicy;
+    assert!(woken.waits().contains("set spec.backup as it was"), "{}", woken.waits());
+    assert_eq!(woken.phase(), Phase::Failed);
+}
+
+#[test]
+fn a_new_cluster_says_that_it_starts_once_before_it_hibernates() {
+    let new = unserved().seed(0, PodState::Pending("no node fits".into())).hibernated(true);
+    assert!(new.waits().contains("spec.hibernated waits"), "{}", new.waits());
 }
