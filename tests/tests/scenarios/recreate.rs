@@ -10,6 +10,7 @@ use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, until};
 use crate::connection::{connection, has_user, switch_on, text};
 use crate::data::{all_keys, backup_now, delete_and_wait, is_logged};
 use crate::name_clash::{reported, wait_for_event};
+use crate::restore::now;
 
 #[tokio::test]
 async fn clients_keep_working_and_a_time_finds_the_cluster_that_existed_then() -> Result<()> {
@@ -39,7 +40,7 @@ async fn clients_keep_working_and_a_time_finds_the_cluster_that_existed_then() -
         let restored = sandbox.cluster("kv", spec).await?;
         is_refused(&restored, &format!("less history than an earlier one (UID {}", first.uid))
             .await?;
-        let later = (Timestamp::now() + SignedDuration::from_hours(1)).to_string();
+        let later = (now().parse::<Timestamp>()? + SignedDuration::from_hours(1)).to_string();
         restored.change(json!({"restore": {"target": {"time": later}}})).await?;
         is_refused(&restored, "was in the future").await?;
         restored.change(json!({"restore": restore})).await?;
@@ -67,9 +68,12 @@ async fn mistake_and_put_back(sandbox: &Sandbox, cluster: &TestCluster) -> Resul
     let revision = client.put(b"/shop/fig", b"ripe").await?.to_string();
     backup_now(sandbox, "before").await?;
     // A target has whole seconds, and the change log is exact to half a second.
-    let time = Timestamp::from_second(Timestamp::now().as_second() + 2)?;
+    let time = Timestamp::from_second(now().parse::<Timestamp>()?.as_second() + 2)?;
     until("that second to pass", TIMEOUT, async || {
-        Ok(Poll::ready_if(Timestamp::now() > time + SignedDuration::from_secs(1), String::new))
+        Ok(Poll::ready_if(
+            now().parse::<Timestamp>()? > time + SignedDuration::from_secs(1),
+            String::new,
+        ))
     })
     .await?;
     client.put(b"/shop/fig", b"rotten").await?;

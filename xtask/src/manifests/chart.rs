@@ -252,7 +252,7 @@ mod tests {
         for (name, value) in values {
             match known.get(name) {
                 Some(schema) => {
-                    compare(&format!("{path}.{name}"), value, schema, is_closed, differences)
+                    compare(&format!("{path}.{name}"), value, schema, is_closed, differences);
                 }
                 None => differences.push(format!("{path}.{name} is not in the schema")),
             }

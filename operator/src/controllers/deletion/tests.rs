@@ -140,7 +140,7 @@ async fn answer(
 
 /// Reconciles the cluster as a replica that has just started.
 async fn reconcile_once(table: &FakeApiServer) -> Result<Action, Error> {
-    reconcile_since(clock::now(), table).await
+    Box::pin(reconcile_since(clock::now(), table)).await
 }
 
 /// The same as a replica that started then.
@@ -177,7 +177,8 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
     };
     let object = table.get(CLUSTER).unwrap();
     let guarded: GuardedCluster = serde_json::from_value(object).unwrap();
-    Box::pin(reconcile(&guarded, &ctx, &History::default())).await
+    let history = Box::<History>::default();
+    Box::pin(reconcile(&guarded, &ctx, &history)).await
 }
 
 fn finalizers(table: &FakeApiServer) -> Value {

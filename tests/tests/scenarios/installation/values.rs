@@ -13,7 +13,9 @@ pub(super) fn object<'a>(objects: &'a [Value], kind: &str) -> Result<&'a Value> 
 
 /// The paths in the annotation of a Cluster that lists the ignored values.
 pub(super) fn ignored(cluster: &Value) -> Vec<&str> {
-    let list = cluster["metadata"]["annotations"]["etcd.coreos.com/ignored-values"].as_str();
+    let list = cluster
+        .pointer("/metadata/annotations/etcd.coreos.com~1ignored-values")
+        .and_then(Value::as_str);
     list.unwrap_or_default().lines().filter_map(|line| Some(line.split_once(": ")?.0)).collect()
 }
 
