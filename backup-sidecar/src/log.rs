@@ -132,7 +132,8 @@ impl Work {
         let (events, state) = (self.log.events.clone(), self.log.state.clone());
         let folder = folder(&archive).await;
         let (queue, items) = Queue::new(limits, folder.clone(), state.clone());
-        let (leases, questions) = Leases::new(events.clone());
+        let (watched, member) = watch::channel(None);
+        let (leases, questions) = Leases::new(events.clone(), member.clone());
         let asked = leases.asked();
         let packer =
             Packer { events: self.events, queue: queue.clone(), pace: max_loss / 2, asked };
@@ -151,7 +152,6 @@ impl Work {
             lock,
             manifests: BTreeMap::new(),
         };
-        let (watched, member) = watch::channel(None);
         let users = Users {
             store: store.clone(),
             archive: archive.clone(),

@@ -7,13 +7,16 @@ use std::time::Duration;
 
 use archive::log::Lease;
 use etcd::MemberClient;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use super::pack::Event;
 
 /// Limits the TTL requests to a hundred per second.
 const PAUSE: Duration = Duration::from_millis(10);
+/// How often a request with an expired token is retried, and the pause in which the watcher logs in again.
+const RETRIES: usize = 20;
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Capacity of the request queue. A lease that does not fit is requested when a change uses the lease again.
 const WAITING: usize = 1024;
 /// The most lease IDs to remember (1 to 2 MB). At this limit the set is cleared, and leases are requested again.
@@ -39,11 +42,14 @@ pub(super) struct Leases {
 
 impl Leases {
     /// Creates the set and the task that requests the TTLs. The task ends when the set is dropped.
-    pub(super) fn new(events: mpsc::Sender<Event>) -> (Self, impl Future<Output = ()> + Send) {
+    pub(super) fn new(
+        events: mpsc::Sender<Event>,
+        watched: watch::Receiver<Option<MemberClient>>,
+    ) -> (Self, impl Future<Output = ()> + Send) {
         let (ask, questions) = mpsc::channel(WAITING);
         let asked = Asked::default();
         let leases = Self { known: HashSet::new(), ask, asked: asked.clone() };
-        (leases, answer(questions, asked, events))
+        (leases, answer(questions, asked, events, watched))
     }
 
     pub(super) fn asked(&self) -> Asked {
@@ -69,9 +75,10 @@ async fn answer(
     mut questions: mpsc::Receiver<(MemberClient, i64)>,
     asked: Asked,
     events: mpsc::Sender<Event>,
+    watched: watch::Receiver<Option<MemberClient>>,
 ) {
     while let Some((client, id)) = questions.recv().await {
-        match client.granted_ttl(id).await {
+        match Box::pin(granted_ttl(client, id, &watched)).await {
             Ok(Some(ttl)) => drop(events.send(Event::Lease(Lease { id, ttl })).await),
             // The lease has already expired or been revoked.
             Ok(None) => {}
@@ -80,4 +87,24 @@ async fn answer(
         asked.0.fetch_sub(1, Ordering::Relaxed);
         sleep(PAUSE).await;
     }
+}
+
+/// A watch outlives its token, but other calls do not. Those are retried with the connection of the next login.
+async fn granted_ttl(
+    client: MemberClient,
+    id: i64,
+    watched: &watch::Receiver<Option<MemberClient>>,
+) -> Result<Option<i64>, etcd::Error> {
+    let mut answer = client.granted_ttl(id).await;
+    for retry in 0..RETRIES {
+        if !matches!(answer, Err(etcd::Error::AuthRequired(_))) {
+            break;
+        }
+        if retry > 0 {
+            sleep(RETRY_PAUSE).await;
+        }
+        let Some(latest) = watched.borrow().clone() else { break };
+        answer = latest.granted_ttl(id).await;
+    }
+    answer
 }

@@ -99,6 +99,12 @@ impl Watcher {
                     self.state.fails(interruption.to_string());
                     self.queue.empty().await;
                 }
+                // A JWT expires even while it is in use. If the next login fails, that is reported.
+                Interruption::Watch(WatchEnd::Failed(Error::AuthRequired(why)))
+                    if since.elapsed() > LONGEST_PAUSE =>
+                {
+                    tracing::debug!("logging in again: {why}");
+                }
                 other => {
                     tracing::warn!("the change log is not written: {other}");
                     self.state.fails(other.to_string());

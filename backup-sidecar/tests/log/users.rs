@@ -68,6 +68,40 @@ async fn passwords_from_a_time_without_a_log_get_a_backup(version: Version) {
     stop(child).await;
 }
 
+/// A watch outlives its token, while the request for a lease's time to live does not.
+#[tokio::test]
+async fn no_change_and_no_lease_is_missing_while_tokens_expire() {
+    let (version, archive) = (Version::V3_6, Archive::in_a_folder());
+    let key = archive.scratch("signing-key");
+    std::fs::write(&key, "a shared secret").unwrap();
+    let tokens = format!("--auth-token=jwt,sign-method=HS256,ttl=3s,priv-key={}", key.display());
+    let cluster = Cluster::start_with(version, 1, &[&tokens, "--bcrypt-cost=4"]).await;
+    for line in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        etcdctl(version, &cluster, line);
+    }
+    let child = follow_with(&archive, &cluster, &["--user", "root:secret"]).await;
+    until("the first backup", async || (!archive.ids().await.is_empty()).then_some(())).await;
+
+    // Each write has a login of its own, and the writes span two expiries.
+    let options = etcd_client::ConnectOptions::new().with_user("root", "secret");
+    let (url, start) = (&cluster.members[0].place.client_url, std::time::Instant::now());
+    let (mut leases, mut last) = (Vec::new(), 0);
+    while start.elapsed().as_secs() < 7 {
+        let mut client = etcd_client::Client::connect([url], Some(options.clone())).await.unwrap();
+        let lease = client.lease_grant(600, None).await.unwrap().id();
+        let put = client.put("fig", "leaf", Some(etcd_client::PutOptions::new().with_lease(lease)));
+        last = put.await.unwrap().header().unwrap().revision().unsigned_abs();
+        leases.push(lease);
+        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    }
+    until("every lease is in the log", async || {
+        let log = reaches(&archive, last).await;
+        leases.iter().all(|lease| log.leases.get(lease) == Some(&600)).then_some(())
+    })
+    .await;
+    stop(child).await;
+}
+
 /// `auth enable` leaves the revision of the users as it is.
 async fn data_that_was_behind_passwords_comes_back_behind_them(version: Version) {
     let (cluster, archive) = (with_root(version).await, Archive::in_a_folder());
