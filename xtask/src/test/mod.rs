@@ -149,7 +149,16 @@ impl Run {
         let starting = Box::pin(kubernetes::start(Etcd::All, &Progress::Silent));
         let (tested, started) = tokio::join!(self.without_kubernetes(), starting);
         tested?;
-        self.stages.work("local Kubernetes", "cargo xtask kube up", async { started }).await?;
+        let progress = &self.progress;
+        let started = async {
+            let Err(error) = started else { return Ok(()) };
+            // The tests have had both cores, so a component may have missed its deadline.
+            progress.say(&format!(
+                "starting again, because the start beside the tests failed: {error:#}"
+            ));
+            Box::pin(kubernetes::start(Etcd::All, progress)).await
+        };
+        self.stages.work("local Kubernetes", "cargo xtask kube up", started).await?;
         self.on_kubernetes("scenarios on the local Kubernetes", scenarios).await
     }
 
