@@ -3520,8 +3520,8 @@ spec:
           rule: "!has(self.spec.etcd) || !has(self.spec.etcd.jwt) || !has(self.spec.pod) || !has(self.spec.pod.etcdEnv) || self.spec.pod.etcdEnv.all(v, v.name != 'ETCD_AUTH_TOKEN')"
         - message: "etcd.jwt cannot be added or removed once the cluster has members, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster"
           rule: "!has(oldSelf.status) || (!has(oldSelf.status.served) || !oldSelf.status.served) && (!has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0) || (has(self.spec.etcd) && has(self.spec.etcd.jwt)) == (has(oldSelf.spec.etcd) && has(oldSelf.spec.etcd.jwt))"
-        - message: "ETCD_AUTH_TOKEN cannot switch between simple tokens and JWT while authentication is on, because simple tokens can be guessed while both kinds are in use: revert the change, or set auth.enabled to false first"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || !has(self.spec.auth) || has(self.spec.auth.enabled) && !self.spec.auth.enabled || (has(self.spec.pod) && has(self.spec.pod.etcdEnv) && self.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt')))) == (has(oldSelf.spec.pod) && has(oldSelf.spec.pod.etcdEnv) && oldSelf.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt'))))"
+        - message: "ETCD_AUTH_TOKEN cannot switch between simple tokens and JWT once the cluster has data, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || (has(self.spec.pod) && has(self.spec.pod.etcdEnv) && self.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt')))) == (has(oldSelf.spec.pod) && has(oldSelf.spec.pod.etcdEnv) && oldSelf.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt'))))"
     served: true
     storage: true
     subresources:

@@ -179,6 +179,8 @@ pub mod reason {
     pub const VOLUME_NOT_GROWN: &str = "VolumeNotGrown";
     /// The spec contains a field that this release does not support.
     pub const NOT_IMPLEMENTED: &str = "NotImplemented";
+    /// The Secret with the key for JSON Web Tokens is missing, or does not hold a usable key.
+    pub const TOKEN_KEY_UNUSABLE: &str = "TokenKeyUnusable";
     /// A Service that the cluster does not own selects both its members and other pods.
     pub const SERVICE_CLASH: &str = "ServiceClash";
     /// Another etcd accepts writes at `spec.adopt.endpoints`.

@@ -609,9 +609,9 @@
   old: {size: 3, auth: {enabled: true}}
   spec: {size: 3, auth: {enabled: true}, pod: {etcdEnv: [{name: ETCD_AUTH_TOKEN, value: "jwt,sign-method=HS256,priv-key=/k"}]}}
   refused: ETCD_AUTH_TOKEN cannot switch
-- case: the same while authentication is off
-  old: {size: 3, auth: {enabled: false}}
-  spec: {size: 3, auth: {enabled: false}, pod: {etcdEnv: [{name: ETCD_AUTH_TOKEN, value: "jwt,sign-method=HS256,priv-key=/k"}]}}
+- case: other options for JWT by a variable
+  old: {size: 3, pod: {etcdEnv: [{name: ETCD_AUTH_TOKEN, value: "jwt,sign-method=HS256,priv-key=/k"}]}}
+  spec: {size: 3, pod: {etcdEnv: [{name: ETCD_AUTH_TOKEN, value: "jwt,sign-method=HS512,priv-key=/k"}]}}
 
 - case: a lower minor version of a cluster that serves
   old: {size: 3, version: 3.6.16}

@@ -109,6 +109,18 @@ impl MemberClient {
             .map_err(note_unknown_outcome)
     }
 
+    /// Takes a role away from a user who has it.
+    pub async fn revoke_role(&self, user: &str, role: &str) -> Result<(), Error> {
+        let mut client = self.with_leader.auth_client();
+        let revoking = client.user_revoke_role(user, role);
+        match self.call("user revoke-role", self.timeouts.change, revoking).await {
+            Err(error) if !is(&error, "role is not granted to the user") => {
+                Err(note_unknown_outcome(error))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Lets a user without a role read and write all keys, through a role with the user's name. A user that already has
     /// a role is not changed. If the role with the user's name already has permissions, the role keeps exactly those.
     pub async fn grant_keys(&self, user: &str) -> Result<(), Error> {

@@ -10,6 +10,7 @@
 use api::condition::{self, reason, status};
 use api::objects;
 use etcd::{Login, MemberClient};
+use jiff::SignedDuration;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::Client;
 use kube::runtime::reflector::ObjectRef;
@@ -60,7 +61,17 @@ pub async fn follow_spec(
                 return None;
             }
             let changed = if is_on {
-                Box::pin(switch_on(member, &wanted.users, restored_user(current).as_deref())).await
+                let restored = restored_user(current);
+                let is_first = !is_on_already && is_just_restored(current);
+                let switched = async {
+                    if let Some(restored) = restored.as_deref().filter(|_| is_first) {
+                        let what = "limiting the clients' user to the roles of the source";
+                        let narrowed = narrow(member, wanted.users.clients.name(), restored).await;
+                        narrowed.map_err(|source| Error::Etcd { what, source })?;
+                    }
+                    switch_on(member, &wanted.users, restored.as_deref()).await
+                };
+                Box::pin(switched).await
             } else {
                 Box::pin(switch_off(client, cluster, member)).await.map(|()| true)
             };
@@ -163,6 +174,22 @@ async fn switch_on(
 fn restored_user(current: &ClusterState) -> Option<String> {
     let last = current.cluster.status.as_ref()?.last_restore.as_ref()?;
     Some(objects::client_user(cluster_in(&last.backup.location).unwrap_or(&current.name.name)))
+}
+
+/// Whether the roles are still those of the backup. Later an administrator may have granted more on purpose.
+fn is_just_restored(current: &ClusterState) -> bool {
+    let last = current.cluster.status.as_ref().and_then(|status| status.last_restore.as_ref());
+    last.is_some_and(|last| now().duration_since(last.time.0) < SignedDuration::from_hours(1))
+}
+
+/// Takes the roles away from `user` that `restored` lacks. The data already has such a user if it is restored under a
+/// name that it had before.
+async fn narrow(member: &MemberClient, user: &str, restored: &str) -> Result<(), etcd::Error> {
+    let Some(allowed) = member.roles(restored).await? else { return Ok(()) };
+    for role in member.roles(user).await?.iter().flatten().filter(|role| !allowed.contains(role)) {
+        member.revoke_role(user, role).await?;
+    }
+    Ok(())
 }
 
 /// Gives roles to the clients' user if it has none. A restore never widens access: the user gets the roles of
@@ -273,6 +300,8 @@ mod tests {
         assert_eq!(writes("restored-client", Some("kv-client")).await, [true, false]);
         assert_eq!(writes("imported-client", Some("unknown-client")).await, [false, false]);
         assert_eq!(writes("new-client", None).await, [true, true]);
+        narrow(&member, "new-client", "kv-client").await.unwrap();
+        assert_eq!(writes("new-client", Some("kv-client")).await, [true, false], "an earlier name");
     }
 
     #[test]

@@ -82,7 +82,7 @@ impl SecretLoader<'_> {
         self.add_users(store, &mut loaded).await?;
         if let Some(jwt) = &self.validated.etcd.jwt {
             let key = TokenKey::read(self.client, &self.validated.name.namespace, jwt).await?;
-            loaded.problems.extend(key.err().map(CertificateProblem::user));
+            loaded.problems.extend(key.err().map(CertificateProblem::token_key));
         }
         Ok(loaded)
     }

@@ -26,9 +26,14 @@ impl CertificateProblem {
         Self::new(condition::TLS_READY, reason::CERTIFICATE_UNUSABLE, message)
     }
 
-    /// `spec.auth.rootSecret` or `spec.etcd.jwt.keySecret` cannot be used.
+    /// `spec.auth.rootSecret` cannot be used.
     pub fn user(message: String) -> Self {
         Self::new(condition::AUTH_READY, reason::SECRET_UNUSABLE, message).of_operator()
+    }
+
+    /// `spec.etcd.jwt.keySecret` cannot be used.
+    pub fn token_key(message: String) -> Self {
+        Self::new(condition::AUTH_READY, reason::TOKEN_KEY_UNUSABLE, message).of_operator()
     }
 
     /// The Secret for applications cannot be written.

@@ -17,7 +17,7 @@ use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context, decide};
 use crate::controllers::memory::ClusterMemory;
-use crate::controllers::report::{StepAttempt, report};
+use crate::controllers::report::{StepAttempt, report, report_undecided};
 use crate::controllers::{deletion, freeze, pod_shutdown};
 use crate::error::Error;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
@@ -90,11 +90,20 @@ async fn one_step(
 ) -> Result<Action, Error> {
     let history = &mut memory.history;
     let prepared = Box::pin(prepare(key, ctx, history)).await;
-    if matches!(prepared, Ok(true)) {
-        return Ok(Action::requeue(CAUGHT_UP));
-    }
-    let Some(decided) = Box::pin(decide(key, ctx, ReadFrom::Cached, history)).await? else {
-        return Ok(Action::await_change());
+    let prepared = match prepared {
+        Ok(true) => return Ok(Action::requeue(CAUGHT_UP)),
+        Err(conflict @ Error::Conflict { .. }) => return Err(conflict),
+        prepared => prepared,
+    };
+    let decided = match Box::pin(decide(key, ctx, ReadFrom::Cached, history)).await {
+        Ok(Some(decided)) => decided,
+        Ok(None) => return Ok(Action::await_change()),
+        Err(error) => {
+            if let Some(problem) = history.refused_writes.note(Some(&error), now()) {
+                Box::pin(report_undecided(key, problem, ctx)).await?;
+            }
+            return Err(error);
+        }
     };
     let stay =
         planner::must_keep_running(&decided.cluster.desired, &decided.current.observed, now());

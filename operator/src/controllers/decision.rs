@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::condition::TLS_READY;
+use api::condition::{TLS_READY, reason};
 use api::v1beta1::Cluster;
 use jiff::Timestamp;
 use kube::runtime::reflector::{ObjectRef, Store};
@@ -115,7 +115,7 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
         .chain(freeze::problem(&current.cluster))
         .chain(name_clash::problem(&ctx.caches, &current.cluster))
         .chain(earlier_cluster::problem(&ctx.caches, &current.cluster))
-        .chain(pitfalls::find(&current.cluster, &ctx.backup.defaults, now()));
+        .chain(pitfalls::find(&current.cluster, now()));
     let cluster = ValidatedCluster {
         tls: current.certificates.tls.clone(),
         sees_nodes: ctx.caches.nodes.is_some(),
@@ -156,7 +156,7 @@ fn certificate_problems(certificates: &Certificates) -> impl Iterator<Item = Spe
         condition: problem.condition,
         reason: problem.reason,
         message: problem.message.clone(),
-        blocks: problem.condition == TLS_READY,
+        blocks: problem.condition == TLS_READY || problem.reason == reason::TOKEN_KEY_UNUSABLE,
     })
 }
 

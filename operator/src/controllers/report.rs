@@ -4,15 +4,18 @@ use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::Decision;
 use crate::error::Error;
+use crate::k8s::watches::GuardedCluster;
 use crate::k8s::{cluster_status, is_unacceptable};
 use crate::observe::state::ClusterState;
 use crate::sidecar::state::BackupState;
+use crate::spec::SpecProblem;
 use crate::status;
 use crate::status::backups::with_backups;
 use crate::status::outcome::StepOutcome;
 use crate::status::pod_readiness::until_pods_are_ready;
 use crate::status::ready::with_ready;
 use crate::status::{backups, events, recovery};
+use kube::runtime::reflector::ObjectRef;
 use planner::{Plan, Step};
 use std::sync::Arc;
 
@@ -60,6 +63,30 @@ pub async fn report(
         written
     };
     ctx.event_recorder.publish(cluster.as_ref(), &new_events).await;
+    Ok(())
+}
+
+/// Reports a failure that keeps the operator from reading the cluster, such as a Secret that cannot be written. The rest
+/// of the status stays as it is.
+pub async fn report_undecided(
+    key: &ObjectRef<GuardedCluster>,
+    problem: SpecProblem,
+    ctx: &Context,
+) -> Result<(), Error> {
+    let Some(guarded) = ctx.caches.clusters.get(key) else { return Ok(()) };
+    let Ok(cluster) = &guarded.0 else { return Ok(()) };
+    let before = cluster.status.clone().unwrap_or_default();
+    let after = status::conditions::with_problem(
+        before.clone(),
+        problem,
+        cluster.metadata.generation,
+        now(),
+    );
+    let (namespace, name) = (key.namespace.as_deref().unwrap_or_default(), &key.name);
+    ctx.metrics.conditions(namespace, name, &after.conditions);
+    if after != before {
+        cluster_status::write(&ctx.client, cluster, after).await?;
+    }
     Ok(())
 }
 

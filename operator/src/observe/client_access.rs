@@ -17,6 +17,8 @@ pub struct ClientAccess(Option<Check>);
 
 struct Check {
     at: Timestamp,
+    /// Since when the result has been the same.
+    since: Timestamp,
     /// The ID of the etcd cluster and the generation of the spec. If either changes, the check is repeated at once.
     of: (u64, Option<i64>),
     access: Access,
@@ -30,13 +32,15 @@ enum Access {
     Refused,
 }
 
-impl Access {
+impl Check {
     /// The time until the next check. Reading a user adds an entry to etcd's log; a login that is not needed does not.
-    fn lasts(self) -> SignedDuration {
-        match self {
-            Self::Open => SignedDuration::from_mins(1),
-            Self::Granted => SignedDuration::from_hours(1),
-            Self::Refused => SignedDuration::from_secs(20),
+    fn lasts(&self) -> SignedDuration {
+        match self.access {
+            Access::Open => SignedDuration::from_mins(1),
+            Access::Granted => SignedDuration::from_hours(1),
+            // At first the user is probably correcting it.
+            Access::Refused => (self.at.duration_since(self.since) / 4)
+                .clamp(SignedDuration::from_secs(20), SignedDuration::from_mins(10)),
         }
     }
 }
@@ -51,14 +55,15 @@ impl ClientAccess {
             return None;
         }
         let user = objects::client_user(name);
-        if let Some((list, member)) = &current.etcd.list {
+        if let Some((list, member)) = current.etcd.list.as_ref().filter(|_| !spec.paused) {
             let of = (list.cluster_id.0, current.cluster.metadata.generation);
-            let is_recent =
-                |it: &Check| it.of == of && now.duration_since(it.at) < it.access.lasts();
+            let is_recent = |it: &Check| it.of == of && now.duration_since(it.at) < it.lasts();
             if !self.0.as_ref().is_some_and(is_recent)
                 && let Ok(access) = Box::pin(check(member, &user)).await
             {
-                self.0 = Some(Check { at: now, of, access });
+                let since =
+                    self.0.as_ref().filter(|it| it.access == access).map_or(now, |it| it.since);
+                self.0 = Some(Check { at: now, since, of, access });
             }
         }
         self.0.as_ref().filter(|check| check.access == Access::Refused)?;

@@ -13,8 +13,9 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The address (`host:port`) under which the operator reaches what a pod of this namespace reaches under `address`.
 pub async fn complete(address: &str, namespace: &str) -> String {
     let Some(completed) = in_namespace(address, namespace) else { return address.to_owned() };
-    let exists = matches!(timeout(LOOKUP_TIMEOUT, lookup_host(&completed)).await, Ok(Ok(_)));
-    if exists { completed } else { address.to_owned() }
+    // After a timeout the short name could lead to another etcd in the operator's own namespace.
+    let is_unknown = matches!(timeout(LOOKUP_TIMEOUT, lookup_host(&completed)).await, Ok(Err(_)));
+    if is_unknown { address.to_owned() } else { completed }
 }
 
 /// `None` unless the host can be `SERVICE` or `POD.SERVICE`.

@@ -8,7 +8,6 @@ use api::{annotations, quantity};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use crate::spec::backup_defaults::BackupDefaults;
 use crate::spec::{SpecProblem, restore};
 
 /// Below this size the unit is missing or mistyped, as in `8` or `512m`.
@@ -17,13 +16,13 @@ const SMALLEST_VOLUME: u128 = 1 << 20;
 const EMPTY_WARNING: SignedDuration = SignedDuration::from_hours(24);
 
 /// All that apply to this cluster.
-pub fn find(cluster: &Cluster, defaults: &BackupDefaults, now: Timestamp) -> Vec<SpecProblem> {
+pub fn find(cluster: &Cluster, now: Timestamp) -> Vec<SpecProblem> {
     let served = cluster.status.as_ref().filter(|status| status.served);
     let mut found = vec![tiny_volumes(cluster, served.is_none()), unused_store(cluster)];
     if let Some(status) = served {
         found.extend([
             missing_policy(cluster, status),
-            ignored_source(cluster, status, defaults),
+            ignored_source(cluster, status),
             started_empty(cluster, status, now),
         ]);
     }
@@ -76,17 +75,11 @@ fn missing_policy(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
 }
 
 /// `spec.restore` and a copy act only on a new cluster.
-fn ignored_source(
-    cluster: &Cluster,
-    status: &ClusterStatus,
-    defaults: &BackupDefaults,
-) -> Option<SpecProblem> {
+fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProblem> {
     let (spec, last) = (&cluster.spec, status.last_restore.as_ref());
     let is_carried_out = match last.map(|last| (&last.asked, last.cause)) {
         None => false,
-        Some((Some(asked), _)) if spec.restore.is_some() => {
-            Some(asked) == restore::asked(cluster, defaults).as_ref()
-        }
+        Some((Some(asked), _)) if spec.restore.is_some() => *asked == restore::requested(cluster),
         // Earlier releases did not record what was asked for.
         Some((asked, cause)) => asked.is_some() || cause == RestoreCause::Manual,
     };
@@ -122,18 +115,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::spec::backup_defaults::VolumeProvisioner;
 
     const CREATED: &str = "2026-11-24T03:00:00Z";
-
-    fn defaults() -> BackupDefaults {
-        BackupDefaults {
-            namespace: String::new(),
-            sidecar_image: String::new(),
-            volumes: VolumeProvisioner::DefaultClass,
-            bucket: None,
-        }
-    }
 
     fn cluster(mut spec: Value, status: &Value) -> Cluster {
         spec["size"] = json!(1);
@@ -144,7 +127,7 @@ mod tests {
 
     fn reasons_after(hours: i64, cluster: &Cluster) -> Vec<&'static str> {
         let now = CREATED.parse::<Timestamp>().unwrap() + SignedDuration::from_hours(hours);
-        find(cluster, &defaults(), now).into_iter().map(|it| it.reason).collect()
+        find(cluster, now).into_iter().map(|it| it.reason).collect()
     }
 
     fn reasons(spec: Value, status: &Value) -> Vec<&'static str> {
@@ -168,7 +151,7 @@ mod tests {
                 json!({"storage": {"volumeClaimTemplate": claim}}),
                 &json!({"served": served}),
             );
-            find(&cluster, &defaults(), Timestamp::UNIX_EPOCH).first().map(|it| it.blocks)
+            find(&cluster, Timestamp::UNIX_EPOCH).first().map(|it| it.blocks)
         };
         assert_eq!(
             ["8", "512m", "8Gi", "64M"].map(|size| sized(size, false)),
@@ -191,7 +174,7 @@ mod tests {
             let restore = json!({"backupClusterName": "kv", "target": {"revision": revision}});
             json!({"backup": {"pv": {"volumeSizeInMB": 64}}, "restore": restore})
         };
-        let asked = restore::asked(&cluster(spec(5), &json!({})), &defaults());
+        let asked = Some(restore::requested(&cluster(spec(5), &json!({}))));
         assert!(reasons(spec(5), &json!({})).is_empty(), "it is still to come");
         assert_eq!(reasons(spec(5), &json!({"served": true})), ["ClusterHasData"]);
         assert_eq!(reasons(spec(5), &restored("Recovery", None)), ["ClusterHasData"]);

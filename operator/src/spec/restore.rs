@@ -156,6 +156,11 @@ pub fn asked(cluster: &Cluster, defaults: &BackupDefaults) -> Option<String> {
     Some(hash(&format!("{text} {}", own.map(|own| own.store).unwrap_or_default())))
 }
 
+/// A hash of `spec.restore` alone, which says whether the field has changed since it was carried out.
+pub fn requested(cluster: &Cluster) -> String {
+    hash(&serde_json::to_string(&cluster.spec.restore).unwrap_or_default())
+}
+
 /// The store for this cluster's own backups. The 2017 field `backupClusterName` refers to backups in the same store.
 fn own_place(cluster: &Cluster, defaults: &BackupDefaults) -> Result<ValidatedBackup, String> {
     let missing = "spec.backup is missing: it says where the backups are";

@@ -1,13 +1,14 @@
 //! The standard conditions.
 
 use api::condition::{self, reason, status};
+use api::v1beta1::ClusterStatus;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use planner::{Phase, Plan, PodState, quorum};
 
 use crate::observe::pods::restore::failure_reason;
 use crate::observe::state::ClusterState;
-use crate::spec::ValidatedCluster;
+use crate::spec::{SpecProblem, ValidatedCluster};
 use crate::status::condition::ConditionValue;
 use crate::status::{alarms, recovery, root_user};
 
@@ -48,6 +49,26 @@ pub fn conditions(
     }
     let generation = current.cluster.metadata.generation;
     all.into_iter().map(|condition| with_time(condition, before, generation, now)).collect()
+}
+
+/// This status with one problem as a condition and as its message, if nothing else is known.
+#[must_use]
+pub fn with_problem(
+    mut before: ClusterStatus,
+    problem: SpecProblem,
+    generation: Option<i64>,
+    now: Timestamp,
+) -> ClusterStatus {
+    let SpecProblem { condition: type_, reason, message, .. } = problem;
+    let condition = with_time(
+        (type_, status::TRUE, reason, message.clone()),
+        &before.conditions,
+        generation,
+        now,
+    );
+    before.conditions.retain(|other| other.type_ != type_);
+    before.conditions.push(condition);
+    ClusterStatus { message: Some(message), ..before }
 }
 
 /// Whether status `True` of this condition is the good one.

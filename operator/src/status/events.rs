@@ -72,7 +72,8 @@ pub fn name_clash_event(
 
 /// Reasons of conditions that have an Event: etcd's alarms, errors of a restore, and problems with what members
 /// need. A new phase with the same message replaces the Event.
-const PROBLEMS: [(&str, &str); 24] = [
+const PROBLEMS: [(&str, &str); 25] = [
+    (api::condition::AUTH_READY, reason::TOKEN_KEY_UNUSABLE),
     (api::condition::DEGRADED, reason::SERVICE_CLASH),
     (api::condition::DEGRADED, reason::OLD_ETCD_SERVES),
     (api::condition::DEGRADED, reason::CLIENTS_REFUSED),

@@ -37,7 +37,11 @@ pub fn with_ready(
     let has_size = after.reached_size == size;
     let was_ready = was_ready && after.phase != Some(Phase::Failed);
     let mut derived = derived_conditions(&after.conditions, was_ready, has_size, now);
-    if after.phase == Some(Phase::Hibernated) {
+    let is_asleep =
+        |it: &Condition| it.type_ == condition::AVAILABLE && it.reason == reason::HIBERNATED;
+    let is_paused_asleep =
+        after.phase == Some(Phase::Paused) && after.conditions.iter().any(is_asleep);
+    if after.phase == Some(Phase::Hibernated) || is_paused_asleep {
         // Helm and Flux wait for as long as `Ready` is False, and True would say that the cluster serves.
         derived.retain(|(type_, ..)| *type_ != condition::READY);
     }

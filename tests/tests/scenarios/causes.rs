@@ -90,6 +90,37 @@ async fn a_hibernated_cluster_without_volumes_says_what_it_cannot_do() -> Result
     .await
 }
 
+/// The webhook's Service does not exist, so the API server answers with an internal error.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_secret_that_cannot_be_written_shows_in_a_condition() -> Result<()> {
+    Sandbox::run("causes-webhook", async |sandbox| {
+        let namespace = sandbox.namespace();
+        let webhook = json!({
+            "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration",
+            "metadata": {"name": namespace, "ownerReferences": [sandbox.owner().await?]},
+            "webhooks": [{
+                "name": "down.example.com", "admissionReviewVersions": ["v1"], "sideEffects": "None",
+                "clientConfig": {"service": {"namespace": namespace, "name": "nobody"}},
+                "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+                "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["secrets"]}],
+            }],
+        });
+        sandbox.kubectl(&["apply", "-f", "-"], &webhook.to_string()).await?;
+        until("the webhook to be in effect", TIMEOUT, async || {
+            let tried = sandbox.kubectl(&["create", "secret", "generic", "probe", "--dry-run=server"], "").await;
+            Ok(Poll::ready_if(tried.is_err(), || "a Secret is accepted".into()))
+        })
+        .await?;
+        let cluster = sandbox.cluster("kv", json!({"size": 1, "TLS": {"auto": {}}})).await?;
+        let refused = cluster.condition_that("the failure", |it| it.reason == reason::KUBERNETES_REFUSED).await?;
+        ensure!(refused.message.contains("down.example.com"), "{refused:?}");
+        sandbox.kubectl(&["delete", "validatingwebhookconfiguration", namespace], "").await?;
+        cluster.ready(1).await.map(drop)
+    })
+    .await
+}
+
 async fn has_type(sandbox: &Sandbox, type_: &str) -> Result<()> {
     until(&format!("a Service of type {type_}"), TIMEOUT, async || {
         let service = request(sandbox.api::<Service>().get_opt("kv-client")).await?;

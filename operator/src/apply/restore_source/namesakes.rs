@@ -3,8 +3,12 @@
 //! Deleting a Cluster and creating it again gives it another UID, and the store keeps the backups of each.
 
 use api::sidecar::StoredBackup;
+use jiff::Timestamp;
 
 use crate::spec::restore::{BackupQuery, BackupTarget};
+
+/// The revision of an etcd that has no keys yet. An earlier cluster may have its data in the change log alone.
+const NEVER_WRITTEN: i64 = 1;
 
 /// The UID of the cluster that is meant; `None` without backups. `all` is sorted, newest first. The error asks the user
 /// to choose.
@@ -38,7 +42,7 @@ pub fn meant<'a>(
             let is_ahead = |it: &&StoredBackup| {
                 newest.damaged.is_none()
                     && it.cluster_uid != newest.cluster_uid
-                    && it.revision > newest.revision
+                    && (it.revision > newest.revision || newest.revision <= NEVER_WRITTEN)
             };
             if let Some(earlier) = readable().find(is_ahead) {
                 return Err(ambiguous(query, newest, earlier));
@@ -49,23 +53,52 @@ pub fn meant<'a>(
     Ok(Some(&found.unwrap_or(newest).cluster_uid))
 }
 
+/// Asks the user to choose if `time` lies between the last backup of the cluster `uid` and the oldest one of a later
+/// cluster. That one may have existed then, and retention may have deleted its backups of that time.
+pub fn unknown_at(
+    query: &BackupQuery,
+    uid: &str,
+    time: Timestamp,
+    all: &[StoredBackup],
+) -> Option<String> {
+    let last = all.iter().find(|it| it.cluster_uid == uid).filter(|it| it.finish_time < time)?;
+    let next = all.iter().rfind(|it| it.cluster_uid != uid && it.start_time > time);
+    let next = next.filter(|_| query.uid.is_none())?;
+    Some(format!(
+        "no backup shows which cluster named {} existed at {time}: it is after the last backup of one ({}) and before \
+         the oldest of the next ({}); {}",
+        query.cluster,
+        describe(last),
+        describe(next),
+        how_to_choose(query)
+    ))
+}
+
 /// A restore raises the revision above that of all backups of the name. So a lower one shows a fresh start.
 fn ambiguous(query: &BackupQuery, newest: &StoredBackup, earlier: &StoredBackup) -> String {
-    let describe = |it: &StoredBackup| {
-        format!(
-            "UID {}, revision {}, last backup at {:.0}",
-            it.cluster_uid, it.revision, it.finish_time
-        )
-    };
-    let store = query.claim.as_ref().map_or_else(
-        || "the store's s3, gcs or azure".to_owned(),
-        |claim| format!("pv: {{claimName: {claim}}}"),
-    );
     format!(
-        "the last cluster named {name} ({}) has less history than an earlier one ({}), so it may have started empty; \
-         choose one by setting spec.restore to location: {{clusterName: {name}, uid: UID, {store}}}",
+        "the last cluster named {} ({}) may have started empty, and may have less history than an earlier one ({}); {}",
+        query.cluster,
         describe(newest),
         describe(earlier),
-        name = query.cluster,
+        how_to_choose(query)
+    )
+}
+
+fn describe(backup: &StoredBackup) -> String {
+    format!(
+        "UID {}, revision {}, at {:.0}",
+        backup.cluster_uid, backup.revision, backup.finish_time
+    )
+}
+
+fn how_to_choose(query: &BackupQuery) -> String {
+    let store = query.claim.as_ref().map_or_else(
+        || "and the store under s3, gcs or azure".to_owned(),
+        |claim| format!("pv: {{claimName: {claim}}}"),
+    );
+    let name = &query.cluster;
+    format!(
+        "choose one by setting spec.restore.location to {{clusterName: {name}, uid: UID, {store}}} instead"
     )
 }

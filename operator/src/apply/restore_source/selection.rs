@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use api::sidecar::{RestorePoint, StoredBackup};
 use api::v1beta1::LastRestoreStatus;
+use jiff::SignedDuration;
 use planner::BackupRef;
 
 use crate::apply::restore_source::namesakes;
@@ -11,6 +12,9 @@ use crate::observe::backups::reference;
 #[cfg(test)]
 use crate::sidecar::pins::uid_in;
 use crate::spec::restore::{BackupQuery, BackupTarget};
+
+/// How far the last time in a change log may be before a time at which its cluster existed.
+const LOG_GAP: SignedDuration = SignedDuration::from_mins(2);
 
 /// The result of a selection.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,6 +51,11 @@ pub fn choose(query: &BackupQuery, all: &[StoredBackup]) -> BackupSelection {
     if meant.is_empty() {
         return none(query, &meant);
     }
+    if let (BackupTarget::Time(time), Some(uid)) = (query.target, uid)
+        && let Some(why) = namesakes::unknown_at(query, uid, time, all)
+    {
+        return BackupSelection::None(why);
+    }
     let mut fit = meant.iter().filter(|backup| is_at_or_before(backup, query.target));
     let Some(chosen) = fit.next().copied() else { return too_early(query, &meant) };
     let before = fit.find(|backup| backup.damaged.is_none()).map(|backup| backup.id.clone());
@@ -72,6 +81,13 @@ pub fn exact(
 ) -> Option<BackupSelection> {
     let is_it = |it: &&StoredBackup| it.id == point.backup && it.cluster_uid == point.cluster_uid;
     let chosen = all.iter().find(is_it)?;
+    // A change log that reaches the time shows that its cluster existed then.
+    if let BackupTarget::Time(time) = query.target
+        && point.time.is_none_or(|logged| time.duration_since(logged) > LOG_GAP)
+        && let Some(why) = namesakes::unknown_at(query, &point.cluster_uid, time, all)
+    {
+        return Some(BackupSelection::None(why));
+    }
     let before = match query.target {
         BackupTarget::Revision(wanted) if wanted != point.revision => {
             let missing = wanted.saturating_sub(point.revision);
@@ -308,10 +324,29 @@ mod tests {
             let time = format!("2026-11-24T03:{minute:02}:30Z").parse().unwrap();
             chosen(&query(BackupTarget::Time(time)), &restored_once()).0
         };
-        assert_eq!([at(10), at(17), at(25), at(40)], ["a", "b", "m", "n"]);
+        assert_eq!([at(10), at(25), at(40)], ["a", "m", "n"]);
         let to = |revision| chosen(&query(BackupTarget::Revision(revision)), &restored_once()).0;
         assert_eq!([to(600), to(950), to(1_000_000_920), to(2_000_000_000)], ["a", "b", "m", "n"]);
         assert_eq!(chosen(&query(BackupTarget::Latest), &restored_once()).0, "n");
+    }
+
+    /// The later cluster may have existed then, and may have lost its older backups to retention.
+    #[test]
+    fn a_time_between_two_clusters_needs_a_uid_or_a_change_log_of_that_time() {
+        let at = |text: &str| format!("2026-11-24T03:{text}Z").parse::<jiff::Timestamp>().unwrap();
+        let (between, all) = (query(BackupTarget::Time(at("19:00"))), restored_once());
+        let BackupSelection::None(why) = choose(&between, &all) else { panic!() };
+        assert!(why.contains("UID first") && why.contains("UID second"), "{why}");
+        assert_eq!(
+            chosen(&BackupQuery { uid: Some("first".into()), ..between.clone() }, &all).0,
+            "b"
+        );
+        let is_restored = |logged: &str| {
+            let (backup, cluster_uid) = ("b".into(), "first".into());
+            let point = RestorePoint { backup, cluster_uid, revision: 950, time: Some(at(logged)) };
+            matches!(exact(&between, &point, &all), Some(BackupSelection::One { .. }))
+        };
+        assert!(is_restored("18:59") && !is_restored("15:01"));
     }
 
     #[test]
@@ -329,6 +364,9 @@ mod tests {
             assert_eq!(chosen(&named, &all).0, id);
         }
         assert_eq!(chosen(&query(BackupTarget::Revision(950)), &all).0, "f");
+        // The earlier cluster has its data in the change log.
+        let all = [stored("empty", "e", 1, 30, &json!({})), stored("full", "f", 1, 5, &json!({}))];
+        assert!(matches!(choose(&query(BackupTarget::Latest), &all), BackupSelection::None(_)));
     }
 
     fn chosen(query: &BackupQuery, all: &[StoredBackup]) -> (String, Option<String>, String) {

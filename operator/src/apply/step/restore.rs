@@ -21,6 +21,7 @@ use crate::observe::state::ClusterState;
 use crate::record::restore;
 use crate::resources::member_start::{MemberStart, RestoreOrigin};
 use crate::sidecar::pins;
+use crate::spec;
 use crate::status::outcome::StepOutcome;
 
 /// How far a restore raises the revision. etcd writes less between two backups, so no client sees a known revision with
@@ -138,6 +139,7 @@ impl StepRunner<'_> {
         restored.remarks.extend(was_full.then(|| WAS_FULL.to_owned()));
         restored.remarks.extend(self.frozen_for());
         let is_copy = self.current.cluster.spec.copied().is_some();
+        let requested = spec::restore::requested(&self.current.cluster);
         let name = self.cluster.name.member(number);
         let pod = self.current.pods.get(&number);
         let runs = pod.and_then(|pod| pod.annotations().get(annotations::ETCD_VERSION).cloned());
@@ -148,7 +150,7 @@ impl StepRunner<'_> {
             status.cluster_id = Some(etcd::ClusterId(cluster_id).to_string());
             status.member_statuses = vec![alone(name, node)];
             status.adoption = None;
-            conclude(status, &restored, is_copy);
+            conclude(status, &restored, is_copy, requested);
         })
         .await?;
         // From the status on, a deletion of this Cluster does not let the copied etcd accept writes again.
@@ -185,12 +187,15 @@ fn alone(name: String, node: Option<String>) -> MemberStatus {
 }
 
 /// Moves the restore to `lastRestore`, and records the highest revision.
-fn conclude(status: &mut ClusterStatus, restored: &RestoreReport, is_copy: bool) {
+fn conclude(
+    status: &mut ClusterStatus,
+    restored: &RestoreReport,
+    is_copy: bool,
+    requested: String,
+) {
     let has_slept = status.hibernation.take().is_some_and(|hibernation| hibernation.ending);
     let Some(restore) = status.restore.take() else { return };
-    let RestoreStatus {
-        cause, backup, raised_by, refused, message, revision: up_to, asked, ..
-    } = restore;
+    let RestoreStatus { cause, backup, raised_by, refused, message, revision: up_to, .. } = restore;
     let Some(backup) = backup else { return };
     let last = restored.revision.and_then(|it| i64::try_from(it).ok()).unwrap_or(backup.revision);
     let revision = last.saturating_add(raised_by.unwrap_or_default());
@@ -222,8 +227,11 @@ fn conclude(status: &mut ClusterStatus, restored: &RestoreReport, is_copy: bool)
     let (message, backed_up) = (Some(message), false);
     // A restore from the same backup goes exactly as far.
     let up_to = Some(last);
-    // A recovery does not change what the cluster was created from.
-    let asked = status.last_restore.take().and_then(|last| last.asked).or(asked);
+    // A recovery does not change what the cluster was created from. Earlier releases did not record that.
+    let before = status.last_restore.take();
+    let was_requested =
+        [Some(cause), before.as_ref().map(|last| last.cause)].contains(&Some(RestoreCause::Manual));
+    let asked = before.and_then(|last| last.asked).or(was_requested.then_some(requested));
     status.last_restore =
         Some(LastRestoreStatus { cause, backup, revision, up_to, time, message, backed_up, asked });
 }
@@ -283,7 +291,12 @@ mod tests {
     fn a_restore_that_is_over_is_the_last_one_and_says_what_it_used_up() {
         let mut status = restoring(Some(1_000));
         let remarks = vec![WAS_FULL.to_owned()];
-        conclude(&mut status, &RestoreReport { remarks, ..RestoreReport::default() }, false);
+        conclude(
+            &mut status,
+            &RestoreReport { remarks, ..RestoreReport::default() },
+            false,
+            String::new(),
+        );
         assert_eq!(status.restore, None);
         assert_eq!(status.highest_revision, Some(1_042));
         let last = status.last_restore.unwrap();
@@ -298,7 +311,7 @@ mod tests {
     fn revisions_that_were_kept_do_not_lower_what_is_known() {
         let mut status = restoring(None);
         let logged = RestoreReport { revision: Some(45), ..RestoreReport::default() };
-        conclude(&mut status, &logged, false);
+        conclude(&mut status, &logged, false, String::new());
         assert_eq!(status.highest_revision, Some(50));
         let last = status.last_restore.unwrap();
         assert_eq!(last.revision, 45);

@@ -54,14 +54,14 @@ pub(crate) const JWT_STAYS: Rule = Rule {
               while both kinds are in use: revert the change, or restore a backup into a new cluster",
 };
 
-/// The same for the variable. Without authentication no member issues tokens.
+/// The same for the variable. The spec does not show whether authentication is on, so the rule always applies.
 pub(crate) const TOKEN_VARIABLE_STAYS: Rule = Rule {
     rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || \
-           !has(self.spec.auth) || has(self.spec.auth.enabled) && !self.spec.auth.enabled || \
            (has(self.spec.pod) && has(self.spec.pod.etcdEnv) && self.spec.pod.etcdEnv.exists(v, \
            v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt')))) == \
            (has(oldSelf.spec.pod) && has(oldSelf.spec.pod.etcdEnv) && oldSelf.spec.pod.etcdEnv.exists(v, \
            v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt'))))",
-    message: "ETCD_AUTH_TOKEN cannot switch between simple tokens and JWT while authentication is on, because simple \
-              tokens can be guessed while both kinds are in use: revert the change, or set auth.enabled to false first",
+    message: "ETCD_AUTH_TOKEN cannot switch between simple tokens and JWT once the cluster has data, because simple \
+              tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new \
+              cluster",
 };
