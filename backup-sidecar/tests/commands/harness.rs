@@ -42,6 +42,15 @@ impl Archive {
         Self { url, environment: Vec::new(), folder }
     }
 
+    /// A copy of `tests/golden/archive`.
+    #[allow(dead_code, reason = "only some tests read it")]
+    pub fn golden() -> Self {
+        let archive = Self::in_a_folder();
+        let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/archive/v1");
+        output("cp", &["-r", stored, archive.folder.path().to_str().unwrap()]);
+        archive
+    }
+
     pub async fn on(server: &s3::Server, bucket: &str) -> Self {
         server.create_bucket(bucket).await;
         let environment =

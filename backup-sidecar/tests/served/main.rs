@@ -14,6 +14,7 @@ mod client;
 mod ends;
 mod failures;
 mod families;
+mod golden;
 mod rivals;
 mod sidecar;
 mod times;
