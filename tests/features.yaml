@@ -168,8 +168,8 @@
 
 - area: TLS and users
   code:
-    - backup-sidecar/src/serve/tls.rs
-    - backup-sidecar/src/user.rs
+    - backup-sidecar/src/server/tls.rs
+    - backup-sidecar/src/cli/user.rs
     - operator/src/apply/authentication.rs
     - operator/src/certificates
     - operator/src/resources/certificates.rs

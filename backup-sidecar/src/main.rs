@@ -3,31 +3,26 @@
 //! `serve` is the sidecar of a cluster in Kubernetes. The other commands work with any etcd and any store, also without
 //! Kubernetes.
 
-mod args;
 mod backup;
-mod cluster_info;
-mod commands;
-mod config;
-mod log;
+mod change_log;
+mod cli;
+mod clock;
+mod cluster_archive;
+mod error;
+mod members;
 mod metrics;
-mod output;
-mod pipeline;
-mod progress;
-mod serve;
-mod source;
+mod scheduler;
+mod server;
 mod store_timeouts;
 mod stored_backup;
-mod user;
 mod verification;
 
 use std::process::ExitCode;
 
 use clap::Parser;
 
-use crate::{
-    args::{Args, Command},
-    config::Usage,
-};
+use crate::cli::commands::{Args, Command};
+use crate::error::Usage;
 
 /// The exit code of clap for a wrong command line.
 const EXIT_USAGE: u8 = 2;
@@ -55,7 +50,7 @@ fn run(args: Args) -> anyhow::Result<()> {
     // One thread receives from etcd while the other sends to the store. Compression and checks have their own threads.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    let done = runtime.block_on(Box::pin(commands::run(args.command)));
+    let done = runtime.block_on(Box::pin(cli::commands::run(args.command)));
     // A blocking call, such as a DNS lookup, must not delay the exit.
     runtime.shutdown_background();
     done

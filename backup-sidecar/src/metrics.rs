@@ -13,6 +13,9 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
 mod log;
+mod values;
+
+use values::{Reason, whole};
 
 pub use log::LogMetrics;
 
@@ -57,11 +60,6 @@ enum Outcome {
     Stored,
     Unchanged,
     Failed,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Reason {
-    reason: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -239,10 +237,6 @@ impl Metrics {
         let time = last.map(|last| last.duration_since(Timestamp::UNIX_EPOCH).as_secs_f64());
         self.last_success_time.set(time.unwrap_or(0.0));
     }
-}
-
-fn whole(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

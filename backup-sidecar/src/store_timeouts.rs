@@ -5,7 +5,7 @@
 use api::duration::Duration;
 use archive::store::Timeouts;
 
-use crate::config::Usage;
+use crate::error::Usage;
 
 const VARIABLE: &str = "ETCD_BACKUP_PATIENCE";
 /// Deadlines are calculated from the timeout, and must not overflow.

@@ -19,7 +19,7 @@ use jiff::Timestamp;
 use snapshot::{Checked, Checker, Database};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
-use crate::progress::Transferred;
+use crate::cli::progress::Transferred;
 
 /// Chunks that wait for the check; each has 256 KiB.
 const MAX_WAITING: usize = 4;
@@ -247,7 +247,7 @@ mod tests {
     use archive::store::objects::Objects;
 
     use super::*;
-    use crate::serve::world::{manifest, put};
+    use crate::scheduler::tests::world::{manifest, put};
 
     /// Retention can delete a backup while `verify --all` reads for hours.
     #[tokio::test]

@@ -6,15 +6,16 @@
 
 mod args;
 mod certificates;
-mod child_process;
-mod config;
-mod etcd_version;
+mod data_dir;
 mod guard;
+mod hooks;
 mod http;
-mod install;
-mod pre_stop;
+mod output;
+mod problem;
+mod progress;
 mod restore;
-mod startup_probe;
+mod stall_timeout;
+mod stop_signals;
 mod termination;
 
 use std::process::ExitCode;
@@ -23,12 +24,14 @@ use clap::Parser;
 use rustix::{fs::Mode, process::umask};
 use tokio::runtime::{self, Runtime};
 
-use crate::{
-    args::{Args, Command, GuardArgs},
-    config::Config,
-    pre_stop::PreStopArgs,
-    restore::args::RunArgs,
-};
+use crate::args::{Args, Command};
+use crate::data_dir::child_process;
+use crate::guard::args::GuardArgs;
+use crate::guard::config::Config;
+use crate::guard::startup_probe;
+use crate::hooks::pre_stop::PreStopArgs;
+use crate::hooks::{etcd_version, install, pre_stop};
+use crate::restore::args::RunArgs;
 
 fn main() -> ExitCode {
     match Args::parse().command {
@@ -66,7 +69,7 @@ fn restore(args: RunArgs) -> ExitCode {
     umask(Mode::RWXG | Mode::RWXO);
     let (termination_log, json) = (args.termination_log.clone(), args.json);
     if json {
-        restore::output::reserve_stdout_for_json();
+        output::reserve_stdout_for_json();
     }
     let runtime = match runtime() {
         Ok(runtime) => runtime,

@@ -5,10 +5,9 @@ use std::{fs, io::Write, path::Path, process::ExitCode};
 use api::restore::{RESTORED, RestoreReport};
 use serde::Serialize;
 
-use crate::{
-    guard::Verdict,
-    restore::{Outcome, output::print},
-};
+use crate::guard::Verdict;
+use crate::output::print;
+use crate::restore::Outcome;
 
 /// The termination message of the guard. The operator reads `reason` and shows `message`.
 #[derive(Debug, Serialize)]

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use archive::{catalogue, layout::ArchivePath, manifest::Manifest, store::Store};
 
-use crate::{serve::Problem, source::ReachableMember};
+use crate::error::Problem;
+use crate::members::source::ReachableMember;
 
 /// Enough for a database of 8 GB.
 const HASH_TIMEOUT: Duration = Duration::from_mins(1);

@@ -16,7 +16,9 @@ use serde_json::{Map, Value};
 use snapshot::Contents;
 use tokio::time::timeout;
 
-use crate::{pipeline::Streamed, serve::BackupJob, source::ReachableMember};
+use super::job::BackupJob;
+use super::pipeline::Streamed;
+use crate::members::source::ReachableMember;
 
 /// Timeout for listing the change log and reading one piece.
 const PLACE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -9,11 +9,11 @@ use archive::{
 };
 use jiff::Timestamp;
 
-use super::now;
-use crate::{
-    serve::{Problem, Progress},
-    verification::{self, Finding},
-};
+use super::job::Progress;
+use crate::clock::now;
+use crate::error::Problem;
+use crate::verification;
+use crate::verification::Finding;
 
 /// Reads and checks every stored byte, and stores the result beside the backup. Gives the time of the check. A damaged
 /// backup stays in the store, marked as damaged, and the next attempt takes another backup.
@@ -51,7 +51,7 @@ mod tests {
     use archive::store::objects::Objects;
 
     use super::*;
-    use crate::serve::world::{manifest, put};
+    use crate::scheduler::tests::world::{manifest, put};
 
     #[tokio::test]
     async fn what_cannot_be_read_back_as_it_was_sent_is_no_success() {

@@ -9,7 +9,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 
-use super::{Reason, whole};
+use super::values::{Reason, whole};
 
 /// Clones share their values.
 #[derive(Clone, Debug, Default)]

@@ -13,7 +13,7 @@ const STATUS: &str = include_str!("../../../docs/status.md");
 /// Errors whose reasons become reasons of the condition `BackupHealthy`.
 const ERRORS: [&str; 2] = [
     include_str!("../../../crates/archive/src/error.rs"),
-    include_str!("../../../backup-sidecar/src/source.rs"),
+    include_str!("../../../backup-sidecar/src/members/source.rs"),
 ];
 
 /// Files with the reasons of Events. Each reason follows a bracket, or the value for `warning`.

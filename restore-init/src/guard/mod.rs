@@ -16,7 +16,10 @@
 //! pod etcd completes such a directory. In a pod that has served, such a directory means lost data.
 
 mod annotations;
-pub(crate) mod peers;
+pub(crate) mod args;
+pub(crate) mod config;
+mod peers;
+pub(crate) mod startup_probe;
 mod tls;
 mod wait_for_member_list;
 mod wal;
@@ -25,9 +28,7 @@ use std::path::Path;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-pub(crate) use tls::PeerTls;
-
-use crate::config::Config;
+use config::Config;
 
 /// The decision of the guard.
 #[derive(Debug)]

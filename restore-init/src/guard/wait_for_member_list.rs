@@ -11,11 +11,11 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
+use super::config::{Joining, OtherMember};
 use super::{
     peers::{self, Member},
     tls::{Connector, PeerTls},
 };
-use crate::config::{Joining, OtherMember};
 
 /// The shortest pause between two polls. Pauses are random, so that joiners that started together do not poll together.
 const MIN_PAUSE: Duration = Duration::from_millis(100);

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::data_dir::member::MemberArgs;
+
 /// The text below the options in `--help`.
 pub(crate) const AFTER_HELP: &str = "\
 Exit codes:
@@ -63,24 +65,8 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
 
-    /// Name of the member that gets the data directory. Absent: the host name, if a member in the backup had
-    /// it, as with kubeadm; otherwise `default`
-    #[arg(long, value_name = "MEMBER")]
-    pub name: Option<String>,
-
-    /// The member's peer URLs. Absent: those of the member with this name in the backup, or else
-    /// `http://localhost:2380`
-    #[arg(long, value_name = "URLS")]
-    pub initial_advertise_peer_urls: Option<String>,
-
-    /// All members of the new cluster, as `NAME=URL`; by default only this one
-    #[arg(long, value_name = "MEMBERS")]
-    pub initial_cluster: Option<String>,
-
-    /// A unique name for the new cluster, so that members of the old one cannot join; random by default if
-    /// the new cluster begins with one member
-    #[arg(long, value_name = "TOKEN")]
-    pub initial_cluster_token: Option<String>,
+    #[command(flatten)]
+    pub member: MemberArgs,
 
     /// Added to the backup's last revision, and all older revisions are marked as compacted. So a client that
     /// saw later revisions gets an error and reads again; otherwise it would miss changes

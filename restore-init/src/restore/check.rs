@@ -15,7 +15,7 @@ use archive::{download, manifest::Manifest};
 use snapshot::{Checked, Checker};
 use tokio::task::spawn_blocking;
 
-use super::problem::Problem;
+use crate::problem::Problem;
 
 const PIECE: usize = 256 << 10;
 

@@ -5,7 +5,7 @@ use archive::{
     manifest::{Manifest, Source},
 };
 
-use super::problem::Problem;
+use crate::problem::Problem;
 
 pub(crate) fn check(manifest: &Manifest, target: &str) -> Result<(), Problem> {
     check_source(&manifest.source, target)

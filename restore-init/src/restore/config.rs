@@ -10,7 +10,10 @@ use archive::{
 };
 use url::Url;
 
-use super::{alarms::Quota, args::RunArgs, member::MemberFlags, problem::Problem};
+use super::args::RunArgs;
+use crate::data_dir::alarms::Quota;
+use crate::data_dir::member::MemberFlags;
+use crate::problem::Problem;
 
 #[derive(Debug)]
 pub(crate) struct Config {
@@ -66,7 +69,7 @@ impl TryFrom<RunArgs> for Config {
             backup,
             manifest_digest: manifest_digest.map_err(usage)?,
             data_dir: std::path::absolute(&args.data_dir).map_err(usage)?.components().collect(),
-            member: MemberFlags::try_from(&args)?,
+            member: MemberFlags::try_from(&args.member)?,
             quota: Quota::of(args.quota_backend_bytes),
             bump: (!args.keep_revisions && args.bump_revision > 0).then_some(args.bump_revision),
             without_passwords: args.without_passwords,

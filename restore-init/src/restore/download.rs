@@ -17,9 +17,10 @@ use tokio::{
     task::spawn_blocking,
 };
 
-use super::{
-    problem::Problem, progress::Progress, source::SelectedBackup, stall_timeout::with_stall_timeout,
-};
+use super::source::SelectedBackup;
+use crate::problem::Problem;
+use crate::progress::Progress;
+use crate::stall_timeout::with_stall_timeout;
 
 /// Pieces that wait for the writing thread, with 256 KiB each.
 const MAX_WAITING: usize = 4;

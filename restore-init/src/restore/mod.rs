@@ -22,27 +22,16 @@
 //! removed; after a kill the next run removes it and starts over. If a large backup is damaged, a note about the damage
 //! stays beside the data directory ([`refused`]).
 
-mod alarms;
 pub(crate) mod args;
 mod check;
 mod compatibility;
-pub(crate) mod config;
-mod data_dir;
+mod config;
 mod download;
-mod etcdutl;
-mod fsync;
-mod member;
-pub(crate) mod output;
-mod problem;
-mod progress;
 mod rebuild;
 mod refused;
 mod report;
 mod sidecar;
 mod source;
-mod stall_timeout;
-mod stop_signals;
-mod workspace;
 
 use std::time::Instant;
 
@@ -51,10 +40,11 @@ use tokio::task::spawn_blocking;
 
 pub(crate) use report::Outcome;
 
-use self::{
-    args::RunArgs, config::Config, data_dir::State, etcdutl::Etcdutl, output::print,
-    problem::Problem, report::Report, source::SelectedBackup, stall_timeout::with_stall_timeout,
-    stop_signals::StopSignals, workspace::Workspace,
+use self::{args::RunArgs, config::Config, report::Report, source::SelectedBackup};
+use crate::data_dir::marker::{self, State};
+use crate::data_dir::{alarms, etcdutl::Etcdutl, fsync, workspace::Workspace};
+use crate::{
+    output::print, problem::Problem, stall_timeout::with_stall_timeout, stop_signals::StopSignals,
 };
 
 pub(crate) async fn run(args: RunArgs) -> Outcome {
@@ -68,8 +58,7 @@ pub(crate) async fn run(args: RunArgs) -> Outcome {
 
 async fn restore(config: &Config, report: &mut Report) -> Result<(), Problem> {
     let mut signals = StopSignals::new()?;
-    if let State::Restored(earlier, remarks) =
-        data_dir::check(&config.data_dir, &config.restore_id)?
+    if let State::Restored(earlier, remarks) = marker::check(&config.data_dir, &config.restore_id)?
     {
         Workspace::remove_leftover(&config.data_dir)?;
         refused::forget(&config.data_dir);
@@ -165,7 +154,7 @@ async fn make(
     }
     fault::point("restored");
     report.add_remarks(alarms::remove_outdated(&workspace.data(), config.quota, &backup.manifest)?);
-    data_dir::mark(&workspace.data(), &config.restore_id, report)?;
+    marker::mark(&workspace.data(), &config.restore_id, report.known(), report.remarks())?;
     fsync::sync_tree(&workspace.data())?;
     fault::point("marked");
     fsync::rename(&workspace.data(), &config.data_dir)?;

@@ -17,10 +17,12 @@ use snapshot::{
 };
 use tokio::{task::spawn_blocking, time::sleep};
 
-use super::{
-    check, output::print, problem::Problem, source::SelectedBackup, stall_timeout,
-    workspace::Workspace,
-};
+use super::check;
+use super::source::SelectedBackup;
+use crate::data_dir::workspace::Workspace;
+use crate::output::print;
+use crate::problem::Problem;
+use crate::stall_timeout;
 
 /// The result of a rebuild.
 pub(crate) struct Made {

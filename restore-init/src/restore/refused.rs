@@ -15,7 +15,8 @@ use archive::digest::Digest;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{problem::Problem, source::SelectedBackup};
+use super::source::SelectedBackup;
+use crate::problem::Problem;
 
 /// Smaller backups are always read again.
 const MIN_SIZE: u64 = 64 << 20;

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use api::restore::{EXIT_AGAIN, EXIT_REFUSED, EXIT_USAGE, Fault, RESTORED, RestoreReport};
 
-use super::{output::print, problem::Problem, source::SelectedBackup};
+use super::source::SelectedBackup;
+use crate::data_dir::etcdutl::Bump;
+use crate::output::print;
+use crate::problem::Problem;
 
 /// The kubelet keeps 4096 bytes of a termination message.
 const MAX_MESSAGE: usize = 2048;
@@ -20,13 +23,6 @@ pub(crate) struct Report {
     known: RestoreReport,
     bump: Option<u64>,
     remarks: Vec<String>,
-}
-
-/// The number that is added to the revisions, and a remark for users.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Bump {
-    pub by: Option<u64>,
-    pub remark: Option<&'static str>,
 }
 
 impl Report {

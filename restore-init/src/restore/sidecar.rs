@@ -28,8 +28,8 @@ use rustls::ClientConfig;
 use tokio::time::timeout;
 use url::Url;
 
-use super::problem::Problem;
 use crate::certificates;
+use crate::problem::Problem;
 
 mod log;
 

@@ -16,12 +16,10 @@ use archive::{
 use jiff::Timestamp;
 use snapshot::build;
 
-use super::{
-    config::{Config, From},
-    output::print,
-    problem::Problem,
-    sidecar::{Sidecar, SidecarLog},
-};
+use super::config::{Config, From};
+use super::sidecar::{Sidecar, SidecarLog};
+use crate::output::print;
+use crate::problem::Problem;
 
 #[derive(Debug)]
 pub(crate) struct SelectedBackup {

@@ -16,6 +16,9 @@ use crate::{
 /// A `run.json` normally has a few hundred bytes.
 const MAX_SIZE: u64 = 1 << 20;
 
+/// The field of a run that starts another history. It lives in [`RunInfo::unknown`], so that the struct keeps its fields.
+const OTHER_HISTORY: &str = "otherHistory";
+
 /// A place in a change log. The chain covers all changes of the run up to the revision. A backup's manifest stores a
 /// place in the field `log`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -90,6 +93,17 @@ impl RunInfo {
             continues: None,
             unknown,
         }
+    }
+
+    /// Records that etcd was restored before this run and kept its cluster ID, so that the revision numbers of earlier
+    /// runs and backups may mean other changes.
+    pub fn set_other_history(&mut self) {
+        self.unknown.insert(OTHER_HISTORY.to_owned(), Value::Bool(true));
+    }
+
+    /// See [`Self::set_other_history`].
+    pub fn is_other_history(&self) -> bool {
+        self.unknown.get(OTHER_HISTORY) == Some(&Value::Bool(true))
     }
 
     /// Writes `run.json`. Fails if another writer has created this run.

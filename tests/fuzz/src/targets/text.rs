@@ -2,7 +2,7 @@
 
 // The sidecar is a binary, so its parser can only be included.
 #[cfg(not(test))]
-#[path = "../../../../backup-sidecar/src/serve/api/range.rs"]
+#[path = "../../../../backup-sidecar/src/server/api/range.rs"]
 mod range;
 
 use std::fmt::{Debug, Display};

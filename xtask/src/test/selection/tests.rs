@@ -35,7 +35,7 @@ async fn an_unknown_path_selects_everything() {
 
 #[tokio::test]
 async fn a_binary_selects_its_own_tests_and_the_scenarios_of_its_areas() {
-    let selection = select(&["backup-sidecar/src/pipeline.rs"]).await;
+    let selection = select(&["backup-sidecar/src/backup/pipeline.rs"]).await;
     assert_eq!(packages(&selection), ["etcd-backup-sidecar"]);
     assert!(selection.without_kubernetes().contains("package(=etcd-backup-sidecar)"));
     let scenarios = selection.on_kubernetes().unwrap();
@@ -84,6 +84,6 @@ async fn a_page_selects_only_the_tests_that_include_it() {
 async fn a_scenario_that_the_table_does_not_name_runs_after_a_change_in_any_area() {
     let mut repository = repository(&workspace()).await.unwrap();
     repository.areas.retain(|area| area.name != "clusters");
-    let selection = repository.select(&["backup-sidecar/src/pipeline.rs".into()].into());
+    let selection = repository.select(&["backup-sidecar/src/backup/pipeline.rs".into()].into());
     assert!(selection.on_kubernetes().unwrap().contains(RESIZE), "{selection}");
 }

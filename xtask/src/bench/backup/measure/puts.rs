@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn the_rate_is_that_of_serve() {
-        let options = include_str!("../../../../../backup-sidecar/src/serve/options.rs");
+        let options = include_str!("../../../../../backup-sidecar/src/cli/commands/serve.rs");
         assert!(options.contains(&format!("\"ETCD_BACKUP_RATE\", default_value_t = {RATE})")));
     }
 }

@@ -1,0 +1,150 @@
+//! The interface between the scheduler and the code that takes a backup.
+//!
+//! One call is one attempt. It ends with every byte stored and the manifest committed, or with a backup that no list
+//! shows. The scheduler decides when to start and when to retry.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use archive::{
+    digest::Digest,
+    manifest::{Manifest, Reason},
+    store::{Moved, Store},
+};
+use async_trait::async_trait;
+use etcd::ClusterId;
+use jiff::Timestamp;
+
+use crate::error::Problem;
+
+/// Takes backups. A trait because the tests of the scheduler have their own implementation.
+#[async_trait]
+pub trait BackupRunner: Send + Sync {
+    /// Takes one backup. All waits within have timeouts. If the future is dropped, no list shows the backup.
+    async fn run(
+        &self,
+        store: Arc<dyn Store>,
+        job: BackupJob,
+        progress: Arc<Progress>,
+    ) -> Result<BackupOutcome, Problem>;
+}
+
+/// Which backup to take.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupJob {
+    /// Only [`Reason::Scheduled`] may end as [`BackupOutcome::Unchanged`]. With [`Reason::BeforeUpgrade`] the backup is
+    /// read back before it counts as stored.
+    pub reason: Reason,
+    /// The ID of the order, for the manifest.
+    pub request: Option<String>,
+    /// Client URL of the member to take the snapshot from, even without quorum. Absent: the runner chooses.
+    pub member: Option<String>,
+    /// The ID that etcd has for the cluster, if the order names it.
+    pub cluster: Option<ClusterId>,
+}
+
+impl BackupJob {
+    /// The start of the ID of every order that the change log makes.
+    pub const LOG_ORDER: &str = "log-";
+
+    /// Whether the change log ordered this backup.
+    pub fn is_for_log(&self) -> bool {
+        self.request.as_deref().is_some_and(|id| id.starts_with(Self::LOG_ORDER))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum BackupOutcome {
+    Stored {
+        manifest: Box<Manifest>,
+        /// The SHA-256 of the manifest's bytes.
+        digest: Digest,
+        /// When the backup was read back and found good, if it was.
+        verified: Option<Timestamp>,
+    },
+    /// Nothing has changed since the last backup, so nothing was written.
+    Unchanged,
+}
+
+/// Counts how far an attempt is. The counts only grow.
+#[derive(Debug, Default)]
+pub struct Progress {
+    received: AtomicU64,
+    stored: AtomicU64,
+    expected: AtomicU64,
+    stages: AtomicU64,
+    uploads: Mutex<Vec<Moved>>,
+}
+
+impl Progress {
+    /// Counts bytes of the database that came from etcd.
+    pub fn add_received(&self, bytes: u64) {
+        self.received.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Counts bytes that an upload has accepted.
+    pub fn add_stored(&self, bytes: u64) {
+        self.stored.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Announces how many more bytes will come from etcd.
+    pub fn expect_bytes(&self, bytes: u64) {
+        self.expected.store(self.received().saturating_add(bytes), Ordering::Relaxed);
+    }
+
+    /// The bytes that will come from etcd in all; 0 while that is not known.
+    pub fn expected(&self) -> u64 {
+        self.expected.load(Ordering::Relaxed)
+    }
+
+    pub fn received(&self) -> u64 {
+        self.received.load(Ordering::Relaxed)
+    }
+
+    /// Also counts the bytes within each part of this upload: on a slow line one part takes minutes.
+    pub fn watch(&self, upload: Moved) {
+        self.uploads().push(upload);
+    }
+
+    /// The bytes that were sent to the store.
+    pub fn sent(&self) -> u64 {
+        self.uploads().iter().map(Moved::count).fold(0, u64::wrapping_add)
+    }
+
+    fn uploads(&self) -> MutexGuard<'_, Vec<Moved>> {
+        self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts that the next stage has begun.
+    pub fn next_stage(&self) {
+        self.stages.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The sum of all counts: it stays the same only while the backup makes no progress.
+    pub fn total(&self) -> u64 {
+        let counts = [&self.received, &self.stored, &self.stages];
+        let counts = counts.map(|count| count.load(Ordering::Relaxed));
+        counts.into_iter().fold(self.sent(), u64::wrapping_add)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use archive::store::objects::Objects;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn what_leaves_for_the_store_and_each_stage_count_as_movement() {
+        let progress = Progress::default();
+        let key = "v1/plum".parse().unwrap();
+        let mut upload = Objects::memory().begin_upload(&key, None).await.unwrap();
+        progress.watch(upload.moved());
+        assert_eq!(progress.total(), 0);
+        upload.write(vec![7; 4 << 20].into()).await.unwrap();
+        let total = progress.total();
+        assert!(total > 0, "though nothing was counted as stored");
+        progress.next_stage();
+        assert_eq!(progress.total(), total + 1);
+    }
+}

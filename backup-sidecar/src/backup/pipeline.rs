@@ -1,0 +1,180 @@
+//! Streams a snapshot from etcd into the store. The memory does not depend on the size of the database.
+//!
+//! ```text
+//!            ┌─> check (one thread): structure, digests <────────┐
+//! etcd ──────┤                                                   │
+//!            └─> gzip (threads, a block each) ── members ──┬─────┘
+//!                                                          └─> upload
+//! ```
+//!
+//! Every channel is bounded, so the slowest stage or the rate limit determines the speed. Waiting for etcd and waiting
+//! for the store have timeouts; the whole has none.
+
+use archive::{
+    digest::Digest,
+    gzip::{BLOCK, Compressor},
+    store::{PART, Parts, Upload},
+};
+use bytes::Bytes;
+use etcd::SnapshotStream;
+use snapshot::Checked;
+use tokio::sync::mpsc;
+
+use super::job::Progress;
+
+mod check;
+mod rate_limit;
+
+use check::{Check, Found};
+use rate_limit::RateLimiter;
+
+pub(crate) use rate_limit::Rate;
+
+/// Gzip members that wait for the upload; each has at most 1 MiB.
+const MEMBERS_WAITING: usize = 2;
+
+/// A complete snapshot that was checked and uploaded.
+#[derive(Debug)]
+pub(crate) struct Streamed {
+    pub checked: Checked,
+    pub stored_size: u64,
+    pub stored_sha256: Digest,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StreamError {
+    #[error("the snapshot is incomplete: {0}")]
+    Etcd(#[from] etcd::Error),
+    #[error("the snapshot that etcd sent is damaged: {0}; see that the member's disk is good")]
+    Damaged(#[from] snapshot::Error),
+    /// The store or the compression failed.
+    #[error("{0}")]
+    Store(#[from] archive::Error),
+    #[error("the backup was stopped")]
+    Stopped,
+    /// A bug: a thread ended too early.
+    #[error("the check of the snapshot ended too early ({0}); please report this")]
+    Thread(String),
+}
+
+impl StreamError {
+    /// A fixed word for conditions and metrics.
+    pub fn reason(&self) -> &'static str {
+        match self {
+            Self::Etcd(error) => error.reason(),
+            Self::Damaged(error) => error.reason(),
+            Self::Store(error) => error.reason(),
+            Self::Stopped => "Stopped",
+            Self::Thread(_) => "Internal",
+        }
+    }
+
+    /// Whether the snapshot of another member may succeed. Missing permissions are the same on all members.
+    pub fn is_member_fault(&self) -> bool {
+        match self {
+            Self::Etcd(error) => !matches!(error, etcd::Error::AuthRequired(_)),
+            other => matches!(other, Self::Damaged(_)),
+        }
+    }
+
+    pub fn store_error(&self) -> Option<&archive::Error> {
+        if let Self::Store(error) = self { Some(error) } else { None }
+    }
+}
+
+/// Streams the whole snapshot into the upload. The caller finishes or aborts the upload.
+pub(crate) async fn stream(
+    snapshot: SnapshotStream,
+    upload: &mut Box<dyn Upload>,
+    progress: &Progress,
+    rate: Option<Rate>,
+) -> Result<Streamed, StreamError> {
+    let (check, checking) = Check::start();
+    let (members, waiting) = mpsc::channel(MEMBERS_WAITING);
+    let feeding = feed(snapshot, check.clone(), members, progress, RateLimiter::new(rate));
+    let storing = store(waiting, check, upload, progress);
+    let done = tokio::try_join!(feeding, storing);
+    // The check ends because its channel is closed by now. If the other stages stopped because the check had ended, its
+    // error is the cause.
+    match (checking.await, done) {
+        (Ok(Ok(Found { checked, stored_size, stored_sha256 })), Ok(_)) => {
+            Ok(Streamed { checked, stored_size, stored_sha256 })
+        }
+        (Ok(Err(error)), Ok(_) | Err(Stop::NextStageEnded)) => Err(error.into()),
+        (Err(error), _) => Err(StreamError::Thread(error.to_string())),
+        (_, Err(Stop::Error(error))) => Err(error),
+        (Ok(Ok(_)), Err(Stop::NextStageEnded)) => {
+            Err(StreamError::Thread("without an error".to_owned()))
+        }
+    }
+}
+
+/// Why a stage stopped early.
+enum Stop {
+    /// The next stage has ended; its error is the cause.
+    NextStageEnded,
+    Error(StreamError),
+}
+
+impl<E: Into<StreamError>> From<E> for Stop {
+    fn from(error: E) -> Self {
+        Self::Error(error.into())
+    }
+}
+
+/// Reads from etcd, feeds the check and compresses.
+async fn feed(
+    mut snapshot: SnapshotStream,
+    check: Check,
+    members: mpsc::Sender<Bytes>,
+    progress: &Progress,
+    mut limiter: RateLimiter,
+) -> Result<(), Stop> {
+    let (mut gzip, mut blocks) = (Compressor::default(), Parts::default());
+    let mut take = async |block: Bytes| {
+        check.raw(block.clone()).await.map_err(|()| Stop::NextStageEnded)?;
+        send_all(gzip.push(block).await?, &members).await
+    };
+    // etcd sends 32 KiB at a time. Larger blocks wake the other threads less often.
+    while let Some(mut bytes) = snapshot.next().await? {
+        let length = bytes.len();
+        progress.add_received(u64::try_from(length).unwrap_or(u64::MAX));
+        while !bytes.is_empty() {
+            if let Some(block) = blocks.fill(&mut bytes, BLOCK) {
+                take(block).await?;
+            }
+        }
+        limiter.wait(length).await;
+    }
+    take(blocks.rest()).await?;
+    send_all(gzip.finish().await?, &members).await
+}
+
+async fn send_all(ready: Vec<Bytes>, members: &mpsc::Sender<Bytes>) -> Result<(), Stop> {
+    for member in ready {
+        members.send(member).await.map_err(|_| Stop::NextStageEnded)?;
+    }
+    Ok(())
+}
+
+/// Uploads the compressed bytes.
+async fn store(
+    mut members: mpsc::Receiver<Bytes>,
+    check: Check,
+    upload: &mut Box<dyn Upload>,
+    progress: &Progress,
+) -> Result<(), Stop> {
+    let mut stored = 0_usize;
+    while let Some(member) = members.recv().await {
+        stored = stored.saturating_add(member.len());
+        let length = u64::try_from(member.len()).unwrap_or(u64::MAX);
+        check.stored(member.clone()).await.map_err(|()| Stop::NextStageEnded)?;
+        upload.write(member).await?;
+        progress.add_stored(length);
+        fault::point("mid-upload");
+        if stored > PART.saturating_mul(3) {
+            fault::point("after-parts");
+        }
+    }
+    Ok(())
+}

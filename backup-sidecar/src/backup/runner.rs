@@ -1,0 +1,304 @@
+//! Takes a backup of a real etcd.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::{
+    attempt::Attempt,
+    digest::Digest,
+    keep,
+    layout::ArchivePath,
+    manifest::{Manifest, Reason},
+    store::Store,
+};
+use async_trait::async_trait;
+use etcd::{ClusterId, MemberId, Window};
+use jiff::{SignedDuration, Timestamp};
+use tokio_util::sync::CancellationToken;
+
+use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
+use super::owner::Owner;
+use super::pipeline::{self, Rate, StreamError, Streamed};
+use super::{compare, manifest, read_back};
+use crate::clock::now;
+use crate::error::Problem;
+use crate::members::Members;
+use crate::members::choice::{self, Purpose};
+use crate::members::cluster_info::ClusterInfoSource;
+use crate::members::source::{self, ReachableMember, SourceError};
+
+/// How long etcd may send nothing.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Takes backups of one cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct EtcdBackup {
+    pub members: Members,
+    pub owner: Owner,
+    pub cluster_info: ClusterInfoSource,
+    /// The time for which the store locks each backup.
+    pub lock: Option<SignedDuration>,
+    /// The rate limit for reading from etcd while clients write to it.
+    pub rate: Option<Rate>,
+    /// Aborts a running upload and removes what was stored of it.
+    pub stop: CancellationToken,
+}
+
+#[async_trait]
+impl BackupRunner for EtcdBackup {
+    async fn run(
+        &self,
+        store: Arc<dyn Store>,
+        job: BackupJob,
+        progress: Arc<Progress>,
+    ) -> Result<BackupOutcome, Problem> {
+        let (all, mut chosen) = self.choose_member(&job, &[]).await?;
+        let archive = self.owner.archive(chosen.status.cluster_id)?;
+        if self.is_unchanged(&*store, &archive, &job, &all).await? {
+            return Ok(BackupOutcome::Unchanged);
+        }
+        let mut failed = Vec::new();
+        let (manifest, digest) = loop {
+            let writing = self.write(store.clone(), &archive, &chosen, &job, &progress);
+            let error = match writing.await {
+                Ok(written) => break written,
+                Err(error) => error,
+            };
+            // Another member has the same data only if there is a leader that it can catch up with.
+            if !error.is_member_fault() || job.member.is_some() || chosen.status.leader.is_none() {
+                return Err(error.into());
+            }
+            failed.push(chosen.status.member_id);
+            let Ok((_, other)) = self.choose_member(&job, &failed).await else {
+                return Err(error.into());
+            };
+            tracing::warn!(
+                member = chosen.name(),
+                other = other.name(),
+                "the backup is taken from another member: {error}"
+            );
+            chosen = other;
+        };
+        // An upgrade puts the data at risk, and members that hibernate may leave no other copy. So both wait until the
+        // backup was read back.
+        let verified = match job.reason {
+            Reason::BeforeUpgrade | Reason::BeforeHibernation => {
+                Some(read_back::run(&store, &archive, manifest.id, &progress).await?)
+            }
+            _ => None,
+        };
+        Ok(BackupOutcome::Stored { manifest: Box::new(manifest), digest, verified })
+    }
+}
+
+impl EtcdBackup {
+    /// Whether a scheduled backup has nothing new to store. Fails if this etcd seems to be another cluster than the one
+    /// in the archive. That is possible without an operator: then only the ID of etcd tells clusters apart, and after a
+    /// restore the revisions may be lower than in the newest backup.
+    async fn is_unchanged(
+        &self,
+        store: &dyn Store,
+        archive: &ArchivePath,
+        job: &BackupJob,
+        all: &[ReachableMember],
+    ) -> Result<bool, Problem> {
+        let is_scheduled = job.reason == Reason::Scheduled;
+        let is_by_etcd = matches!(self.owner, Owner::ByEtcd { .. });
+        let has_no_operator =
+            matches!(self.cluster_info, ClusterInfoSource::None) && job.member.is_none();
+        if !is_scheduled && !is_by_etcd && !has_no_operator {
+            return Ok(false);
+        }
+        let Some(newest) = compare::newest(store, archive).await? else { return Ok(false) };
+        if let Some(why) =
+            compare::why_lower_revision(&newest, all).filter(|_| has_no_operator && !is_by_etcd)
+        {
+            let advice = "was it restored from an earlier backup? Give it another --uid NAME, so that its backups count as \
+                          the newer ones";
+            return Err(Problem::permanent("OtherCluster", format!("{why}: {advice}")));
+        }
+        match compare::why_other_cluster(&newest, all) {
+            Some(why) if is_by_etcd && job.reason != Reason::BeforeRecovery => {
+                let advice = "another etcd with the same cluster ID, or one that was restored? Give \
+                              --uid NAME, which keeps its backups apart from those that are there";
+                Err(Problem::permanent("OtherCluster", format!("{why}: {advice}")))
+            }
+            Some(why) => {
+                tracing::warn!("etcd has gone back: {why}");
+                Ok(false)
+            }
+            None if !is_scheduled || !compare::is_unchanged(&newest, all) => Ok(false),
+            None => Ok(!is_by_etcd || compare::has_same_keys(&newest, all).await),
+        }
+    }
+
+    /// The ID of the etcd cluster that the snapshot must be from, if it is known. The ID in the order comes first.
+    /// The one in the configuration file may be outdated: a recovery gives the cluster another ID. So it is ignored
+    /// before a recovery.
+    async fn expected_cluster(&self, job: &BackupJob) -> Option<ClusterId> {
+        if job.cluster.is_some() || job.reason == Reason::BeforeRecovery {
+            return job.cluster;
+        }
+        self.cluster_info.read().await.etcd_cluster_id
+    }
+
+    /// No rate limit before a recovery and before the deletion of a cluster: the operator waits, and no client writes.
+    fn rate(&self, job: &BackupJob) -> Option<Rate> {
+        let is_urgent = matches!(job.reason, Reason::BeforeRecovery | Reason::Final);
+        self.rate.filter(|_| !is_urgent)
+    }
+
+    /// Gives all members that answer, and the one to take the snapshot from. Leaves out the `failed` members.
+    async fn choose_member(
+        &self,
+        job: &BackupJob,
+        failed: &[MemberId],
+    ) -> Result<(Vec<ReachableMember>, ReachableMember), Problem> {
+        let mut members = self.members.clone();
+        if let Some(url) = &job.member {
+            (members.endpoints, members.server_name) = (vec![url.clone()], None);
+        }
+        let window = if self.rate(job).is_some() { Window::Small } else { Window::Large };
+        let found = members.find(self.expected_cluster(job).await, window).await;
+        let mut all = found.map_err(|problem| {
+            // The caller has named a member of another cluster.
+            let is_final = problem.reason == "OtherCluster" && job.member.is_some();
+            Problem { is_final, ..problem }
+        })?;
+        all.retain(|one| !failed.contains(&one.status.member_id));
+        let purpose = match (job.reason, &job.member) {
+            (Reason::BeforeRecovery, Some(_)) => Purpose::LastCopy,
+            (Reason::BeforeRecovery, None) | (Reason::Final, _) => Purpose::QuorumLost,
+            (_, Some(_)) => Purpose::NamedMember,
+            _ => Purpose::Regular,
+        };
+        let chosen = choice::choose(&all, purpose, job.member.as_deref()).map_err(|error| {
+            match job.member {
+                // The caller has named this member, so no other member may take its place.
+                Some(_) => Problem::permanent(error.reason(), error),
+                None => error.into(),
+            }
+        })?;
+        let others: &[ReachableMember] = if job.member.is_some() { &[] } else { &all };
+        let chosen = up_to_date(chosen, others, purpose).await?.clone();
+        tracing::info!(member = chosen.name(), url = chosen.url, reason = ?job.reason, "taking a backup");
+        Ok((all, chosen))
+    }
+
+    async fn write(
+        &self,
+        store: Arc<dyn Store>,
+        archive: &ArchivePath,
+        source: &ReachableMember,
+        job: &BackupJob,
+        progress: &Progress,
+    ) -> Result<(Manifest, Digest), StreamError> {
+        let attempt = Attempt::begin(store.clone(), archive.clone(), now()).await?;
+        fault::point("after-attempt");
+        let lock_until = self.lock.and_then(|lock| attempt.start().checked_add(lock).ok());
+        let uploading = self.upload(&attempt, lock_until, source, progress, self.rate(job));
+        let streamed = match uploading.await {
+            Ok(streamed) => streamed,
+            Err(error) => {
+                attempt.give_up(error.store_error()).await;
+                return Err(error);
+            }
+        };
+        fault::point("after-data");
+        progress.next_stage();
+        // etcd blocks writes while it computes the hash, so it is only requested if later scheduled backups need it.
+        let keys_hash = match (&self.owner, job.reason) {
+            (Owner::ByEtcd { .. }, Reason::Scheduled) => {
+                compare::hash(source, streamed.checked.contents.revision).await
+            }
+            _ => None,
+        };
+        let mut manifest = manifest::build(manifest::Parts {
+            attempt: &attempt,
+            archive,
+            source,
+            streamed,
+            job,
+            finished: now(),
+            lock_until,
+            keys_hash,
+            spec: self.cluster_info.read().await.spec,
+        });
+        manifest.log = manifest::place(&*store, archive, &manifest).await;
+        // Write the hold before the manifest, so that an earlier release never lists the log's first backup without its
+        // hold.
+        if job.is_for_log() {
+            keep::begin_hold(&*store, archive, manifest.id, now()).await?;
+        }
+        let digest = attempt.commit(&manifest).await?;
+        fault::point("after-manifest");
+        Ok((manifest, digest))
+    }
+
+    /// Uploads the data; the object is complete when this returns.
+    async fn upload(
+        &self,
+        attempt: &Attempt,
+        lock_until: Option<Timestamp>,
+        source: &ReachableMember,
+        progress: &Progress,
+        rate: Option<Rate>,
+    ) -> Result<Streamed, StreamError> {
+        let snapshot = source.client.snapshot(IDLE_TIMEOUT).await?;
+        progress.expect_bytes(snapshot.total_bytes());
+        let mut upload = attempt.upload(lock_until).await?;
+        progress.watch(upload.moved());
+        let streamed = tokio::select! {
+            streamed = pipeline::stream(snapshot, &mut upload, progress, rate) => streamed,
+            () = self.stop.cancelled() => Err(StreamError::Stopped),
+        };
+        match streamed {
+            Ok(streamed) => {
+                fault::point("before-data");
+                if !attempt.is_ours().await? {
+                    return Err(attempt.taken().into());
+                }
+                progress.next_stage();
+                upload.finish().await?;
+                Ok(streamed)
+            }
+            Err(error) => {
+                if let Err(left) = upload.abort().await {
+                    tracing::warn!(%left, "the failed upload cannot be removed now; it is removed after a day");
+                }
+                Err(error)
+            }
+        }
+    }
+}
+
+/// Gives the chosen member once it has all acknowledged writes. If that fails, gives the leader if it is among the
+/// others.
+async fn up_to_date<'a>(
+    chosen: &'a ReachableMember,
+    others: &'a [ReachableMember],
+    purpose: Purpose,
+) -> Result<&'a ReachableMember, SourceError> {
+    if purpose != Purpose::Regular && chosen.status.leader.is_none() {
+        return Ok(chosen);
+    }
+    let is_up_to_date = |one: &'a ReachableMember| async move {
+        let result = source::wait_until_up_to_date(one).await;
+        if let Err(error) = &result {
+            tracing::warn!(member = one.name(), %error, "the member cannot confirm that it has all writes");
+        }
+        result.is_ok()
+    };
+    match choice::first(&choice::by_preference(chosen, others), is_up_to_date).await {
+        Some(one) => Ok(one),
+        // After the loss of the quorum this is the best copy that is left.
+        None if matches!(purpose, Purpose::QuorumLost | Purpose::LastCopy) => Ok(chosen),
+        None => Err(SourceError::Behind),
+    }
+}
+
+impl From<StreamError> for Problem {
+    fn from(error: StreamError) -> Self {
+        Self::new(error.reason(), error)
+    }
+}

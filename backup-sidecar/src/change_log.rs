@@ -1,0 +1,218 @@
+//! Writes the change log: every change of an etcd cluster, in the store within seconds.
+//!
+//! ```text
+//! watcher: watch and marks ──> packer: pieces ──> queue: memory, disk ──> shipper: four puts ──> store
+//!    always reads                8 MiB at most       16 MiB, 1 GiB                                ^
+//!                                                     maintenance: merges, deletes, finds holes ───────┘
+//! ```
+//!
+//! Each stage is a task. The watch is always read to its end, so that etcd never waits for the store. `archive::log`
+//! describes what is written.
+
+mod begin;
+mod follow;
+mod leases;
+mod maintenance;
+pub(crate) mod members;
+mod merge;
+mod pack;
+mod queue;
+mod ship;
+mod snapshots;
+mod state;
+mod tail;
+mod users;
+mod watcher;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::{layout::ArchivePath, store::Store};
+use jiff::SignedDuration;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use crate::members::Members;
+use crate::members::cluster_info::ClusterInfoSource;
+use crate::metrics::LogMetrics;
+
+use leases::Leases;
+use maintenance::Maintenance;
+use pack::{Event, Packer};
+use queue::Queue;
+use ship::Shipper;
+use users::Users;
+use watcher::Watcher;
+
+pub(crate) use queue::Limits;
+pub(crate) use snapshots::Snapshots;
+pub(crate) use state::{LogStatus, State};
+
+/// Capacity of the channel to the packer. One response of etcd can have 32 MiB, but that is rare.
+const EVENTS: usize = 8;
+/// Timeout for storing the last piece when the process stops.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The settings of the change log.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    /// Where etcd is.
+    pub(crate) members: Members,
+    pub(crate) cluster_info: ClusterInfoSource,
+    pub(crate) archive: ArchivePath,
+    /// The longest span of changes that may be lost if etcd is lost.
+    pub(crate) max_loss: Duration,
+    /// How far back every revision stays restorable.
+    pub(crate) keep: SignedDuration,
+    /// How long the store locks the written objects.
+    pub(crate) lock: Option<SignedDuration>,
+    /// Size limits of the queue for the store.
+    pub(crate) limits: Limits,
+}
+
+/// A handle to the writer of the log. Clones share one writer.
+#[derive(Clone, Debug)]
+pub(crate) struct ChangeLog {
+    events: mpsc::Sender<Event>,
+    pub(crate) state: State,
+}
+
+impl ChangeLog {
+    /// Creates the handle and the [`Work`] that writes the log.
+    pub(crate) fn new(metrics: LogMetrics) -> (Self, Work) {
+        let (events, received) = mpsc::channel(EVENTS);
+        let state = State::new(metrics);
+        let log = Self { events, state };
+        (log.clone(), Work { log, events: received })
+    }
+
+    /// Stores the changes received so far. Returns the last stored revision, or `None` after `limit`.
+    pub(crate) async fn flush(&self, limit: Duration) -> Option<u64> {
+        let (reply, answer) = oneshot::channel();
+        let flushed = async {
+            self.events.send(Event::Flush(reply)).await.ok()?;
+            answer.await.ok()
+        };
+        timeout(limit, flushed).await.ok().flatten()
+    }
+
+    /// Stores the last changes. Call this before the process exits.
+    pub(crate) async fn stop(&self) {
+        // The writer has already stopped, together with the archive.
+        if self.events.is_closed() {
+            return;
+        }
+        if self.flush(STOP_TIMEOUT).await.is_none() {
+            tracing::warn!("the end of the change log is not in the store");
+        }
+    }
+}
+
+/// The stages before they run.
+#[derive(Debug)]
+pub(crate) struct Work {
+    log: ChangeLog,
+    events: mpsc::Receiver<Event>,
+}
+
+impl Work {
+    /// Runs all stages until `stop` is cancelled or a stage crashes. Nothing is written after this returns.
+    pub(crate) async fn run(
+        self,
+        settings: Settings,
+        store: Arc<dyn Store>,
+        snapshots: Snapshots,
+        stop: CancellationToken,
+    ) {
+        let Settings { members, cluster_info, archive, max_loss, keep, lock, limits } = settings;
+        let (events, state) = (self.log.events.clone(), self.log.state.clone());
+        let folder = folder(&archive).await;
+        let (queue, items) = Queue::new(limits, folder.clone(), state.clone());
+        let (watched, member) = watch::channel(None);
+        let (leases, questions) = Leases::new(events.clone(), member.clone());
+        let asked = leases.asked();
+        let packer =
+            Packer { events: self.events, queue: queue.clone(), pace: max_loss / 2, asked };
+        let shipper = Shipper {
+            store: store.clone(),
+            archive: archive.clone(),
+            queue: queue.clone(),
+            state: state.clone(),
+        };
+        let maintenance = Maintenance {
+            store: store.clone(),
+            archive: archive.clone(),
+            state: state.clone(),
+            snapshots: snapshots.clone(),
+            keep,
+            lock,
+            manifests: BTreeMap::new(),
+        };
+        let users = Users {
+            store: store.clone(),
+            archive: archive.clone(),
+            watched: member,
+            events: events.clone(),
+            snapshots: snapshots.clone(),
+        };
+        let main = Watcher {
+            members,
+            cluster_info,
+            archive,
+            store,
+            events,
+            leases,
+            queue,
+            snapshots,
+            state,
+            watched,
+            end: None,
+            run: None,
+            overload: None,
+        };
+        let mut stages = JoinSet::new();
+        stages.spawn(questions);
+        stages.spawn(users.run());
+        stages.spawn(async move {
+            if let Err(error) = packer.run().await {
+                tracing::error!("the change log cannot be packed: {error}");
+            }
+        });
+        stages.spawn(shipper.run(items));
+        stages.spawn(maintenance.run());
+        stages.spawn(main.run());
+        tokio::select! {
+            _ = stages.join_next() => {}
+            () = stop.cancelled() => {}
+        }
+        stages.shutdown().await;
+        if let Some(folder) = folder {
+            drop(tokio::fs::remove_dir_all(folder).await);
+        }
+    }
+}
+
+/// Creates an empty folder for queued pieces that only this user can read. Returns `None` if that fails. The name
+/// contains the process ID, which is constant in a container, so the files of a killed process are removed.
+async fn folder(archive: &ArchivePath) -> Option<PathBuf> {
+    let name = format!("etcd-backup-log-{}-{}", archive.uid(), std::process::id());
+    let folder = std::env::temp_dir().join(name);
+    drop(tokio::fs::remove_dir_all(&folder).await);
+    match tokio::fs::DirBuilder::new().mode(0o700).create(&folder).await {
+        Ok(()) => Some(folder),
+        Err(error) => {
+            let folder = folder.display();
+            tracing::info!(
+                "the change log is queued only in memory, because {folder} cannot be created: {error}"
+            );
+            None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,213 @@
+//! Merges small pieces, deletes old ones, and computes since when every revision is restorable.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::{
+    Error,
+    catalogue::{self, Listed},
+    keep,
+    layout::{ArchivePath, BackupId},
+    log::{self, Base, LONGEST, Run},
+    store::Store,
+};
+use futures::StreamExt;
+use jiff::{SignedDuration, Timestamp};
+use tokio::time::{sleep, timeout};
+
+use super::{merge, snapshots::Snapshots, state::State};
+use crate::clock::now;
+
+/// How often maintenance runs.
+const INTERVAL: Duration = Duration::from_mins(10);
+/// The pause after a failure, or while the log has no backup to start from.
+const RETRY: Duration = Duration::from_secs(30);
+/// Timeout for one round. Thousands of pieces take minutes.
+const TIMEOUT: Duration = Duration::from_mins(10);
+/// The most compressed bytes of log that a restore should read. That is about 4 GiB uncompressed.
+const LARGEST: u64 = 1 << 30;
+/// The pieces of another writer are merged after that writer has been idle for this long.
+const ENDED: SignedDuration = SignedDuration::from_mins(10);
+/// How long the previous pod may keep writing after its replacement has started.
+const REPLACED: SignedDuration = SignedDuration::from_mins(5);
+
+/// Merges and deletes the stored pieces.
+#[derive(Debug)]
+pub(super) struct Maintenance {
+    pub(super) store: Arc<dyn Store>,
+    pub(super) archive: ArchivePath,
+    pub(super) state: State,
+    pub(super) snapshots: Snapshots,
+    pub(super) keep: SignedDuration,
+    /// For how long the store locks merged pieces.
+    pub(super) lock: Option<SignedDuration>,
+    /// A cache of the backups' manifests. Manifests never change.
+    pub(super) manifests: BTreeMap<BackupId, Base>,
+}
+
+impl Maintenance {
+    pub(super) async fn run(mut self) {
+        loop {
+            let done = timeout(TIMEOUT, self.maintain()).await;
+            let done =
+                done.unwrap_or_else(|_| Err(Error::Timeout("maintaining the log".into()).into()));
+            if let Err(error) = &done {
+                tracing::warn!(
+                    reason = error.reason(),
+                    "the change log cannot be tidied up: {error}"
+                );
+            }
+            // Retry soon after a failure, or if the backup that the log starts from does not exist yet.
+            if done.is_ok() && self.state.status().since.is_some() {
+                tokio::select! {
+                    () = sleep(INTERVAL) => continue,
+                    () = self.state.restarted() => {}
+                }
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    async fn maintain(&mut self) -> log::Result<()> {
+        let listed = self.backups().await?;
+        let runs = log::list(&*self.store, &self.archive).await?;
+        let before = now();
+        // Reading the store's clock needs a write. If the write fails, still report the restorable revisions.
+        let present = log::now(&*self.store, &self.archive, before).await;
+        let base = |one| self.base(one, present.clone().unwrap_or(before));
+        let bases: Vec<_> = listed.iter().map(base).collect();
+        self.state.set_reach(&log::holes(&runs, &bases));
+        self.order_backup(&runs, &bases);
+        self.compare(&runs).await;
+        let present = present?;
+        self.state.set_clock_ahead(before.duration_since(present));
+        let expired = log::expired(&runs, &bases, present, self.keep);
+        expired.delete(&*self.store, &self.archive).await?;
+        let runs = if expired.pieces.is_empty() {
+            runs
+        } else {
+            log::list(&*self.store, &self.archive).await?
+        };
+        self.hold(&listed, log::staying(&runs, &bases, present, self.keep), present).await?;
+        self.merge(&runs, present).await
+    }
+
+    /// Reports two writers that disagree. A piece that cannot be read must not stop the rest of the work.
+    async fn compare(&self, runs: &[Run]) {
+        match log::conflict(&*self.store, &self.archive, runs).await {
+            Ok(conflict) => self.state.set_conflict(conflict.inspect(|it| tracing::error!("{it}"))),
+            Err(error) => tracing::warn!("the runs of the change log are not compared: {error}"),
+        }
+    }
+
+    /// Stops earlier releases from deleting the `staying` backups and the newest one, which the log may start from
+    /// later.
+    async fn hold(
+        &self,
+        listed: &[Listed],
+        mut staying: BTreeSet<BackupId>,
+        present: Timestamp,
+    ) -> archive::Result<()> {
+        staying.extend(listed.first().map(|newest| newest.id));
+        for one in listed {
+            keep::hold(&*self.store, one, one.is_kept || staying.contains(&one.id), present)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Lists the backups, and reads the manifests of new ones.
+    async fn backups(&mut self) -> archive::Result<Vec<Listed>> {
+        let listed = catalogue::list(&*self.store, &self.archive).await?;
+        self.manifests.retain(|id, _| listed.iter().any(|one| one.id == *id));
+        let is_new = |one: &&Listed| !self.manifests.contains_key(&one.id);
+        let unknown = listed.iter().filter(is_new).cloned().collect();
+        let mut read = std::pin::pin!(catalogue::read_all(&self.store, unknown));
+        while let Some((one, committed)) = read.next().await {
+            match committed {
+                Ok(_) => drop(self.manifests.insert(one.id, Base::of(&one, &committed))),
+                Err(Error::NotFound(_) | Error::Damaged { .. } | Error::UnknownFormat { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(listed)
+    }
+
+    /// Describes a backup as a base of the log. A backup with an unreadable manifest counts as damaged.
+    fn base(&self, listed: &Listed, present: Timestamp) -> Base {
+        let known = self.manifests.get(&listed.id);
+        Base {
+            revision: listed.id.revision(),
+            compacted: known.map_or(listed.id.revision(), |known| known.compacted),
+            start: listed.id.start(),
+            committed: listed.committed,
+            is_sound: known.is_some() && listed.flaw(None).is_none(),
+            auth_enabled: known.is_some_and(|known| known.auth_enabled),
+            users_changed: known.and_then(|known| known.users_changed),
+            // A running restore of this backup may need the log that follows the backup.
+            is_read: listed.is_read(present),
+        }
+    }
+
+    /// Orders a backup if the log does not connect the newest backup to its end, or has grown too long since that
+    /// backup.
+    fn order_backup(&self, runs: &[Run], bases: &[Base]) {
+        let newest = bases.iter().filter(|base| base.is_sound).max_by_key(|base| base.start);
+        let Some(run) = runs.last() else { return };
+        let end = run.pieces.iter().map(|piece| piece.name.last).max().unwrap_or_default();
+        let leads =
+            |base: &Base| end <= base.revision || log::path(runs, base.revision, end).is_ok();
+        let Some(newest) = newest.filter(|base| leads(base)) else {
+            // A failed order is not retried under the same ID, so the ID changes every ten minutes.
+            return self.snapshots.order(format!("log-{}-{:x}", run.id, now().as_second() / 600));
+        };
+        let later = || run.pieces.iter().filter(|piece| piece.name.last > newest.revision);
+        let last = later().map(|piece| piece.name.last).max().unwrap_or_default();
+        let bytes = later().map(|piece| piece.size).fold(0, u64::saturating_add);
+        if last.saturating_sub(newest.revision) > LONGEST || bytes > LARGEST {
+            self.snapshots.order(format!("log-{}-{last:x}", run.id));
+        }
+    }
+
+    /// Warns of a second writer. A short overlap is normal while a pod is replaced.
+    fn warn_of_other_writer(&self, other: &Run, runs: &[Run]) {
+        let own = runs.iter().find(|run| Some(run.id) == self.state.status().run);
+        let last = |run: &Run| run.pieces.iter().map(|piece| piece.modified).max();
+        let first = own.and_then(|run| run.pieces.iter().map(|piece| piece.modified).min());
+        let Some((first, theirs)) = first.zip(last(other)) else { return };
+        if theirs.duration_since(first) > REPLACED {
+            let writer = other.info.as_ref().map_or("", |info| info.writer.as_str());
+            let run = other.id;
+            tracing::warn!(%run, writer, "another process writes a change log of this cluster, too; end one of them");
+        }
+    }
+
+    async fn merge(&self, runs: &[Run], present: Timestamp) -> log::Result<()> {
+        let own = self.state.status().run;
+        let lock_until = self.lock.and_then(|lock| present.checked_add(lock).ok());
+        for run in runs {
+            let last = run.pieces.iter().map(|piece| piece.modified).max();
+            let has_ended = last.is_none_or(|last| present.duration_since(last) > ENDED);
+            if Some(run.id) != own && !has_ended {
+                self.warn_of_other_writer(run, runs);
+                continue;
+            }
+            let run = merge::delete_merged(&*self.store, &self.archive, run).await?;
+            for group in merge::plan(&run) {
+                let merging = merge::merge(&*self.store, &self.archive, run.id, &group, lock_until);
+                // One damaged piece must not stop the other groups from merging.
+                match merging.await {
+                    Err(error) if !matches!(&error, log::Error::Store(it) if it.is_retryable()) => {
+                        tracing::warn!(run = %run.id, "pieces of the change log are not merged: {error}");
+                    }
+                    merged => drop(merged?),
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

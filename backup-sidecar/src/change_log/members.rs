@@ -1,0 +1,60 @@
+//! The members of the cluster whose changes are written.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use etcd::{Error, MemberClient, Window};
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
+use tokio::time::sleep;
+
+use super::{begin::Present, follow::MARK_TIMEOUT};
+use crate::error::Problem;
+use crate::members::Members;
+use crate::members::cluster_info::ClusterInfoSource;
+use crate::members::source::ReachableMember;
+
+/// How often the connections to unwatched members are used, to keep their auth tokens valid.
+const SIGN_IN_INTERVAL: Duration = Duration::from_mins(1);
+/// Timeout for the first read.
+const PRESENT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// All members that answer.
+pub(crate) async fn find(
+    members: &Members,
+    cluster_info: &ClusterInfoSource,
+) -> Result<Vec<ReachableMember>, Problem> {
+    members.find(cluster_info.read().await.etcd_cluster_id, Window::default()).await
+}
+
+/// Sends a read to every member periodically, because etcd expires an unused auth token after five minutes.
+pub(super) async fn keep_signed_in(members: &[ReachableMember]) -> Infallible {
+    loop {
+        sleep(SIGN_IN_INTERVAL).await;
+        join_all(members.iter().map(|one| one.client.moment(MARK_TIMEOUT))).await;
+    }
+}
+
+/// The first other voter that answers a linearizable read in time.
+pub(super) async fn first_to_answer<'a>(
+    members: &'a [ReachableMember],
+    but: &ReachableMember,
+) -> Option<&'a ReachableMember> {
+    let others = members
+        .iter()
+        .filter(|one| !one.status.is_learner && one.status.member_id != but.status.member_id);
+    let asking = others.map(|one| async move { (one, one.client.moment(MARK_TIMEOUT).await) });
+    let mut answers: FuturesUnordered<_> = asking.collect();
+    while let Some((one, answer)) = answers.next().await {
+        if answer.is_ok() {
+            return Some(one);
+        }
+    }
+    None
+}
+
+/// Reads the current state of etcd. The linearizable read comes first, so the member has applied all earlier commits.
+pub(super) async fn present(client: &MemberClient) -> Result<Present, Error> {
+    let moment = client.moment(PRESENT_TIMEOUT).await?;
+    let raft_index = client.status().await?.raft_index;
+    Ok(Present { revision: moment.revision, cluster: moment.cluster_id.0, raft_index })
+}

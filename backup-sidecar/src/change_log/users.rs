@@ -1,0 +1,137 @@
+//! Detects changes to etcd's users and to its storage version, and orders a backup then. A watch does not report these
+//! changes; only a backup contains them.
+//!
+//! etcd's metrics are not enough: `auth enable` changes none of them (`AuthEnable` in `server/auth/store.go`).
+
+use std::{sync::Arc, time::Duration};
+
+use archive::{
+    catalogue,
+    layout::ArchivePath,
+    log::{Auth, UsersChanged},
+    store::Store,
+};
+use etcd::MemberClient;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout};
+
+use super::{pack::Event, snapshots::Snapshots};
+use crate::clock::now;
+
+/// How often the member is asked.
+const INTERVAL: Duration = Duration::from_secs(10);
+/// The shortest time between two backups. Enabling authentication bypasses this limit, because a restore has no
+/// passwords until the next backup.
+const BACKUP_INTERVAL: Duration = Duration::from_mins(5);
+
+/// Polls the auth state while the log is written.
+pub(super) struct Users {
+    pub(super) store: Arc<dyn Store>,
+    pub(super) archive: ArchivePath,
+    /// The member that is being watched.
+    pub(super) watched: watch::Receiver<Option<MemberClient>>,
+    pub(super) events: mpsc::Sender<Event>,
+    pub(super) snapshots: Snapshots,
+}
+
+/// The result of one poll.
+struct Observed {
+    auth: Auth,
+    revision: u64,
+    /// The applied index that the member has if no Raft entry follows the request for `auth`.
+    idle_index: u64,
+    storage_version: String,
+}
+
+impl Users {
+    pub(super) async fn run(mut self) {
+        let (mut last, mut due, mut ordered) = (None, None, None::<Instant>);
+        while !matches!(timeout(INTERVAL, self.watched.changed()).await, Ok(Err(_))) {
+            let Some(client) = self.watched.borrow().clone() else { continue };
+            match observe(&client, last.as_ref()).await {
+                Ok(observed) => {
+                    // Send after every poll, because a rebuild skips pieces without changes. Sending fails only when
+                    // the log ends.
+                    drop(self.events.send(Event::Auth(observed.auth)).await);
+                    due = match &last {
+                        Some(last) => one_order(due, observed.order(last)),
+                        None if observed.auth.enabled => self.order_at_start().await,
+                        None => None,
+                    };
+                    if last.as_ref().is_some_and(|last| observed.is_closed_since(last)) {
+                        ordered = None;
+                    }
+                    last = Some(observed);
+                }
+                Err(error) => tracing::debug!("the state of etcd's users cannot be read: {error}"),
+            }
+            let may_order = ordered.is_none_or(|time| time.elapsed() > BACKUP_INTERVAL);
+            if let Some(order) = due.take_if(|_| may_order) {
+                self.snapshots.order(order);
+                ordered = Some(Instant::now());
+            }
+        }
+    }
+
+    /// Returns an order ID if the newest backup lacks authentication, which was then enabled while no log was written.
+    async fn order_at_start(&self) -> Option<String> {
+        let listed = catalogue::list(&*self.store, &self.archive).await.ok()?;
+        let id = catalogue::newest(&listed)?.id;
+        let manifest = catalogue::read(&*self.store, &self.archive, id).await.ok()?.manifest;
+        (!manifest.auth_enabled).then(|| UsersChanged { revision: manifest.revision }.order(now()))
+    }
+}
+
+/// Combines two orders into one. Prefers the first ID that names the revision at which the users changed.
+fn one_order(earlier: Option<String>, later: Option<String>) -> Option<String> {
+    earlier.into_iter().chain(later).min_by_key(|order| UsersChanged::of_order(order).is_none())
+}
+
+/// Polls the member. The auth request adds a Raft entry, so it is sent only after other entries. An idle cluster thus
+/// stays identical to its newest backup.
+async fn observe(client: &MemberClient, last: Option<&Observed>) -> Result<Observed, etcd::Error> {
+    let status = client.status().await?;
+    let index = status.raft_applied_index;
+    let (auth, idle_index) = if let Some(last) = last.filter(|last| last.idle_index == index) {
+        (last.auth, index)
+    } else {
+        let state = client.auth_state().await?;
+        (Auth { revision: state.revision, enabled: state.is_enabled }, index.saturating_add(1))
+    };
+    let (revision, storage_version) = (status.revision.unsigned_abs(), status.storage_version);
+    Ok(Observed { auth, revision, idle_index, storage_version })
+}
+
+impl Observed {
+    fn is_closed_since(&self, before: &Self) -> bool {
+        self.auth.enabled && !before.auth.enabled
+    }
+
+    /// Returns an order ID if the auth state or the storage version has changed.
+    fn order(&self, before: &Self) -> Option<String> {
+        if self.auth != before.auth {
+            // The exact revision is unknown. If authentication was enabled, use the earlier one, so that a restore
+            // never drops passwords.
+            let revision =
+                if self.is_closed_since(before) { before.revision } else { self.revision };
+            return Some(UsersChanged { revision }.order(now()));
+        }
+        // etcd raises the version after an upgrade of the last member.
+        let is_upgraded = self.storage_version != before.storage_version;
+        is_upgraded.then(|| format!("log-change-{:x}", now().as_second()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_order_for_users_is_not_lost_behind_another() {
+        let [first, second] = [5, 9].map(|revision| Some(UsersChanged { revision }.order(now())));
+        let upgraded = Some("log-change-1".to_owned());
+        assert_eq!(one_order(upgraded.clone(), second.clone()), second);
+        assert_eq!(one_order(first.clone(), second), first);
+        assert_eq!(one_order(upgraded.clone(), None), upgraded);
+    }
+}

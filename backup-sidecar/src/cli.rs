@@ -1,0 +1,8 @@
+//! The command line: it parses arguments, calls the layers below and prints their results.
+
+mod args;
+pub(crate) mod commands;
+mod config;
+mod output;
+pub(crate) mod progress;
+mod user;

@@ -1,0 +1,78 @@
+//! The arguments that several commands share; [`crate::cli::config`] has the checked types.
+
+use std::path::PathBuf;
+
+use super::user::UserArgs;
+
+const STORE: &str = "\
+Where the backups are: s3://BUCKET/PREFIX?endpoint=URL, file:///FOLDER, gs://BUCKET/PREFIX or \
+az://ACCOUNT/CONTAINER/PREFIX. Credentials are never in this URL; they come from the environment";
+
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct StoreArgs {
+    #[arg(long, value_name = "URL", env = "ETCD_BACKUP_STORE", value_parser = credentials::argument, help = STORE)]
+    pub store: String,
+
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Selects backups.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct ScopeArgs {
+    /// Only backups of this cluster
+    #[arg(long, value_name = "NAME", env = "ETCD_BACKUP_CLUSTER", value_parser = credentials::argument)]
+    pub cluster: Option<String>,
+
+    /// Only backups from this Kubernetes namespace; _ for clusters outside Kubernetes
+    #[arg(long, value_name = "NAMESPACE", env = "ETCD_BACKUP_NAMESPACE", value_parser = credentials::argument)]
+    pub namespace: Option<String>,
+
+    /// Only backups of the cluster with this UID; after a restore a cluster has another one
+    #[arg(long, value_name = "UID", env = "ETCD_BACKUP_UID", value_parser = credentials::argument)]
+    pub uid: Option<String>,
+}
+
+/// The connection to etcd. The flags have the same names as in etcdctl.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct EtcdArgs {
+    /// Client URLs of members, separated by commas; the others are found by the member list. Default: in a
+    /// sidecar's pod its cluster, with the sidecar's credentials; elsewhere the etcd of this machine at port 2379, by
+    /// https if certificates are given
+    #[arg(long, value_name = "URLS", value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
+    pub endpoints: Vec<String>,
+
+    /// The CA certificates of the members (PEM). Absent on a control-plane node of kubeadm: the CA and client
+    /// certificates in /etc/kubernetes/pki/etcd
+    #[arg(long, value_name = "FILE", env = "ETCDCTL_CACERT")]
+    pub cacert: Option<PathBuf>,
+
+    /// The client certificate (PEM), if etcd requires one
+    #[arg(long, value_name = "FILE", env = "ETCDCTL_CERT", requires = "key")]
+    pub cert: Option<PathBuf>,
+
+    /// The key of the client certificate (PEM)
+    #[arg(long, value_name = "FILE", env = "ETCDCTL_KEY", requires = "cert")]
+    pub key: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub user: UserArgs,
+}
+
+/// Names the archive that is written.
+#[derive(Debug, clap::Args)]
+pub(crate) struct OwnerArgs {
+    /// The name of the cluster in the store
+    #[arg(long, value_name = "NAME", env = "ETCD_BACKUP_CLUSTER", value_parser = credentials::argument)]
+    pub cluster: String,
+
+    /// The cluster's Kubernetes namespace; _ outside Kubernetes
+    #[arg(long, value_name = "NAMESPACE", env = "ETCD_BACKUP_NAMESPACE", value_parser = credentials::argument,
+          default_value = archive::layout::OUTSIDE_KUBERNETES)]
+    pub namespace: String,
+
+    /// The UID of the Cluster object. Absent: derived from etcd's cluster ID
+    #[arg(long, value_name = "UID", env = "ETCD_BACKUP_UID", value_parser = credentials::argument)]
+    pub uid: Option<String>,
+}

@@ -1,0 +1,170 @@
+//! `once`: takes one backup now.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{anyhow, bail};
+use archive::{
+    abandoned,
+    manifest::{Manifest, Reason},
+};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::opened::OpenStore;
+use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
+use crate::backup::pipeline::Rate;
+use crate::backup::{EtcdBackup, Owner};
+use crate::cli::args::{EtcdArgs, OwnerArgs, StoreArgs};
+use crate::cli::config::client_url;
+use crate::cli::progress::Transferred;
+use crate::cli::{output, progress};
+use crate::clock::now;
+use crate::error::Problem;
+use crate::members::Members;
+use crate::members::cluster_info::ClusterInfoSource;
+use crate::stored_backup;
+
+/// The removal of an interrupted backup takes a few small calls.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct OnceArgs {
+    #[command(flatten)]
+    pub etcd: EtcdArgs,
+    #[command(flatten)]
+    pub store: StoreArgs,
+    #[command(flatten)]
+    pub owner: OwnerArgs,
+
+    /// The reason; `before-recovery` and `final` also back up a single surviving member without quorum,
+    /// `scheduled` stores nothing if nothing has changed since the last backup
+    #[arg(long, value_enum, default_value_t = ReasonArg::OnDemand)]
+    pub reason: ReasonArg,
+
+    /// Client URL of the member to back up, also without quorum. Absent: chosen automatically
+    #[arg(long, value_name = "URL")]
+    pub member: Option<String>,
+
+    /// The most MB per second to read from etcd, so that its clients are not slowed down; 0: no limit
+    #[arg(long, value_name = "MB", env = "ETCD_BACKUP_RATE", default_value_t = 0)]
+    pub rate: u32,
+}
+
+/// The reason for a backup. The names are the same as in manifests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum ReasonArg {
+    Scheduled,
+    OnDemand,
+    BeforeRecovery,
+    BeforeUpgrade,
+    Final,
+}
+
+impl From<ReasonArg> for Reason {
+    fn from(reason: ReasonArg) -> Self {
+        match reason {
+            ReasonArg::Scheduled => Self::Scheduled,
+            ReasonArg::OnDemand => Self::OnDemand,
+            ReasonArg::BeforeRecovery => Self::BeforeRecovery,
+            ReasonArg::BeforeUpgrade => Self::BeforeUpgrade,
+            ReasonArg::Final => Self::Final,
+        }
+    }
+}
+
+pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
+    let owner = Owner::try_from(args.owner)?;
+    let members = Members::try_from(args.etcd)?;
+    let is_tls = members.tls.is_some();
+    let member = args.member.map(|url| client_url("--member", &url, is_tls)).transpose()?;
+    let opened = OpenStore::new(&args.store).await?;
+    let rate = Rate::from_megabytes(args.rate);
+    let (lock, stop) = (opened.location.lock(), CancellationToken::new());
+    let cluster_info = ClusterInfoSource::None;
+    let backup = EtcdBackup { members, owner, cluster_info, lock, rate, stop: stop.clone() };
+    let job = BackupJob { reason: args.reason.into(), request: None, member, cluster: None };
+    let counts = Arc::new(Progress::default());
+    let running = backup.run(opened.store.clone(), job, counts.clone());
+    let transferred = || Transferred {
+        read: counts.received(),
+        total: counts.expected(),
+        sent: Some(counts.sent()),
+    };
+    let mut work = pin!(progress::show("backup", args.store.json, transferred, running));
+    let outcome = tokio::select! {
+        outcome = &mut work => outcome.map_err(|problem| anyhow!(problem))?,
+        () = interrupted() => {
+            stop.cancel();
+            finish_interrupted(work).await?
+        }
+    };
+    match outcome {
+        BackupOutcome::Unchanged if args.store.json => {
+            output::json(&serde_json::json!({"unchanged": true}))
+        }
+        BackupOutcome::Unchanged => {
+            output::line("unchanged since the last backup; nothing was written")
+        }
+        BackupOutcome::Stored { manifest, .. } => {
+            print_result(&opened, &manifest, args.store.json)?;
+            remove_abandoned(&opened, &manifest).await;
+            Ok(())
+        }
+    }
+}
+
+/// Waits until the interrupted backup has removed its objects or has completed. A second signal ends the wait.
+async fn finish_interrupted(
+    backup: impl Future<Output = Result<BackupOutcome, Problem>>,
+) -> anyhow::Result<BackupOutcome> {
+    let ended = tokio::select! {
+        ended = timeout(CLEANUP_TIMEOUT, backup) => ended.ok(),
+        () = interrupted() => None,
+    };
+    match ended {
+        Some(Ok(outcome)) => Ok(outcome),
+        Some(Err(_)) => bail!("interrupted; nothing of the backup is left"),
+        None => bail!(
+            "interrupted; what was sent so far is in no list, and the next `once` or `prune` after a day \
+             removes it"
+        ),
+    }
+}
+
+/// Removes uploads that were abandoned over a day ago. In a cluster with a sidecar the sidecar does that.
+async fn remove_abandoned(opened: &OpenStore, manifest: &Manifest) {
+    let work = async {
+        let folder = manifest.archive()?.folder()?;
+        let found = abandoned::find(&*opened.store, &folder, now()).await?;
+        abandoned::remove(&*opened.store, &found).await
+    };
+    if let Err(error) = work.await {
+        tracing::warn!(%error, "abandoned uploads cannot be removed");
+    }
+}
+
+fn print_result(opened: &OpenStore, manifest: &Manifest, is_json: bool) -> anyhow::Result<()> {
+    if is_json {
+        return output::json(manifest);
+    }
+    let data = manifest.archive()?.data(manifest.id)?;
+    output::remark(format!(
+        "stored revision {} of {}: {} as {} at {}",
+        manifest.revision,
+        manifest.source.member,
+        output::bytes(manifest.raw.size),
+        output::bytes(manifest.stored.size),
+        stored_backup::object_url(&opened.location.to_string(), &data),
+    ));
+    output::line(manifest.id.to_string())
+}
+
+/// Waits for SIGTERM or SIGINT.
+pub(super) async fn interrupted() {
+    match telemetry::StopSignals::new() {
+        Ok(mut signals) => drop(signals.next().await),
+        Err(_) => std::future::pending().await,
+    }
+}

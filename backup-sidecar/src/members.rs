@@ -1,0 +1,8 @@
+//! Finds the members of an etcd cluster and chooses one of them.
+
+pub(crate) mod choice;
+pub(crate) mod cluster_info;
+mod connection;
+pub(crate) mod source;
+
+pub(crate) use connection::{Members, TlsFiles};

@@ -1,0 +1,86 @@
+//! The addresses and credentials of etcd's members.
+
+use std::path::{Path, PathBuf};
+
+use api::sidecar::{SidecarConfig, paths};
+use etcd::{ClusterId, Tls, TlsError, User, Window};
+
+use super::source::{self, ConnectOptions, ReachableMember};
+use crate::error::Problem;
+
+/// How to connect to the members of etcd.
+#[derive(Clone, Debug)]
+pub(crate) struct Members {
+    /// At least one client URL.
+    pub endpoints: Vec<String>,
+    /// Read for each backup, because certificates are rotated.
+    pub tls: Option<TlsFiles>,
+    /// For an etcd with authentication, if the client certificate names no user.
+    pub user: Option<User>,
+    /// A mounted Secret with `username` and `password`. It may change, appear and disappear.
+    pub user_folder: Option<PathBuf>,
+    /// The name that the members' certificates must be for. Absent: the hosts in the URLs.
+    pub server_name: Option<String>,
+}
+
+impl Members {
+    /// The members of a sidecar's cluster. The operator mounts certificates if its clients need them.
+    pub fn of_sidecar(config: &SidecarConfig, user: Option<User>) -> Self {
+        let [authorities, chain, key] =
+            ["ca.crt", "tls.crt", "tls.key"].map(|name| Path::new(paths::ETCD_TLS).join(name));
+        let own = chain.exists().then_some((chain, key));
+        Self {
+            endpoints: config.endpoints.clone(),
+            tls: authorities.exists().then_some(TlsFiles { authorities, own }),
+            user,
+            user_folder: Some(PathBuf::from(paths::ETCD_USER)),
+            server_name: config.etcd_server_name.clone(),
+        }
+    }
+
+    /// Finds all members that answer, with the present certificates and password. With `expected`, members of other
+    /// clusters are left out.
+    pub async fn find(
+        &self,
+        expected: Option<ClusterId>,
+        window: Window,
+    ) -> Result<Vec<ReachableMember>, Problem> {
+        let tls = self.tls.as_ref().map(TlsFiles::read).transpose();
+        let tls = tls.map_err(|error| Problem::new(error.reason(), error))?;
+        let (user, server_name) = (self.user()?, self.server_name.as_deref());
+        let options =
+            ConnectOptions { tls: tls.as_ref(), user: user.as_ref(), server_name, window };
+        Ok(source::find_members(&self.endpoints, &options, expected).await?)
+    }
+
+    /// Reads the user from the folder if none is given.
+    fn user(&self) -> Result<Option<User>, Problem> {
+        let Some(folder) = self.user_folder.as_ref().filter(|_| self.user.is_none()) else {
+            return Ok(self.user.clone());
+        };
+        let read = |name: &str| match std::fs::read_to_string(folder.join(name)) {
+            Ok(text) => Ok(Some(text)),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            Err(error) => {
+                let file = folder.join(name);
+                Err(Problem::new("UserUnreadable", format!("{}: {error}", file.display())))
+            }
+        };
+        let both = read("username")?.zip(read("password")?);
+        Ok(both.map(|(name, password)| User::new(name, password)))
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct TlsFiles {
+    pub authorities: PathBuf,
+    /// The client certificate and its key.
+    pub own: Option<(PathBuf, PathBuf)>,
+}
+
+impl TlsFiles {
+    fn read(&self) -> Result<Tls, TlsError> {
+        let own = self.own.as_ref().map(|(chain, key)| (chain.as_path(), key.as_path()));
+        Tls::from_files(&self.authorities, own)
+    }
+}

@@ -1,0 +1,54 @@
+//! The current failures, by kind of work. Only a success of the same kind removes a failure: a stored backup does not
+//! hide that old backups cannot be deleted.
+
+use std::collections::BTreeMap;
+
+use api::sidecar::Failing;
+use jiff::Timestamp;
+
+use crate::error::Problem;
+
+/// The kinds of work, the most important first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Work {
+    Backup,
+    /// Opening the store and listing the backups.
+    List,
+    Retention,
+    /// Removing abandoned uploads.
+    Cleanup,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Failures(BTreeMap<Work, Failing>);
+
+impl Failures {
+    pub(super) fn add(&mut self, work: Work, problem: &Problem, now: Timestamp) {
+        let before = self.0.get(&work);
+        let failing = Failing {
+            since: before.map_or(now, |failing| failing.since),
+            attempts: before.map_or(1, |failing| failing.attempts.saturating_add(1)),
+            reason: problem.reason.to_owned(),
+            message: problem.message.clone(),
+        };
+        self.0.insert(work, failing);
+    }
+
+    /// To be called after a success. Gives whether work of this kind had failed before.
+    pub(super) fn clear(&mut self, work: Work) -> bool {
+        self.0.remove(&work).is_some()
+    }
+
+    pub(super) fn has(&self, work: Work) -> bool {
+        self.0.contains_key(&work)
+    }
+
+    /// How often work of this kind has failed since it last succeeded.
+    pub(super) fn attempts(&self, work: Work) -> u32 {
+        self.0.get(&work).map_or(0, |failing| failing.attempts)
+    }
+
+    pub(super) fn worst(&self) -> Option<&Failing> {
+        self.0.values().next()
+    }
+}

@@ -1,0 +1,47 @@
+//! What the API asks of the scheduler, and why it may refuse.
+
+use api::sidecar::{BackupOrder, BackupRequest};
+use archive::layout::BackupId;
+use tokio::sync::oneshot;
+
+use crate::error::Problem;
+
+/// Orders that may wait at the same time.
+pub(super) const MAX_ORDERS: usize = 64;
+
+/// The answer to `GET /v1/backupnow`.
+pub(crate) type NowReply = oneshot::Sender<Result<BackupId, Refusal>>;
+
+#[derive(Debug)]
+pub(crate) enum Command {
+    /// Order a backup. An order with the same ID again gives the same backup.
+    Order {
+        /// Chosen by the caller.
+        id: String,
+        order: BackupOrder,
+        reply: oneshot::Sender<Result<BackupRequest, Refusal>>,
+    },
+    /// Take a backup now; the reply comes when the backup is stored or has failed.
+    BackupNow { reply: NowReply },
+    /// Delete all backups of the cluster. No backup is taken after that.
+    DeleteArchive { reply: oneshot::Sender<Result<(), Refusal>> },
+    /// The API has deleted a backup.
+    BackupDeleted { id: BackupId },
+}
+
+/// Why the scheduler refuses a command, or why the command failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("this sidecar only reads; ask the one that was started without --read-only")]
+    ReadOnly,
+    #[error("the sidecar is stopping; ask again in a moment")]
+    Stopping,
+    #[error("{MAX_ORDERS} backups are waiting; ask again when some are done")]
+    TooMany,
+    #[error("the archive of this cluster was deleted; no backups are taken any more")]
+    ArchiveDeleted,
+    #[error("{0}")]
+    BadOrder(String),
+    #[error(transparent)]
+    Failed(#[from] Problem),
+}

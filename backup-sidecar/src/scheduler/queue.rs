@@ -1,0 +1,101 @@
+//! The backups that wait for their turn.
+
+use std::time::Duration;
+
+use api::sidecar::{BackupOrder, BackupRequest, RequestState};
+use archive::manifest::Reason;
+use etcd::ClusterId;
+use tokio::time::Instant;
+
+use super::messages::{NowReply, Refusal};
+use crate::backup::job::BackupJob;
+use crate::members::cluster_info;
+
+/// An order fails after this time. The caller may order another backup.
+const ORDER_TIMEOUT: Duration = Duration::from_mins(10);
+
+/// The origin of a request for a backup.
+#[derive(Debug)]
+pub(super) enum Origin {
+    Schedule,
+    /// An order with this ID.
+    Order(String),
+    /// Calls of `GET /v1/backupnow`.
+    Now(Vec<NowReply>),
+}
+
+#[derive(Debug)]
+pub(super) struct QueuedBackup {
+    pub(super) origin: Origin,
+    pub(super) job: BackupJob,
+    /// Attempts that failed.
+    pub(super) failures: u32,
+    pub(super) not_before: Instant,
+    pub(super) expires: Instant,
+}
+
+impl QueuedBackup {
+    fn new(origin: Origin, job: BackupJob) -> Self {
+        let now = Instant::now();
+        Self { origin, job, failures: 0, not_before: now, expires: now + ORDER_TIMEOUT }
+    }
+
+    pub(super) fn scheduled() -> Self {
+        let job =
+            BackupJob { reason: Reason::Scheduled, request: None, member: None, cluster: None };
+        Self::new(Origin::Schedule, job)
+    }
+
+    pub(super) fn now(reply: NowReply) -> Self {
+        let job =
+            BackupJob { reason: Reason::OnDemand, request: None, member: None, cluster: None };
+        Self::new(Origin::Now(vec![reply]), job)
+    }
+
+    pub(super) fn ordered(id: &str, order: &BackupOrder) -> Result<Self, Refusal> {
+        let job = BackupJob {
+            reason: parse_reason(&order.reason)?,
+            request: Some(id.to_owned()),
+            member: order.member.as_deref().map(check_member_url).transpose()?,
+            cluster: order.etcd_cluster_id.as_deref().map(parse_cluster_id).transpose()?,
+        };
+        Ok(Self::new(Origin::Order(id.to_owned()), job))
+    }
+}
+
+fn parse_reason(text: &str) -> Result<Reason, Refusal> {
+    match text {
+        "on-demand" => Ok(Reason::OnDemand),
+        "before-recovery" => Ok(Reason::BeforeRecovery),
+        "before-upgrade" => Ok(Reason::BeforeUpgrade),
+        "before-hibernation" => Ok(Reason::BeforeHibernation),
+        "final" => Ok(Reason::Final),
+        _ => Err(Refusal::BadOrder(format!(
+            "{text:?} is no reason for a backup; write on-demand, before-recovery, before-upgrade or \
+             final"
+        ))),
+    }
+}
+
+fn check_member_url(text: &str) -> Result<String, Refusal> {
+    let url = url::Url::parse(text).ok();
+    let is_good = url.is_some_and(|url| matches!(url.scheme(), "http" | "https") && url.has_host());
+    is_good.then(|| text.to_owned()).ok_or_else(|| {
+        let sentence = "is no client URL of a member; write one such as http://10.0.0.7:2379";
+        Refusal::BadOrder(format!("{text:?} {sentence}"))
+    })
+}
+
+fn parse_cluster_id(text: &str) -> Result<ClusterId, Refusal> {
+    cluster_info::parse_cluster_id(text).map_err(Refusal::BadOrder)
+}
+
+/// The status of an order, as the API gives it.
+pub(super) fn order_status(
+    id: &str,
+    state: RequestState,
+    message: Option<String>,
+) -> BackupRequest {
+    let id = id.to_owned();
+    BackupRequest { id, state, received: 0, backup: None, message, failed: None, is_behind: false }
+}

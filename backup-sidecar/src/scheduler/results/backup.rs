@@ -1,0 +1,126 @@
+//! Handles the result of an attempt to take a backup.
+
+use api::sidecar::{BackupRequest, RequestState};
+use schedule::Last;
+use tokio::time::Instant;
+
+use super::super::backoff::backoff;
+use super::super::failures::Work;
+use super::super::messages::Refusal;
+use super::super::queue::{Origin, QueuedBackup, order_status};
+use super::super::running::RunningBackup;
+use super::super::state::Scheduler;
+use crate::backup::job::BackupOutcome;
+use crate::cluster_archive::KnownBackup;
+use crate::error::Problem;
+
+impl Scheduler {
+    pub(super) fn backup_ended(
+        &mut self,
+        backup: RunningBackup,
+        outcome: Result<BackupOutcome, Problem>,
+    ) {
+        self.publish_no_backup_runs();
+        match outcome {
+            Ok(outcome) => self.backup_succeeded(backup, outcome),
+            Err(problem) => self.backup_failed(backup.queued, &problem),
+        }
+    }
+
+    pub(in crate::scheduler) fn publish_no_backup_runs(&self) {
+        self.context.metrics.set_running(false);
+        self.shared.status.set_running(None);
+        self.shared.status.update(|status| status.running = None);
+    }
+
+    fn backup_succeeded(&mut self, backup: RunningBackup, outcome: BackupOutcome) {
+        let finished = self.context.clock.now();
+        self.last = Some(Last { started: backup.started, finished });
+        let known = match outcome {
+            BackupOutcome::Unchanged => {
+                self.context.metrics.unchanged();
+                tracing::info!("nothing has changed since the last backup");
+                None
+            }
+            BackupOutcome::Stored { manifest, digest, verified } => {
+                let took = backup.since.elapsed();
+                self.context.metrics.stored(manifest.raw.size, manifest.stored.size, took);
+                let (id, seconds) = (manifest.id.to_string(), took.as_secs_f64());
+                tracing::info!(backup = id, seconds, "the backup is stored");
+                let archive = self.shared.archive.get();
+                archive.map(|archive| archive.remember(&manifest, digest, verified))
+            }
+        };
+        if let (Some(known), Some(listing)) = (&known, &mut self.listing) {
+            let place = listing.own.partition_point(|other| other.id > known.id);
+            listing.own.insert(place, known.clone());
+            self.prune_is_due = true;
+        }
+        self.retry = None;
+        self.failures.clear(Work::Backup);
+        if self.failures.has(Work::List) {
+            self.cleanup_at = Instant::now();
+        }
+        self.publish_failures();
+        self.publish_listing();
+        self.publish_last_success();
+        self.schedule_next();
+        self.answer_callers(backup.queued, known.as_deref());
+    }
+
+    fn answer_callers(&self, backup: QueuedBackup, known: Option<&KnownBackup>) {
+        let Some(known) = known else {
+            // Only a scheduled backup may end as unchanged.
+            let problem = Problem::new("Unchanged", "the backup was not written; ask once more");
+            return self.refuse(backup, &Refusal::Failed(problem));
+        };
+        match backup.origin {
+            Origin::Schedule => {}
+            Origin::Order(id) => {
+                let status = order_status(&id, RequestState::Stored, None);
+                let backup = Some(known.backup.clone());
+                let received = known.backup.raw_size;
+                let status = BackupRequest { backup, received, ..status };
+                self.shared.status.set_order(status, None);
+            }
+            Origin::Now(replies) => {
+                for reply in replies {
+                    drop(reply.send(Ok(known.id)));
+                }
+            }
+        }
+    }
+
+    fn backup_failed(&mut self, backup: QueuedBackup, problem: &Problem) {
+        self.attempt_failed(Work::Backup, problem);
+        match &backup.origin {
+            Origin::Schedule => self.retry = Some(for_retry(backup)),
+            Origin::Now(_) => self.refuse(backup, &Refusal::Failed(problem.clone())),
+            Origin::Order(_) if problem.is_final => {
+                self.refuse(backup, &Refusal::Failed(problem.clone()));
+            }
+            Origin::Order(id) => {
+                let message = Some(problem.message.clone());
+                let status = order_status(id, RequestState::Pending, message);
+                self.shared.status.set_order(status, None);
+                self.queue.push_back(for_retry(backup));
+            }
+        }
+    }
+
+    pub(in crate::scheduler) fn abort_stalled_backup(&mut self) {
+        if let Some(backup) = self.running.take().and_then(|running| running.backup) {
+            let problem = Problem::new(
+                "Stalled",
+                "the backup made no progress for minutes; see whether etcd and the store answer",
+            );
+            self.backup_ended(backup, Err(problem));
+        }
+    }
+}
+
+fn for_retry(backup: QueuedBackup) -> QueuedBackup {
+    let failures = backup.failures.saturating_add(1);
+    let not_before = Instant::now() + backoff(failures, fastrand::f64());
+    QueuedBackup { failures, not_before, ..backup }
+}

@@ -1,0 +1,155 @@
+//! The scheduler's settings and what it remembers between two pieces of work.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use archive::{layout::ArchivePath, retention, store::Store};
+use futures::future::BoxFuture;
+use jiff::Timestamp;
+use schedule::{Last, Schedule};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::failures::Failures;
+use super::messages::{Command, Refusal};
+use super::queue::QueuedBackup;
+use super::running::Running;
+use super::shared_log::SharedLog;
+use super::status::PublishedStatus;
+use super::timer::Timer;
+use crate::backup::job::BackupRunner;
+use crate::clock::Clock;
+use crate::cluster_archive::{ClusterArchive, Listing};
+use crate::metrics::Metrics;
+
+/// Opens the store; called again until it succeeds.
+pub(crate) type Open =
+    Box<dyn Fn() -> BoxFuture<'static, archive::Result<Arc<dyn Store>>> + Send + Sync>;
+
+/// The settings of the scheduler and what it calls.
+pub(crate) struct SchedulerContext {
+    pub(crate) schedule: Schedule,
+    /// Only ordered backups are taken.
+    pub(crate) is_suspended: bool,
+    pub(crate) retention: retention::Policy,
+    pub(crate) archive: ArchivePath,
+    /// The store's URL.
+    pub(crate) url: String,
+    pub(crate) open: Open,
+    /// Absent in a read-only sidecar.
+    pub(crate) runner: Option<Arc<dyn BackupRunner>>,
+    pub(crate) clock: Clock,
+    pub(crate) metrics: Metrics,
+}
+
+/// What the scheduler shares with the API.
+#[derive(Clone, Debug)]
+pub(crate) struct SharedState {
+    /// The status and the orders.
+    pub(crate) status: Arc<PublishedStatus>,
+    /// Set once the store is open.
+    pub(crate) archive: Arc<OnceLock<Arc<ClusterArchive>>>,
+    /// Cancelled once the backups are listed, or once that has failed and the status says why.
+    pub(crate) ready: CancellationToken,
+    /// The change log, if one is written.
+    pub(crate) log: SharedLog,
+}
+
+impl SharedState {
+    pub(crate) fn new(now: Timestamp) -> Self {
+        let status = Arc::new(PublishedStatus::new(now));
+        let (ready, log) = (CancellationToken::new(), SharedLog::default());
+        Self { status, archive: Arc::default(), ready, log }
+    }
+}
+
+pub(crate) struct Scheduler {
+    pub(super) context: SchedulerContext,
+    pub(super) shared: SharedState,
+    pub(super) commands: mpsc::Receiver<Command>,
+    pub(super) stop: CancellationToken,
+    pub(super) running: Option<Running>,
+    /// Ordered backups, the oldest first.
+    pub(super) queue: VecDeque<QueuedBackup>,
+    /// The scheduled backup that failed and is retried.
+    pub(super) retry: Option<QueuedBackup>,
+    /// The API calls that wait until the archive is deleted.
+    pub(super) deletion_replies: Vec<oneshot::Sender<Result<(), Refusal>>>,
+    /// Whether the deletion of the archive was ever requested. No backup is taken after that, even if the deletion
+    /// failed.
+    pub(super) is_deleted: bool,
+    pub(super) listing: Option<Listing>,
+    pub(super) last: Option<Last>,
+    pub(super) timer: Option<Timer>,
+    pub(super) failures: Failures,
+    /// How often in a row the store could not be opened or listed.
+    pub(super) store_failures: u32,
+    pub(super) store_retry_at: Instant,
+    pub(super) prune_is_due: bool,
+    pub(super) cleanup_at: Instant,
+}
+
+impl fmt::Debug for Scheduler {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Scheduler").field("queue", &self.queue).finish_non_exhaustive()
+    }
+}
+
+impl Scheduler {
+    /// A scheduler that answers `commands` until `stop` is cancelled.
+    pub(crate) fn new(
+        context: SchedulerContext,
+        shared: SharedState,
+        commands: mpsc::Receiver<Command>,
+        stop: CancellationToken,
+    ) -> Self {
+        let now = Instant::now();
+        Self {
+            context,
+            shared,
+            commands,
+            stop,
+            running: None,
+            queue: VecDeque::new(),
+            retry: None,
+            deletion_replies: Vec::new(),
+            is_deleted: false,
+            listing: None,
+            last: None,
+            timer: None,
+            failures: Failures::default(),
+            store_failures: 0,
+            store_retry_at: now,
+            prune_is_due: false,
+            cleanup_at: now,
+        }
+    }
+
+    /// When the scheduled backup is started or retried.
+    pub(super) fn scheduled_at(&self) -> Option<Instant> {
+        let timer = self.timer.filter(|_| self.takes_backups())?;
+        let wait = || Instant::now() + timer.wait(self.context.clock.now());
+        Some(self.retry.as_ref().map_or_else(wait, |backup| backup.not_before))
+    }
+
+    pub(super) fn takes_backups(&self) -> bool {
+        self.context.runner.is_some() && !self.is_deleted
+    }
+
+    pub(super) fn set_timer(&mut self, timer: Timer) {
+        self.timer = Some(timer);
+        let next = self.takes_backups().then(|| timer.time());
+        self.shared.status.update(|status| status.next = next);
+    }
+
+    /// Without a timer no scheduled backup starts.
+    pub(super) fn schedule_next(&mut self) {
+        if self.context.is_suspended {
+            return;
+        }
+        let now = self.context.clock.now();
+        self.set_timer(Timer::new(&self.context.schedule, self.last, now));
+    }
+}

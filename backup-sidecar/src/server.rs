@@ -1,0 +1,204 @@
+//! `etcd-backup-sidecar serve`: backups by schedule and on demand, and the API for the operator.
+//!
+//! ```text
+//!               commands                       run
+//!  API (TLS) ───────────> scheduler (one task) ─────> BackupRunner ──> store
+//!     ^  ^                  │        │ list, prune, delete             ^
+//!     │  └── published ─────┘        └──────────> ClusterArchive ──────┤
+//!     │      status (watch)                                            │
+//!     └────────────── lists, streams, manifests ───────────────────────┘
+//! ```
+//!
+//! Only the scheduler starts work, one piece at a time, so two backups never run at once. The API answers from
+//! the published status and the store. `docs/backup-api.md` describes the API.
+
+mod api;
+mod client_name;
+mod health;
+mod listener;
+mod log_task;
+mod settings;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod write_timeout;
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::api::ports;
+use anyhow::{Context, bail};
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use crate::backup::{EtcdBackup, Owner, job::BackupRunner, pipeline::Rate};
+use crate::change_log::{self, ChangeLog};
+use crate::clock::Clock;
+use crate::error::Usage;
+use crate::members::{Members, cluster_info::ClusterInfoSource};
+use crate::metrics::{self, Metrics};
+use crate::scheduler::SharedLog;
+use crate::scheduler::{Scheduler, SchedulerContext, SharedState};
+use crate::server::api::Api;
+use crate::server::client_name::ClientName;
+use crate::server::health::Health;
+use crate::server::listener::{Clients, Limits, Server};
+use crate::server::settings::Settings;
+use crate::server::tls::Certificates;
+
+/// Commands that may wait for the scheduler.
+const MAX_COMMANDS: usize = 64;
+/// How often the certificate files are read again. Kubernetes updates a mounted Secret within about a minute, so
+/// ten seconds more do no harm.
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The checked flags of `serve`.
+#[derive(Debug)]
+pub(crate) struct Options {
+    pub config: PathBuf,
+    pub listen: Option<SocketAddr>,
+    pub health_listen: Option<SocketAddr>,
+    pub tls_dir: PathBuf,
+    pub read_only: bool,
+    pub rate: Option<Rate>,
+    pub user: Option<etcd::User>,
+}
+
+/// Serves until SIGTERM or SIGINT. A backup that runs at that time is finished first. The scheduler opens the store,
+/// and retries until that succeeds.
+pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
+    // Install the handlers first. The kernel drops signals for which process 1 of a container has no handler, and the
+    // pod would stay until its grace period is over.
+    let stop = telemetry::stop_on_signal().context("SIGTERM and SIGINT cannot be handled")?;
+    let settings = Settings::load(&args.config, args.read_only);
+    let settings = settings.map_err(|sentences| Usage(sentences.join("\n")))?;
+    let initial = (&settings.config).into();
+    let backup = EtcdBackup {
+        members: Members::of_sidecar(&settings.config, args.user.clone()),
+        owner: Owner::Known(settings.archive.clone()),
+        cluster_info: ClusterInfoSource::ConfigFile { path: args.config.clone(), initial },
+        lock: settings.config.store.parse::<archive::location::Location>()?.lock(),
+        rate: args.rate,
+        // Never cancelled: the scheduler drops the future of a backup that it aborts.
+        stop: CancellationToken::new(),
+    };
+    let log = settings.change_log.map(|policy| change_log::Settings {
+        members: backup.members.clone(),
+        cluster_info: backup.cluster_info.clone(),
+        archive: settings.archive.clone(),
+        max_loss: policy.max_loss,
+        keep: policy.keep,
+        lock: backup.lock,
+        limits: change_log::Limits::default(),
+    });
+    let runner: Option<Arc<dyn BackupRunner>> =
+        if args.read_only { None } else { Some(Arc::new(backup)) };
+    let mut registry = telemetry::Metrics::new(metrics::PREFIX, env!("CARGO_PKG_VERSION"));
+    let context = SchedulerContext {
+        schedule: settings.schedule,
+        is_suspended: settings.config.policy.suspend,
+        retention: settings.retention,
+        archive: settings.archive,
+        open: settings.open,
+        url: settings.config.store,
+        runner,
+        clock: Clock::system(),
+        metrics: Metrics::register(registry.registry()),
+    };
+    Box::pin(serve(&args, context, log, settings.client, registry, stop)).await
+}
+
+async fn serve(
+    args: &Options,
+    context: SchedulerContext,
+    log: Option<change_log::Settings>,
+    client: Option<ClientName>,
+    mut registry: telemetry::Metrics,
+    stop: CancellationToken,
+) -> anyhow::Result<()> {
+    let certificates = Certificates::read(&args.tls_dir, CERTIFICATE_CHECK_INTERVAL).await?;
+    let [listener, health_listener] = [
+        listen("--listen", args.listen, ports::SIDECAR)?,
+        listen("--health-listen", args.health_listen, ports::SIDECAR_HEALTH)?,
+    ];
+    let addresses = [listener.local_addr()?, health_listener.local_addr()?];
+    let (metrics, clock) = (context.metrics.clone(), context.clock.clone());
+    let mut shared = SharedState::new(clock.now());
+    let (send, commands) = mpsc::channel(MAX_COMMANDS);
+    let writing = log.map(|settings| {
+        metrics.log.register(registry.registry());
+        let (log, work) = ChangeLog::new(metrics.log.clone());
+        shared.log = SharedLog::new(log, settings.keep);
+        log_task::run(work, settings, shared.clone(), send.clone())
+    });
+    let limits = Limits::default();
+    let ready = shared.ready.clone();
+    let health = Health { ready, metrics: metrics.clone(), registry: Arc::new(registry), clock };
+    let api = Api::new(shared.clone(), send, limits, metrics.clone(), args.read_only);
+    let server = Server {
+        listener,
+        clients: client.map(|name| Clients { name, refusal: api.refusal() }),
+        routes: api.routes(),
+        certificates: Some(Arc::new(certificates)),
+        limits,
+        metrics: metrics.clone(),
+    };
+    let health = Server {
+        listener: health_listener,
+        routes: health.routes(),
+        certificates: None,
+        clients: None,
+        limits,
+        metrics,
+    };
+    let [api, probes] = addresses;
+    tracing::info!(%api, health = %probes, "serving");
+    let log = shared.log.writer().cloned();
+    let work = async {
+        match writing {
+            Some(writing) => writing.await,
+            None => std::future::pending().await,
+        }
+    };
+    let scheduler = Scheduler::new(context, shared, commands, stop);
+    let all = run_all(scheduler, log, server, health);
+    tokio::select! {
+        ended = all => ended,
+        () = work => bail!("the change log ended unexpectedly"),
+    }
+}
+
+/// The API serves until the scheduler has ended, so that the operator sees the result of the last backup.
+async fn run_all(
+    scheduler: Scheduler,
+    log: Option<ChangeLog>,
+    server: Server,
+    health: Server,
+) -> anyhow::Result<()> {
+    let end = CancellationToken::new();
+    let mut scheduler = tokio::spawn(scheduler.run());
+    let mut server = tokio::spawn(server.run(end.clone()));
+    let mut health = tokio::spawn(health.run(end.clone()));
+    tokio::select! {
+        ended = &mut scheduler => ended.context("the scheduler crashed")?,
+        ended = &mut server => bail!("the API server ended unexpectedly: {ended:?}"),
+        ended = &mut health => bail!("the health server ended unexpectedly: {ended:?}"),
+    }
+    if let Some(log) = log {
+        log.stop().await;
+    }
+    end.cancel();
+    server.await.context("the API server crashed")?;
+    health.await.context("the health server crashed")
+}
+
+fn listen(flag: &str, chosen: Option<SocketAddr>, port: u16) -> anyhow::Result<TcpListener> {
+    let listener = telemetry::listen(chosen, port).and_then(TcpListener::from_std);
+    listener.with_context(|| {
+        let address = chosen.map_or_else(|| format!("port {port}"), |address| address.to_string());
+        format!("{address} cannot be listened on; choose another {flag}")
+    })
+}

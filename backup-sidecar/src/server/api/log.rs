@@ -1,0 +1,103 @@
+//! The API of the change log: its status, runs and pieces.
+
+use std::time::Duration;
+
+use api::sidecar::SidecarStatus;
+use archive::log::{PieceName, RunId, RunInfo};
+use axum::extract::{Path, RawQuery, State};
+use axum::http::{StatusCode, header};
+use axum::response::Response;
+use serde::Serialize;
+
+use super::{
+    answers::answer, answers::json, failure::Failure, parameters::Parameters, state::Api, stream,
+};
+use crate::change_log::LogStatus;
+
+/// Timeout for storing the queued changes.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The sidecar's status, extended by the status of the log.
+#[derive(Serialize)]
+pub(super) struct WithLog {
+    #[serde(flatten)]
+    status: SidecarStatus,
+    /// Absent if no log is written.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    log: Option<LogStatus>,
+}
+
+#[derive(Serialize)]
+struct Runs {
+    runs: Vec<StoredRun>,
+}
+
+#[derive(Serialize)]
+struct StoredRun {
+    run: RunId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    info: Option<RunInfo>,
+    pieces: Vec<StoredPiece>,
+}
+
+#[derive(Serialize)]
+struct StoredPiece {
+    name: String,
+    size: u64,
+}
+
+#[derive(Serialize)]
+struct Flushed {
+    revision: u64,
+}
+
+impl Api {
+    pub(super) fn with_log(&self, status: SidecarStatus) -> WithLog {
+        WithLog { status, log: self.shared.log.writer().map(|log| log.state.status()) }
+    }
+}
+
+/// All runs, oldest first, with their pieces.
+pub(super) async fn list(
+    State(api): State<Api>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Failure> {
+    let parameters = Parameters::of(query.as_deref());
+    let runs = api.archive()?.log(parameters.text("uid")).await?.into_iter().map(|run| {
+        let pieces = run.pieces.iter();
+        let pieces =
+            pieces.map(|piece| StoredPiece { name: piece.name.to_string(), size: piece.size });
+        StoredRun { run: run.id, info: run.info, pieces: pieces.collect() }
+    });
+    json(StatusCode::OK, &Runs { runs: runs.collect() })
+}
+
+/// A piece as it is stored.
+pub(super) async fn piece(
+    State(api): State<Api>,
+    Path((run, piece)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Failure> {
+    let (run, piece): (RunId, PieceName) = (run.parse()?, piece.parse()?);
+    let parameters = Parameters::of(query.as_deref());
+    let reading = api.archive()?.log_piece(run, &piece, parameters.text("uid")).await?;
+    let headers = [
+        (header::CONTENT_LENGTH, reading.size().to_string()),
+        (header::CONTENT_TYPE, "application/gzip".to_owned()),
+    ];
+    answer(StatusCode::OK, headers, stream::stored(reading, api.permit()?))
+}
+
+/// Stores the changes received so far, and answers with the last stored revision.
+pub(super) async fn flush(State(api): State<Api>) -> Result<Response, Failure> {
+    api.check_may_write()?;
+    let log = api.shared.log.writer().ok_or_else(|| {
+        let sentence = "no change log is written; add changeLog to the backup policy";
+        Failure::new(StatusCode::CONFLICT, "NoLog", sentence)
+    })?;
+    let revision = log.flush(FLUSH_TIMEOUT).await.ok_or_else(|| {
+        let problem = log.state.status().problem.map_or_else(String::new, |why| format!(": {why}"));
+        Failure::later("LogBehind", format!("the change log is not in the store yet{problem}"))
+    })?;
+    json(StatusCode::OK, &Flushed { revision })
+}

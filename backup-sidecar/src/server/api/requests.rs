@@ -1,0 +1,97 @@
+//! Orders: backups that the operator requests under an ID of its own.
+
+use std::time::Duration;
+
+use api::sidecar::{BackupOrder, BackupRequest, RequestState};
+use axum::body::{Body, to_bytes};
+use axum::extract::{Path, RawQuery, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use tokio::time::timeout;
+
+use super::{answers::json, failure::Failure, parameters::Parameters, state::Api};
+use crate::scheduler::Command;
+
+/// The scheduler answers an order at once, without waiting for the backup.
+const ORDER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+
+/// Orders a backup, or gives the status of the order with this ID.
+pub(super) async fn put(
+    State(api): State<Api>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, Failure> {
+    check_id(&id)?;
+    let wait = Parameters::of(query.as_deref()).wait()?;
+    let order = read(&api, body).await?;
+    let name = id.clone();
+    let command = |reply| Command::Order { id: name, order, reply };
+    let request = api.send(ORDER_TIMEOUT, command).await?;
+    json(StatusCode::OK, &wait_for(&api, request, wait).await)
+}
+
+/// The status of an order.
+pub(super) async fn get(
+    State(api): State<Api>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Failure> {
+    check_id(&id)?;
+    let wait = Parameters::of(query.as_deref()).wait()?;
+    let request = match api.status().order(&id) {
+        Some(request) => wait_for(&api, request, wait).await,
+        None => find_stored(&api, &id).await?,
+    };
+    json(StatusCode::OK, &request)
+}
+
+/// The order as soon as it has finished, or as it is after the wait.
+async fn wait_for(api: &Api, request: BackupRequest, wait: Option<Duration>) -> BackupRequest {
+    let Some(wait) = wait else { return request };
+    api.status().wait_for_order(&request.id, wait).await.unwrap_or(request)
+}
+
+/// Finds the backup of an order that an earlier process has completed.
+async fn find_stored(api: &Api, id: &str) -> Result<BackupRequest, Failure> {
+    let own = api.archive()?.list().await?.own;
+    let found = own.iter().find(|known| known.backup.request.as_deref() == Some(id));
+    let known = found.ok_or_else(|| Failure::not_found(format!("there is no order {id}")))?;
+    Ok(BackupRequest {
+        id: id.to_owned(),
+        state: RequestState::Stored,
+        received: known.backup.raw_size,
+        backup: Some(known.backup.clone()),
+        message: None,
+        failed: None,
+        is_behind: false,
+    })
+}
+
+async fn read(api: &Api, body: Body) -> Result<BackupOrder, Failure> {
+    let limits = &api.limits;
+    let bytes = match timeout(limits.body, to_bytes(body, limits.body_size)).await {
+        Ok(Ok(bytes)) => bytes,
+        Ok(Err(_)) => {
+            let sentence =
+                format!("the body must come whole and have {} bytes at most", limits.body_size);
+            return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, "Body", sentence));
+        }
+        Err(_) => {
+            let sentence = "the body did not come in time; send it with the request";
+            return Err(Failure::new(StatusCode::REQUEST_TIMEOUT, "Body", sentence));
+        }
+    };
+    serde_json::from_slice(&bytes).map_err(|error| {
+        Failure::bad(format!("the body is no order ({error}); send {{\"reason\": \"on-demand\"}}"))
+    })
+}
+
+/// IDs appear in manifests and logs.
+fn check_id(id: &str) -> Result<(), Failure> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    if !id.is_empty() && id.len() <= 128 && id.chars().all(is_plain) {
+        return Ok(());
+    }
+    Err(Failure::bad("the ID of a request must have 1 to 128 letters, digits and - _ ."))
+}

@@ -1,0 +1,49 @@
+//! `/healthz`, `/readyz`, `/metrics`: plain HTTP, no secrets, read only.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse;
+use axum::routing::get;
+use tokio_util::sync::CancellationToken;
+
+use crate::clock::Clock;
+use crate::metrics::Metrics;
+
+#[derive(Clone)]
+pub(crate) struct Health {
+    /// Cancelled once the backups are listed, or once that has failed and the status says why. If the store fails
+    /// later, the sidecar stays ready: the API reports the failure and takes orders.
+    pub(crate) ready: CancellationToken,
+    pub(crate) metrics: Metrics,
+    pub(crate) registry: Arc<telemetry::Metrics>,
+    pub(crate) clock: Clock,
+}
+
+impl Health {
+    pub(crate) fn routes(self) -> Router {
+        Router::new()
+            .route("/healthz", get(async || "ok\n"))
+            .route("/readyz", get(readyz))
+            .route("/metrics", get(metrics))
+            .with_state(self)
+    }
+}
+
+async fn readyz(State(health): State<Health>) -> impl IntoResponse {
+    if health.ready.is_cancelled() {
+        (StatusCode::OK, "ok\n")
+    } else {
+        (StatusCode::SERVICE_UNAVAILABLE, "starting: waiting for the first answer of the store\n")
+    }
+}
+
+async fn metrics(State(health): State<Health>) -> impl IntoResponse {
+    health.metrics.update_ages(health.clock.now());
+    match health.registry.encode() {
+        Ok(text) => Ok(([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], text)),
+        Err(error) => Err((StatusCode::INTERNAL_SERVER_ERROR, error.to_string())),
+    }
+}

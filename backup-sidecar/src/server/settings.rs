@@ -1,0 +1,242 @@
+//! Reads and checks the configuration file. Each problem gets its own sentence.
+
+use std::path::Path;
+use std::time::Duration;
+
+use api::sidecar::SidecarConfig;
+use api::v1beta1::{BackupPolicy, ChangeLog};
+use archive::{Error, layout::ArchivePath, location::Location, retention};
+use jiff::SignedDuration;
+use schedule::Schedule;
+use tokio::time::timeout;
+use url::Url;
+
+use super::client_name::ClientName;
+use crate::members::cluster_info;
+use crate::scheduler::Open;
+use crate::store_timeouts;
+
+/// The search for credentials may take a few calls.
+const OPEN_TIMEOUT: Duration = Duration::from_mins(1);
+/// The defaults for an empty `changeLog` in the policy.
+const MAX_LOSS: Duration = Duration::from_secs(2);
+const KEEP: SignedDuration = SignedDuration::from_hours(24);
+
+pub(crate) struct Settings {
+    pub(crate) config: SidecarConfig,
+    pub(crate) archive: ArchivePath,
+    pub(crate) schedule: Schedule,
+    pub(crate) retention: retention::Policy,
+    /// Absent: no change log is written.
+    pub(crate) change_log: Option<ChangeLogPolicy>,
+    /// Absent: every client with a certificate of the CA is served.
+    pub(crate) client: Option<ClientName>,
+    pub(crate) open: Open,
+}
+
+/// How fast changes are stored, and for how long they are kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ChangeLogPolicy {
+    pub(crate) max_loss: Duration,
+    pub(crate) keep: SignedDuration,
+}
+
+impl From<ChangeLog> for ChangeLogPolicy {
+    fn from(log: ChangeLog) -> Self {
+        Self {
+            max_loss: log.max_loss.map_or(MAX_LOSS, Duration::from),
+            keep: log.keep.map_or(KEEP, api::duration::Duration::get),
+        }
+    }
+}
+
+impl Settings {
+    /// A read-only sidecar needs no endpoints.
+    pub(crate) fn load(path: &Path, is_read_only: bool) -> Result<Self, Vec<String>> {
+        let name = path.display();
+        let text = std::fs::read(path)
+            .map_err(|error| vec![format!("{name} cannot be read ({error}); see --config")])?;
+        let config: SidecarConfig = serde_json::from_slice(&text).map_err(|error| {
+            vec![format!("{name} is no configuration of this program: {error}")]
+        })?;
+        Self::check(config, is_read_only)
+            .map_err(|all| all.into_iter().map(|one| format!("{name}: {one}")).collect())
+    }
+
+    fn check(config: SidecarConfig, is_read_only: bool) -> Result<Self, Vec<String>> {
+        let mut problems = Vec::new();
+        let cluster = &config.cluster;
+        let archive = ArchivePath::new(&cluster.namespace, &cluster.name, &cluster.uid);
+        let archive = archive.map_err(|error| problems.push(format!("cluster: {error}")));
+        let schedule = Schedule::from_policy(&config.policy);
+        let schedule = schedule.map_err(|error| problems.push(format!("policy: {error}")));
+        let retention = retention(&config.policy, &mut problems);
+        if let Some(Err(error)) =
+            config.etcd_cluster_id.as_deref().map(cluster_info::parse_cluster_id)
+        {
+            problems.push(format!("etcdClusterId: {error}"));
+        }
+        let client = config.client_name.as_deref().map(str::parse::<ClientName>).transpose();
+        let client = client.map_err(|error| problems.push(format!("clientName: {error}")));
+        let open = opener(&config.store).map_err(|error| problems.push(format!("store: {error}")));
+        if !is_read_only {
+            endpoints(&config.endpoints, &mut problems);
+        }
+        match (archive, schedule, client, open) {
+            (Ok(archive), Ok(schedule), Ok(client), Ok(open)) if problems.is_empty() => {
+                let change_log = config.policy.change_log.filter(|_| !is_read_only);
+                let change_log = change_log.map(ChangeLogPolicy::from);
+                Ok(Self { config, archive, schedule, retention, change_log, client, open })
+            }
+            _ => Err(problems),
+        }
+    }
+}
+
+/// Checks the URL now; the store is opened later, because that may fail for a while.
+fn opener(url: &str) -> anyhow::Result<Open> {
+    let location: Location = url.parse()?;
+    let timeouts = store_timeouts::from_env()?;
+    Ok(Box::new(move || {
+        let location = location.clone();
+        let open = async move { location.open_usable(timeouts).await };
+        Box::pin(async {
+            let result = timeout(OPEN_TIMEOUT, open).await;
+            result.unwrap_or_else(|_| {
+                Err(Error::Timeout(format!("opening the store ({OPEN_TIMEOUT:?})")))
+            })
+        })
+    }))
+}
+
+fn endpoints(endpoints: &[String], problems: &mut Vec<String>) {
+    if endpoints.is_empty() {
+        problems.push("endpoints is empty; name at least one client URL of etcd".to_owned());
+    }
+    for endpoint in endpoints {
+        let url = Url::parse(endpoint).ok();
+        let is_good =
+            url.is_some_and(|url| matches!(url.scheme(), "http" | "https") && url.has_host());
+        if !is_good {
+            let sentence = "is no client URL; write one such as http://kv.shop.svc:2379";
+            problems.push(format!("endpoints: {endpoint:?} {sentence}"));
+        }
+    }
+}
+
+fn retention(policy: &BackupPolicy, problems: &mut Vec<String>) -> retention::Policy {
+    let max_backups = policy.max_backups.map(u32::try_from);
+    if let (Some(Err(_)), Some(number)) = (max_backups, policy.max_backups) {
+        problems.push(format!(
+            "policy: maxBackups is {number}; write how many to keep, such as 5, or 0 to keep all"
+        ));
+    }
+    let mut keep = |name: &str, number: Option<i32>| {
+        let number = number?;
+        let good = u32::try_from(number).ok().filter(|number| *number > 0);
+        if good.is_none() {
+            problems
+                .push(format!("policy: {name} is {number}; write more than 0, or leave it out"));
+        }
+        good
+    };
+    let rules = policy.retention.unwrap_or_default();
+    retention::Policy {
+        max_backups: max_backups.and_then(Result::ok),
+        keep_last: keep("keepLast", rules.keep_last),
+        keep_hourly: keep("keepHourly", rules.keep_hourly),
+        keep_daily: keep("keepDaily", rules.keep_daily),
+        keep_weekly: keep("keepWeekly", rules.keep_weekly),
+        keep_monthly: keep("keepMonthly", rules.keep_monthly),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn file(value: &serde_json::Value) -> (tempfile::TempDir, std::path::PathBuf) {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("config.json");
+        std::fs::write(&path, value.to_string()).unwrap();
+        (folder, path)
+    }
+
+    fn good() -> serde_json::Value {
+        json!({
+            "cluster": {"namespace": "shop", "name": "kv", "uid": "0e1f-77"},
+            "policy": {"backupIntervalInSecond": 60, "maxBackups": 2},
+            "store": "file:///var/lib/etcd-backups",
+            "endpoints": ["http://kv.shop.svc:2379"],
+        })
+    }
+
+    #[test]
+    fn a_good_file_is_taken_as_it_is() {
+        let (_folder, path) = file(&good());
+        let settings = Settings::load(&path, false).unwrap();
+        assert_eq!(settings.archive.to_string(), "shop/kv/0e1f-77");
+        assert_eq!(settings.retention.max_backups, Some(2));
+        assert_eq!(settings.change_log, None);
+    }
+
+    #[test]
+    fn a_change_log_is_written_only_if_the_policy_asks_for_it_and_never_by_a_reader() {
+        let mut value = good();
+        value["policy"]["changeLog"] = json!({});
+        let (_folder, path) = file(&value);
+        let settings = Settings::load(&path, false).unwrap();
+        assert_eq!(settings.change_log, Some(ChangeLogPolicy { max_loss: MAX_LOSS, keep: KEEP }));
+        assert_eq!(Settings::load(&path, true).unwrap().change_log, None);
+        value["policy"]["changeLog"] = json!({"maxLoss": "10s", "keep": "48h"});
+        let (_folder, path) = file(&value);
+        let log = Settings::load(&path, false).unwrap().change_log.unwrap();
+        assert_eq!((log.max_loss, log.keep), (MAX_LOSS * 5, KEEP * 2));
+    }
+
+    #[test]
+    fn every_problem_of_a_file_is_reported_at_once() {
+        let mut value = good();
+        value["cluster"]["uid"] = json!("../x");
+        value["policy"] = json!({
+            "schedule": "0 25 * * *", "maxBackups": -1, "retention": {"keepDaily": 0}
+        });
+        value["endpoints"] = json!(["kv:2379"]);
+        value["store"] = json!("ftp://backups");
+        value["clientName"] = json!("kv backup");
+        value["etcdClusterId"] = json!("kv");
+        let (_folder, path) = file(&value);
+        let problems = Settings::load(&path, false).err().unwrap();
+        let all = problems.join("\n");
+        for words in ["\"../x\" cannot be", "is no hour", "maxBackups is -1", "keepDaily is 0"] {
+            assert!(all.contains(words), "{words}: {all}");
+        }
+        assert!(all.contains("\"kv:2379\" is no client URL"), "{all}");
+        assert!(all.contains("store: "), "{all}");
+        assert!(all.contains("clientName: \"kv backup\" is no DNS name"), "{all}");
+        assert!(all.contains("etcdClusterId: \"kv\" is no ID"), "{all}");
+        assert_eq!(problems.len(), 8, "{all}");
+    }
+
+    #[test]
+    fn a_reader_needs_no_endpoints_and_others_do() {
+        let mut value = good();
+        value["endpoints"] = json!([]);
+        let (_folder, path) = file(&value);
+        assert!(Settings::load(&path, true).is_ok());
+        assert!(Settings::load(&path, false).err().unwrap()[0].contains("endpoints is empty"));
+    }
+
+    #[test]
+    fn a_file_that_is_missing_or_no_json_is_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("config.json");
+        let missing = Settings::load(&path, false).err().unwrap();
+        assert!(missing[0].contains("config.json cannot be read"), "{missing:?}");
+        std::fs::write(&path, "store: s3").unwrap();
+        let yaml = Settings::load(&path, false).err().unwrap();
+        assert!(yaml[0].contains("is no configuration"), "{yaml:?}");
+    }
+}

@@ -1,0 +1,133 @@
+//! Checks the data directory before a restore, and marks it after the restore.
+//!
+//! The marker is a file in `member/`; in the directory above etcd would warn about the unknown file. It is written
+//! before the directory gets its final name, so a directory with the marker is complete.
+
+use std::{
+    fs, io,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
+
+use api::restore::RestoreReport;
+use serde::{Deserialize, Serialize};
+
+use crate::problem::Problem;
+
+#[derive(Debug)]
+pub(crate) enum State {
+    /// The directory does not exist, or is empty.
+    Free,
+    /// This restore has already created it, with this report and these remarks.
+    Restored(Box<RestoreReport>, Vec<String>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Marker {
+    restore_id: String,
+    report: RestoreReport,
+    #[serde(default)]
+    remarks: Vec<String>,
+}
+
+fn marker(data_dir: &Path) -> PathBuf {
+    data_dir.join("member").join("etcd-restore.json")
+}
+
+/// Fails unless the directory is missing, is empty, or has the marker of this restore. Also fails for a mount point.
+pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, Problem> {
+    let shown = data_dir.display();
+    let mut entries = match fs::read_dir(data_dir) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(State::Free),
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
+            return Err(Problem::DataDirNotEmpty(format!(
+                "{shown} is a file; name a directory to make"
+            )));
+        }
+        Err(error) => return Err(Problem::disk(format!("reading {shown}"))(error)),
+    };
+    refuse_mount_point(data_dir)?;
+    let Some(first) = entries.next() else { return Ok(State::Free) };
+    let first = first.map_err(Problem::disk(format!("reading {shown}")))?;
+    match read_marker(data_dir)? {
+        Some(Marker { restore_id: id, report, remarks }) if id == restore_id => {
+            Ok(State::Restored(Box::new(report), remarks))
+        }
+        Some(marker) => Err(Problem::DataDirNotEmpty(format!(
+            "{shown} was made by another restore ({}) and is left as it is; move it away, or name another \
+             directory",
+            marker.restore_id
+        ))),
+        None => Err(Problem::DataDirNotEmpty(format!(
+            "{shown} is not empty (it holds {}) and is left as it is: a restore never overwrites data. \
+             Move it away, or name another directory",
+            first.file_name().display()
+        ))),
+    }
+}
+
+/// The restored directory is renamed to this path, and a rename cannot replace the root of a file system.
+fn refuse_mount_point(data_dir: &Path) -> Result<(), Problem> {
+    let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev());
+    let compare = || Ok(device(data_dir)? != device(data_dir.parent().unwrap_or(data_dir))?);
+    let is_mount_point: io::Result<bool> = compare();
+    let shown = data_dir.display();
+    if is_mount_point.map_err(Problem::disk(format!("reading {shown}")))? {
+        return Err(Problem::DataDirNotEmpty(format!(
+            "{shown} is the root of a file system of its own; name a directory in it, such as {shown}/data"
+        )));
+    }
+    Ok(())
+}
+
+fn read_marker(data_dir: &Path) -> Result<Option<Marker>, Problem> {
+    let path = marker(data_dir);
+    match fs::read(&path) {
+        // An invalid marker counts as absent.
+        Ok(bytes) => Ok(serde_json::from_slice(&bytes).ok()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Problem::disk(format!("reading {}", path.display()))(error)),
+    }
+}
+
+/// Writes the marker into a directory before it gets its final name.
+pub(crate) fn mark(
+    data: &Path,
+    restore_id: &str,
+    report: &RestoreReport,
+    remarks: &[String],
+) -> Result<(), Problem> {
+    let (report, remarks) = (report.clone(), remarks.to_vec());
+    let marker_of = Marker { restore_id: restore_id.to_owned(), report, remarks };
+    let bytes = serde_json::to_vec(&marker_of).map_err(|error| Problem::Other(error.into()))?;
+    fs::write(marker(data), bytes).map_err(Problem::disk("writing the marker"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_free_directory_and_the_own_one_are_accepted() {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path().join("data");
+        assert!(matches!(check(&data, "plum").unwrap(), State::Free));
+        fs::create_dir_all(data.join("member")).unwrap();
+        let error = check(&data, "plum").unwrap_err().to_string();
+        assert!(error.contains("is not empty (it holds member)"), "{error}");
+        mark(&data, "plum", &RestoreReport::default(), &[]).unwrap();
+        assert!(matches!(check(&data, "plum").unwrap(), State::Restored(..)));
+        let error = check(&data, "fig").unwrap_err().to_string();
+        assert!(error.contains("another restore (plum)"), "{error}");
+    }
+
+    #[test]
+    fn a_file_and_a_mount_point_are_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        assert!(check(file.path(), "plum").unwrap_err().to_string().contains("is a file"));
+        let error = check(Path::new("/proc"), "plum").unwrap_err().to_string();
+        assert!(error.contains("name a directory in it, such as /proc/data"), "{error}");
+    }
+}

@@ -1,0 +1,168 @@
+//! The member for which the data directory is restored, in the terms of etcdutl.
+//!
+//! etcdutl writes the peer URLs into the data, and etcd then ignores its own flags for them. So without flags the
+//! member gets the peer URLs that it had when the backup was taken.
+
+use archive::manifest;
+
+use crate::problem::Problem;
+
+/// The values for the flags of etcdutl.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Member {
+    pub name: String,
+    pub peer_urls: String,
+    pub cluster: String,
+    pub token: String,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct MemberArgs {
+    /// Name of the member that gets the data directory. Absent: the host name, if a member in the backup had
+    /// it, as with kubeadm; otherwise `default`
+    #[arg(long, value_name = "MEMBER")]
+    pub name: Option<String>,
+
+    /// The member's peer URLs. Absent: those of the member with this name in the backup, or else
+    /// `http://localhost:2380`
+    #[arg(long, value_name = "URLS")]
+    pub initial_advertise_peer_urls: Option<String>,
+
+    /// All members of the new cluster, as `NAME=URL`; by default only this one
+    #[arg(long, value_name = "MEMBERS")]
+    pub initial_cluster: Option<String>,
+
+    /// A unique name for the new cluster, so that members of the old one cannot join; random by default if
+    /// the new cluster begins with one member
+    #[arg(long, value_name = "TOKEN")]
+    pub initial_cluster_token: Option<String>,
+}
+
+/// The checked flags of `run` for the member.
+#[derive(Debug)]
+pub(crate) struct MemberFlags {
+    name: Option<String>,
+    peer_urls: Option<String>,
+    cluster: Option<String>,
+    token: String,
+}
+
+impl TryFrom<&MemberArgs> for MemberFlags {
+    type Error = Problem;
+
+    fn try_from(args: &MemberArgs) -> Result<Self, Problem> {
+        let mut names =
+            args.initial_cluster.iter().flat_map(|cluster| entries(cluster)).map(|it| it.0);
+        let first = names.next();
+        let token = match &args.initial_cluster_token {
+            Some(token) => token.clone(),
+            None if names.all(|name| Some(name) == first) => {
+                format!("restored-{:016x}", fastrand::u64(..))
+            }
+            None => {
+                return Err(Problem::Usage(
+                    "members that are restored together need one token; give each the same new \
+                     --initial-cluster-token"
+                        .to_owned(),
+                ));
+            }
+        };
+        Ok(Self {
+            name: args.name.clone(),
+            peer_urls: args.initial_advertise_peer_urls.clone(),
+            cluster: args.initial_cluster.clone(),
+            token,
+        })
+    }
+}
+
+impl MemberFlags {
+    /// `before` are the members in the backup, `host` is the name of this machine.
+    pub(crate) fn member(&self, before: &[manifest::Member], host: &str) -> Member {
+        let given = self.cluster.iter().flat_map(|cluster| entries(cluster)).collect::<Vec<_>>();
+        let known = given.iter().map(|(name, _)| *name);
+        let mut known = known.chain(before.iter().map(|member| member.name.as_str()));
+        let of_this_host = known.find(|name| !name.is_empty() && name.eq_ignore_ascii_case(host));
+        let name = self.name.as_deref().or(of_this_host).unwrap_or("default");
+        let urls: Vec<_> =
+            given.iter().filter(|(of, _)| *of == name).map(|(_, url)| *url).collect();
+        let earlier =
+            before.iter().find(|member| member.name == name && !member.peer_urls.is_empty());
+        let peer_urls = match (&self.peer_urls, earlier) {
+            (Some(urls), _) => urls.clone(),
+            (None, _) if !urls.is_empty() => urls.join(","),
+            (None, Some(member)) => member.peer_urls.join(","),
+            (None, None) => "http://localhost:2380".to_owned(),
+        };
+        let alone = || {
+            let urls = peer_urls.split(',').map(|url| format!("{name}={url}"));
+            urls.collect::<Vec<_>>().join(",")
+        };
+        Member {
+            cluster: self.cluster.clone().unwrap_or_else(alone),
+            name: name.to_owned(),
+            token: self.token.clone(),
+            peer_urls,
+        }
+    }
+}
+
+/// Names and URLs of `--initial-cluster`.
+fn entries(cluster: &str) -> impl Iterator<Item = (&str, &str)> {
+    cluster.split(',').map(|entry| entry.split_once('=').unwrap_or((entry, "")))
+}
+
+#[cfg(test)]
+mod tests {
+    use archive::manifest::EtcdId;
+
+    use super::*;
+
+    fn flags(name: Option<&str>, urls: Option<&str>, cluster: Option<&str>) -> MemberFlags {
+        let [name, peer_urls, cluster] = [name, urls, cluster].map(|text| text.map(str::to_owned));
+        MemberFlags { name, peer_urls, cluster, token: "new".to_owned() }
+    }
+
+    fn before() -> Vec<manifest::Member> {
+        let member = |name: &str, address: &str| manifest::Member {
+            name: name.to_owned(),
+            id: EtcdId(7),
+            peer_urls: vec![format!("https://{address}:2380")],
+            client_urls: Vec::new(),
+            is_learner: false,
+            unknown: serde_json::Map::new(),
+        };
+        vec![member("cp-1", "10.0.0.1"), member("cp-2", "10.0.0.2")]
+    }
+
+    fn member(flags: &MemberFlags, host: &str) -> [String; 3] {
+        let Member { name, peer_urls, cluster, .. } = flags.member(&before(), host);
+        [name, peer_urls, cluster]
+    }
+
+    #[test]
+    fn on_the_machine_of_a_member_its_name_and_urls_stay_as_they_were() {
+        let second = ["cp-2", "https://10.0.0.2:2380", "cp-2=https://10.0.0.2:2380"];
+        assert_eq!(member(&flags(None, None, None), "CP-2"), second);
+        assert_eq!(member(&flags(Some("cp-2"), None, None), "elsewhere"), second);
+    }
+
+    #[test]
+    fn elsewhere_it_is_one_that_only_its_machine_reaches() {
+        let local = ["default", "http://localhost:2380", "default=http://localhost:2380"];
+        assert_eq!(member(&flags(None, None, None), "elsewhere"), local);
+        let fig = member(&flags(Some("fig"), None, None), "cp-1");
+        assert_eq!(fig, ["fig", "http://localhost:2380", "fig=http://localhost:2380"]);
+    }
+
+    #[test]
+    fn what_is_given_counts() {
+        let moved = member(&flags(Some("cp-1"), Some("https://10.0.0.9:2380"), None), "cp-1");
+        assert_eq!(moved[1..], ["https://10.0.0.9:2380", "cp-1=https://10.0.0.9:2380"]);
+        let all = "cp-1=https://10.0.0.9:2380,cp-3=https://10.0.0.3:2380";
+        assert_eq!(
+            member(&flags(None, None, Some(all)), "cp-3"),
+            ["cp-3", "https://10.0.0.3:2380", all]
+        );
+    }
+}

@@ -1,0 +1,210 @@
+//! The working folder beside the data directory, on the same file system: `<data dir>.restoring`.
+//!
+//! It contains the downloaded snapshot and the directory that etcdutl creates, and for a while the change log and the
+//! database as it was at another revision. A later run cannot use these files, so each run first empties a folder that
+//! an earlier run has left. A lock shows whether another process uses the folder; the kernel releases it when the
+//! process ends.
+
+use std::{
+    fs::{self, File, Permissions, TryLockError},
+    io,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+};
+
+use rustix::fs::statvfs;
+
+use super::fsync;
+use crate::problem::Problem;
+
+/// The snapshot and the copy that etcdutl creates.
+const COPIES: u64 = 2;
+/// etcd allocates 64 MB for its WAL, and bbolt grows by 16 MB at a time; the rest is for changed pages.
+const MARGIN: u64 = 128 << 20;
+
+const SNAPSHOT: &str = "snapshot.db";
+const REBUILT: &str = "rebuilt.db";
+const LOG: &str = "log";
+const DATA: &str = "data";
+
+/// The folder is locked as long as this exists.
+#[derive(Debug)]
+pub(crate) struct Workspace {
+    folder: PathBuf,
+    _lock: File,
+}
+
+impl Workspace {
+    /// Creates the folder. If an earlier run has left one, removes its content.
+    pub(crate) fn create(data_dir: &Path) -> Result<Self, Problem> {
+        let folder = folder_of(data_dir);
+        if let Err(error) = fs::create_dir(&folder)
+            && error.kind() != io::ErrorKind::AlreadyExists
+        {
+            return Err(Problem::disk(format!("making {}", folder.display()))(error));
+        }
+        let workspace = Self::lock(folder)?;
+        // An earlier version created the folder with permissions for other users. The error is ignored, because the
+        // call fails if another user owns the folder.
+        drop(fs::set_permissions(&workspace.folder, Permissions::from_mode(0o700)));
+        workspace.empty()?;
+        Ok(workspace)
+    }
+
+    /// Removes the folder of a run that was killed after the data directory had got its name.
+    pub(crate) fn remove_leftover(data_dir: &Path) -> Result<(), Problem> {
+        let folder = folder_of(data_dir);
+        if folder.symlink_metadata().is_err() {
+            return Ok(());
+        }
+        Self::lock(folder)?.remove()
+    }
+
+    /// Fails if another process holds the lock, or if the folder contains anything that no restore creates.
+    fn lock(folder: PathBuf) -> Result<Self, Problem> {
+        let shown = folder.display();
+        let foreign = |what: &str| {
+            Problem::DataDirNotEmpty(format!(
+                "{shown} {what}, and a restore works there; move it away"
+            ))
+        };
+        let opening = || Problem::disk(format!("opening {shown}"));
+        if !folder.symlink_metadata().map_err(opening())?.is_dir() {
+            return Err(foreign("is no directory"));
+        }
+        let lock = File::open(&folder).map_err(opening())?;
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => return Err(Problem::Busy(folder)),
+            Err(TryLockError::Error(error)) => return Err(opening()(error)),
+        }
+        for entry in fs::read_dir(&folder).map_err(opening())? {
+            let name = entry.map_err(opening())?.file_name();
+            if ![SNAPSHOT, REBUILT, LOG, DATA].iter().any(|own| name == *own) {
+                return Err(foreign(&format!(
+                    "holds {}, which no restore puts there",
+                    name.display()
+                )));
+            }
+        }
+        Ok(Self { folder, _lock: lock })
+    }
+
+    /// The path of the downloaded snapshot.
+    pub(crate) fn snapshot(&self) -> PathBuf {
+        self.folder.join(SNAPSHOT)
+    }
+
+    /// The path of the snapshot that is rebuilt as it was at another revision.
+    pub(crate) fn rebuilt(&self) -> PathBuf {
+        self.folder.join(REBUILT)
+    }
+
+    /// A new folder for pieces of the change log.
+    pub(crate) fn log(&self) -> Result<PathBuf, Problem> {
+        let folder = self.folder.join(LOG);
+        fs::create_dir(&folder).map_err(Problem::disk(format!("making {}", folder.display())))?;
+        Ok(folder)
+    }
+
+    /// Removes the pieces.
+    pub(crate) fn remove_log(&self) -> Result<(), Problem> {
+        let removed = fs::remove_dir_all(self.folder.join(LOG));
+        removed.map_err(Problem::disk("removing the pieces of the change log"))
+    }
+
+    /// The path of the data directory before the rename.
+    pub(crate) fn data(&self) -> PathBuf {
+        self.folder.join(DATA)
+    }
+
+    /// Fails if there is too little space for a snapshot of this size.
+    pub(crate) fn check_space(&self, size: u64) -> Result<(), Problem> {
+        let space = statvfs(&self.folder).map_err(io::Error::from);
+        let space = space.map_err(Problem::disk("reading the free space"))?;
+        let free = space.f_bavail.saturating_mul(space.f_frsize);
+        let needed = size.saturating_mul(COPIES).saturating_add(MARGIN);
+        if free >= needed {
+            return Ok(());
+        }
+        let at = self.folder.parent().unwrap_or(&self.folder).to_owned();
+        Err(Problem::NoRoom { at, needed: needed.div_ceil(1_000_000), free: free / 1_000_000 })
+    }
+
+    /// Removes the content of the folder.
+    pub(crate) fn empty(&self) -> Result<(), Problem> {
+        let removing = || Problem::disk(format!("emptying {}", self.folder.display()));
+        for file in [self.snapshot(), self.rebuilt()] {
+            ignore_missing(fs::remove_file(file)).map_err(removing())?;
+        }
+        for folder in [self.folder.join(LOG), self.data()] {
+            ignore_missing(fs::remove_dir_all(folder)).map_err(removing())?;
+        }
+        Ok(())
+    }
+
+    /// Removes the folder and its content.
+    pub(crate) fn remove(self) -> Result<(), Problem> {
+        self.empty()?;
+        let removing = || Problem::disk(format!("removing {}", self.folder.display()));
+        fs::remove_dir(&self.folder).map_err(removing())?;
+        fsync::sync_parent(&self.folder)
+    }
+}
+
+fn folder_of(data_dir: &Path) -> PathBuf {
+    let mut name = data_dir.as_os_str().to_owned();
+    name.push(".restoring");
+    name.into()
+}
+
+fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
+    result
+        .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_at_a_time_works_beside_a_data_directory() {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path().join("data");
+        let first = Workspace::create(&data).unwrap();
+        assert_eq!(Workspace::create(&data).unwrap_err().reason(), "Busy");
+        fs::write(first.snapshot(), "half").unwrap();
+        drop(first);
+        // As an earlier version created it.
+        fs::set_permissions(folder_of(&data), Permissions::from_mode(0o755)).unwrap();
+        let second = Workspace::create(&data).unwrap();
+        let mode = fs::metadata(folder_of(&data)).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o700);
+        assert!(!second.snapshot().exists());
+        fs::write(second.rebuilt(), "half").unwrap();
+        fs::write(second.log().unwrap().join("piece"), "half").unwrap();
+        drop(second);
+        let third = Workspace::create(&data).unwrap();
+        third.log().unwrap();
+        third.remove().unwrap();
+        assert!(!folder_of(&data).exists());
+    }
+
+    #[test]
+    fn what_others_put_there_stays() {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path().join("data");
+        fs::create_dir_all(folder.path().join("data.restoring/photos")).unwrap();
+        assert_eq!(Workspace::create(&data).unwrap_err().reason(), "DataDirNotEmpty");
+        assert!(folder.path().join("data.restoring/photos").exists());
+    }
+
+    #[test]
+    fn room_is_needed_twice_and_some_more() {
+        let folder = tempfile::tempdir().unwrap();
+        let workspace = Workspace::create(&folder.path().join("data")).unwrap();
+        workspace.check_space(1).unwrap();
+        let error = workspace.check_space(1 << 60).unwrap_err();
+        assert!(error.to_string().starts_with("23058430"), "{error}");
+    }
+}
