@@ -15,6 +15,7 @@ mod owner;
 pub(crate) mod pipeline;
 mod read_back;
 mod runner;
+pub(crate) mod verification;
 
 pub(crate) use owner::Owner;
 pub(crate) use runner::EtcdBackup;

@@ -4,5 +4,9 @@ mod args;
 pub(crate) mod commands;
 mod config;
 mod output;
-pub(crate) mod progress;
+mod parse;
+mod progress;
+mod signals;
 mod user;
+
+pub(crate) use parse::parse;

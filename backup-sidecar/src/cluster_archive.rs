@@ -1,37 +1,30 @@
 //! The backups of one cluster: listing, reading and deleting them.
-//!
-//! Manifests never change, so each is read once. The store is listed again each time, because a second sidecar or a
-//! person may have changed the archive.
 
 mod delete;
 mod log;
-mod moments;
 mod pages;
 mod pins;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use api::sidecar::{StoredBackup, store_identity};
+use api::sidecar::store_identity;
 use archive::{
     Error, Result,
-    catalogue::{self, Committed, Listed},
+    catalogue::{self, Committed},
     digest::Digest,
     keep,
     layout::{ArchivePath, BackupId},
     manifest::Manifest,
     store::{Reading, Span, Store},
-    timeline::Snapshot,
 };
+use archive_reader::{Backup, Catalog, Reader, RestorePlan, Scope, StoreSource, Target};
 use bytes::Bytes;
-use futures::StreamExt;
 use jiff::Timestamp;
 use tokio::time::timeout;
 
 use crate::clock::Clock;
-use crate::stored_backup;
-use pages::Pages;
+use pages::{Page, Pages};
 use pins::Pins;
 
 /// The first listing of thousands of backups takes seconds.
@@ -43,47 +36,31 @@ const MAX_MANIFEST_SIZE: u64 = 8 << 20;
 pub(crate) struct ClusterArchive {
     store: Arc<dyn Store>,
     path: ArchivePath,
-    /// The store's URL without its options.
+    /// The store's URL.
     url: String,
     identity: String,
-    known: Mutex<BTreeMap<(ArchivePath, BackupId), Arc<KnownBackup>>>,
+    /// Of all clusters that have had this name.
+    reader: Reader,
     pins: Pins,
     pages: Pages,
-}
-
-/// A page of a list, and the token of the next page if there is one.
-pub(crate) type Page = (Vec<Arc<KnownBackup>>, Option<String>);
-
-/// What is kept in memory of a backup.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct KnownBackup {
-    pub(crate) id: BackupId,
-    /// As the API shows it.
-    pub(crate) backup: StoredBackup,
-    /// The end of the object lock, if the manifest names one.
-    locked_until: Option<Timestamp>,
-    /// Absent if the manifest cannot be read.
-    snapshot: Option<Snapshot>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Listing {
     /// This cluster's backups, newest first.
-    pub(crate) own: Vec<Arc<KnownBackup>>,
+    pub(crate) own: Vec<Arc<Backup>>,
     /// The backups of earlier clusters with the same name, newest first.
-    pub(crate) earlier: Vec<Arc<KnownBackup>>,
-    /// Both together, newest first.
-    pub(crate) all: Vec<Arc<KnownBackup>>,
+    pub(crate) earlier: Vec<Arc<Backup>>,
 }
 
 impl ClusterArchive {
     /// `url` is the URL of `store`.
     pub(crate) fn new(store: Arc<dyn Store>, path: ArchivePath, url: &str, clock: Clock) -> Self {
         let identity = store_identity(url);
-        let url = url.split('?').next().unwrap_or(url).trim_end_matches('/').to_owned();
-        let pins = Pins::new(clock);
-        let (known, pages) = (Mutex::default(), Pages::default());
-        Self { store, path, url, identity, known, pins, pages }
+        let name = Scope::new(Some(path.namespace()), Some(path.cluster()), None);
+        let reader = Reader::new(StoreSource::new(store.clone(), url, name));
+        let (url, pins, pages) = (url.to_owned(), Pins::new(clock), Pages::default());
+        Self { store, path, url, identity, reader, pins, pages }
     }
 
     /// Identifies the store, see [`store_identity`].
@@ -95,42 +72,43 @@ impl ClusterArchive {
         &self.store
     }
 
-    /// Lists the backups of this cluster and of earlier clusters with the same name. The list includes damaged
-    /// backups and leaves out those that are deleted meanwhile. Any other error fails the whole list.
+    /// Lists the backups of this cluster and of earlier clusters with the same name.
     pub(crate) async fn list(&self) -> Result<Listing> {
-        with_timeout(LIST_TIMEOUT, "listing the backups", self.list_all()).await
+        let all = self.catalog().await?.backups.into_iter();
+        let (own, earlier) = all.partition(|backup| backup.archive == self.path);
+        Ok(Listing { own, earlier })
     }
 
-    async fn list_all(&self) -> Result<Listing> {
-        let (namespace, cluster) = (self.path.namespace(), self.path.cluster());
-        let listed = catalogue::list_of_name(&*self.store, namespace, cluster).await?;
-        self.forget_all_but(&listed);
-        let unknown = listed.iter().filter(|one| self.known_of(one).is_none()).cloned().collect();
-        let mut unreadable = BTreeMap::new();
-        let mut read = std::pin::pin!(catalogue::read_all(&self.store, unknown));
-        while let Some((one, committed)) = read.next().await {
-            match committed {
-                Ok(committed) => drop(self.insert(&one.archive, &committed)),
-                Err(Error::NotFound(_)) => {}
-                Err(error @ (Error::Damaged { .. } | Error::UnknownFormat { .. })) => {
-                    unreadable.insert((one.archive, one.id), error);
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        let mut listing = Listing::default();
-        for one in &listed {
-            let error = unreadable.remove(&(one.archive.clone(), one.id));
-            let Some(known) = self.row(one, error.as_ref()) else { continue };
-            listing.all.push(known.clone());
-            let is_own = one.archive == self.path;
-            if is_own { &mut listing.own } else { &mut listing.earlier }.push(known);
-        }
-        Ok(listing)
+    /// The same in one list.
+    pub(crate) async fn catalog(&self) -> Result<Catalog> {
+        with_timeout(LIST_TIMEOUT, "listing the backups", self.reader.catalog()).await
+    }
+
+    /// The backups of the cluster with this UID; without a UID, those of this cluster.
+    pub(crate) async fn catalog_of(&self, uid: Option<&str>) -> Result<Catalog> {
+        let reader = self.reader_of(self.archive_of(uid)?.uid());
+        with_timeout(LIST_TIMEOUT, "listing the backups", reader.catalog()).await
+    }
+
+    fn reader_of(&self, uid: &str) -> Reader {
+        let scope = Scope::new(Some(self.path.namespace()), Some(self.path.cluster()), Some(uid));
+        self.reader.narrowed(StoreSource::new(self.store.clone(), &self.url, scope))
+    }
+
+    /// Resolves a moment. Without a UID, all clusters that have had this name count.
+    pub(crate) async fn plan(&self, target: Target, uid: Option<&str>) -> Result<RestorePlan> {
+        let reader = uid.map_or_else(|| self.reader.clone(), |uid| self.reader_of(uid));
+        let planning = async {
+            reader.plan(target).await.map_err(|error| match error {
+                archive_reader::Error::Store(error) => error,
+                refusal => Error::NotFound(format!("that moment ({refusal})")),
+            })
+        };
+        with_timeout(LIST_TIMEOUT, "reading the change log", Box::pin(planning)).await
     }
 
     /// The first `limit` backups of a list.
-    pub(crate) fn page(&self, rows: Vec<Arc<KnownBackup>>, limit: usize) -> Page {
+    pub(crate) fn page(&self, rows: Vec<Arc<Backup>>, limit: usize) -> Page {
         self.pages.begin(rows, limit)
     }
 
@@ -139,58 +117,18 @@ impl ClusterArchive {
         self.pages.next(token, limit)
     }
 
-    /// Combines what the list shows with what the manifest says, or with the error of reading the manifest.
-    fn row(&self, listed: &Listed, error: Option<&Error>) -> Option<Arc<KnownBackup>> {
-        let known = match error {
-            Some(error) => Arc::new(KnownBackup {
-                id: listed.id,
-                backup: stored_backup::unreadable(&self.url, listed, error),
-                locked_until: None,
-                snapshot: None,
-            }),
-            None => self.known_of(listed)?,
-        };
-        let backup = stored_backup::with_findings(known.backup.clone(), listed);
-        if backup == known.backup {
-            return Some(known);
-        }
-        Some(Arc::new(KnownBackup { backup, ..KnownBackup::clone(&known) }))
-    }
-
-    fn known_of(&self, listed: &Listed) -> Option<Arc<KnownBackup>> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.get(&(listed.archive.clone(), listed.id)).cloned()
-    }
-
-    fn forget_all_but(&self, listed: &[Listed]) {
-        let there: BTreeSet<_> = listed.iter().map(|one| (&one.archive, one.id)).collect();
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.retain(|(archive, id), _| there.contains(&(archive, *id)));
-    }
-
     /// Adds a backup that was just stored. `verified` is the time at which it was read back and found good.
     pub(crate) fn remember(
         &self,
         manifest: &Manifest,
         digest: Digest,
         verified: Option<Timestamp>,
-    ) -> Arc<KnownBackup> {
-        let known = self.insert(&self.path, &Committed { manifest: manifest.clone(), digest });
-        let backup = StoredBackup { verified, ..known.backup.clone() };
-        Arc::new(KnownBackup { backup, ..KnownBackup::clone(&known) })
-    }
-
-    fn insert(&self, archive: &ArchivePath, committed: &Committed) -> Arc<KnownBackup> {
-        let manifest = &committed.manifest;
-        let known = Arc::new(KnownBackup {
-            id: manifest.id,
-            backup: stored_backup::stored(&self.url, archive, committed),
-            locked_until: manifest.locked_until,
-            snapshot: Some(manifest.into()),
-        });
-        let mut all = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        all.insert((archive.clone(), manifest.id), known.clone());
-        known
+    ) -> Arc<Backup> {
+        let known =
+            self.reader.remember(&self.path, &Committed { manifest: manifest.clone(), digest });
+        let mut backup = Backup::clone(&known);
+        backup.stored.verified = verified;
+        Arc::new(backup)
     }
 
     /// Whether the UID is that of this cluster, or absent.

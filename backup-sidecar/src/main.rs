@@ -11,15 +11,11 @@ mod cluster_archive;
 mod error;
 mod members;
 mod metrics;
+mod retention;
 mod scheduler;
 mod server;
-mod store_timeouts;
-mod stored_backup;
-mod verification;
 
 use std::process::ExitCode;
-
-use clap::Parser;
 
 use crate::cli::commands::{Args, Command};
 use crate::error::Usage;
@@ -28,13 +24,20 @@ use crate::error::Usage;
 const EXIT_USAGE: u8 = 2;
 
 fn main() -> ExitCode {
-    let args = Args::parse();
+    let args: Args = cli::parse();
+    let may_lose_output = args.command.may_lose_output();
     match run(args) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
+        Err(error) if is_broken_pipe(&error) && may_lose_output => ExitCode::SUCCESS,
+        Err(error) if is_broken_pipe(&error) => {
+            eprintln!("error: the output was closed, so the command stopped before its end");
+            ExitCode::FAILURE
+        }
         Err(error) => {
             eprintln!("error: {error:#}");
-            if error.is::<Usage>() { EXIT_USAGE.into() } else { ExitCode::FAILURE }
+            let is_ambiguous =
+                matches!(error.downcast_ref(), Some(archive_reader::Error::SeveralClusters(_)));
+            if error.is::<Usage>() || is_ambiguous { EXIT_USAGE.into() } else { ExitCode::FAILURE }
         }
     }
 }
@@ -56,7 +59,7 @@ fn run(args: Args) -> anyhow::Result<()> {
     done
 }
 
-/// The reader has closed the pipe, as after `| head`: that is no failure.
+/// The reader has closed the pipe, as after `| head`.
 fn is_broken_pipe(error: &anyhow::Error) -> bool {
     let io = error.downcast_ref::<std::io::Error>();
     io.is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)

@@ -1,4 +1,4 @@
-//! Which part of the operator may import which, and that no files of the operator or the planner import one another in a circle.
+//! Which part of each binary may import which, and that no files import one another in a circle.
 //! docs/architecture.md shows the same order.
 
 #![allow(
@@ -15,7 +15,7 @@ use syn::visit::{self, Visit};
 use syn::{Attribute, Item, ItemMod, ItemUse, UseTree};
 
 /// From the lowest to the highest: each imports only what stands before it.
-const LAYERS: [&str; 14] = [
+const OPERATOR: &[&str] = &[
     "clock",
     "error",
     "metrics",
@@ -31,6 +31,52 @@ const LAYERS: [&str; 14] = [
     "controllers",
     "process",
 ];
+
+const SIDECAR: &[&str] = &[
+    "clock",
+    "error",
+    "metrics",
+    "members",
+    "retention",
+    "cluster_archive",
+    "backup",
+    "change_log",
+    "scheduler",
+    "server",
+    "cli",
+];
+
+const RESTORE_INIT: &[&str] = &[
+    "certificates",
+    "http",
+    "output",
+    "problem",
+    "progress",
+    "stall_timeout",
+    "stop_signals",
+    "data_dir",
+    "restore",
+    "hooks",
+    "guard",
+    "termination",
+    "args",
+];
+
+/// The source folder of each binary, the least number of its modules, and its layers.
+const BINARIES: [(&str, usize, &[&str]); 3] = [
+    ("src", 100, OPERATOR),
+    ("../backup-sidecar/src", 60, SIDECAR),
+    ("../restore-init/src", 25, RESTORE_INIT),
+];
+
+/// The crates that read archives, and the least number of their modules.
+const READERS: [(&str, usize); 2] =
+    [("../crates/archive-reader/src", 10), ("../crates/sidecar-client/src", 2)];
+
+fn without_circles() -> impl Iterator<Item = (&'static str, Imports)> {
+    let roots = BINARIES.map(|(root, at_least, _)| (root, at_least)).into_iter().chain(READERS);
+    roots.map(|(root, at_least)| (root, imports(root, at_least)))
+}
 
 /// The paths that a file names, without those of its tests.
 #[derive(Default)]
@@ -163,8 +209,14 @@ fn module(root: &Path, path: &Path) -> Vec<String> {
 
 #[test]
 fn no_import_runs_against_the_order_of_layers() {
-    let place = |name: &String| LAYERS.iter().position(|layer| layer == name);
-    for (module, imports) in imports("src", 100).iter().filter(|(module, _)| !module.is_empty()) {
+    for (root, at_least, layers) in BINARIES {
+        check_layers(&imports(root, at_least), layers);
+    }
+}
+
+fn check_layers(all: &Imports, layers: &[&str]) {
+    let place = |name: &String| layers.iter().position(|layer| layer == name);
+    for (module, imports) in all.iter().filter(|(module, _)| !module.is_empty()) {
         let own = place(&module[0]).unwrap_or_else(|| panic!("{} is in no layer", module[0]));
         for import in imports {
             let its = place(&import[0]);
@@ -181,7 +233,11 @@ fn no_import_runs_against_the_order_of_layers() {
 /// Of each folder: its files, and the folders in it as one.
 #[test]
 fn within_a_folder_no_files_import_one_another_in_a_circle() {
-    let all = imports("src", 100);
+    let circles: Vec<_> = without_circles().flat_map(|(_, all)| circles_in_folders(&all)).collect();
+    assert!(circles.is_empty(), "{}", circles.join("\n"));
+}
+
+fn circles_in_folders(all: &Imports) -> Vec<String> {
     let folders: BTreeSet<&[String]> =
         all.keys().flat_map(|module| (1..module.len()).map(|end| &module[..end])).collect();
     let mut circles = Vec::new();
@@ -189,7 +245,7 @@ fn within_a_folder_no_files_import_one_another_in_a_circle() {
         let within = |path: &[String]| path.strip_prefix(folder)?.first().cloned();
         let names: BTreeSet<String> = all.keys().filter_map(|module| within(module)).collect();
         let mut arrows = BTreeMap::<String, BTreeSet<String>>::new();
-        for (module, imports) in &all {
+        for (module, imports) in all {
             let Some(from) = within(module) else { continue };
             let to = imports.iter().filter_map(|it| within(it)).filter(|to| names.contains(to));
             arrows.entry(from.clone()).or_default().extend(to.filter(|to| *to != from));
@@ -199,7 +255,7 @@ fn within_a_folder_no_files_import_one_another_in_a_circle() {
             circles.push(format!("in {}: {arrows:?}", folder.join("::")));
         }
     }
-    assert!(circles.is_empty(), "{}", circles.join("\n"));
+    circles
 }
 
 /// The arrows that are part of a circle.
@@ -229,10 +285,12 @@ fn files(all: &Imports) -> Imports {
 }
 
 #[test]
-fn no_file_of_the_operator_imports_one_that_imports_it() {
-    let arrows = files(&imports("src", 100));
-    let circles = circles_of(&arrows);
-    assert!(circles.is_empty(), "{circles:?}");
+fn no_file_of_a_binary_or_a_reader_imports_one_that_imports_it() {
+    for (root, all) in without_circles() {
+        let arrows = files(&all);
+        let circles = circles_of(&arrows);
+        assert!(circles.is_empty(), "{root}: {circles:?}");
+    }
 }
 
 /// Here a file also counts as importing the modules that it declares.

@@ -32,7 +32,7 @@ pub(crate) enum Command {
     Install(InstallArgs),
 
     /// Restores a backup into a new etcd data directory, with the etcdutl of its image.
-    #[command(after_help = restore::args::AFTER_HELP)]
+    #[command(after_help = restore::args::AFTER_HELP, help_template = restore::args::HELP_TEMPLATE)]
     Run(Box<RunArgs>),
 
     /// Writes the version of the etcd in this image, as `etcd --version` prints it, into the container's termination
@@ -43,6 +43,9 @@ pub(crate) enum Command {
     /// The preStop hook of etcd's container: waits until this member's etcd may stop.
     #[command(name = "leave")]
     PreStop(PreStopArgs),
+
+    /// Prints a completion script for a shell.
+    Completions(CompletionsArgs),
 
     /// Ends etcd a moment after the preStop hook.
     #[command(hide = true)]
@@ -55,4 +58,9 @@ pub(crate) enum Command {
     /// Runs another program that ends when the parent of this process ends.
     #[command(name = "accompany", hide = true)]
     ChildProcess(ChildProcessArgs),
+}
+#[derive(Debug, clap::Args)]
+pub(crate) struct CompletionsArgs {
+    /// Load the script with `source <(etcd-restore-init completions bash)`
+    pub shell: clap_complete::Shell,
 }

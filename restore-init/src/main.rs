@@ -18,9 +18,10 @@ mod stall_timeout;
 mod stop_signals;
 mod termination;
 
+use std::io::Write;
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use rustix::{fs::Mode, process::umask};
 use tokio::runtime::{self, Runtime};
 
@@ -43,6 +44,16 @@ fn main() -> ExitCode {
         Command::EndEtcd(args) => termination::report_error(block_on(pre_stop::end_etcd(&args))),
         Command::StartupProbe(args) => {
             termination::report_error(block_on(startup_probe::run(&args)))
+        }
+        Command::Completions(args) => {
+            let mut script = Vec::new();
+            clap_complete::generate(
+                args.shell,
+                &mut Args::command(),
+                env!("CARGO_BIN_NAME"),
+                &mut script,
+            );
+            termination::report_error(std::io::stdout().write_all(&script).map_err(Into::into))
         }
         Command::ChildProcess(args) => termination::report_error(child_process::run(&args)),
     }

@@ -13,40 +13,29 @@ pub(crate) enum Problem {
     Archive(#[from] archive::Error),
     #[error("{0}")]
     NoBackup(String),
-    #[error(
-        "backup {0} was deleted while it was being read, by retention or by a person; restore another one, \
-         and do not prune there meanwhile"
-    )]
+    /// The backup was deleted while it was read.
+    #[error("{0}")]
     Vanished(String),
     #[error(
         "the manifest of backup {backup} is not the one that was asked for: its SHA-256 is {found}; it was \
          replaced, or the digest is of another backup"
     )]
     OtherManifest { backup: String, found: String },
-    #[error("backup {backup} is damaged: {source}")]
-    Snapshot { backup: String, source: snapshot::Error },
-    /// The snapshot is valid but does not match its manifest.
-    #[error("backup {backup} is not what its manifest says: {problem}")]
-    Contradiction { backup: String, problem: String },
     /// The revision cannot be rebuilt from the backup and the change log.
     #[error(
-        "backup {backup} does not lead to revision {revision}: {source}. The nearest is {nearest}. A later backup may \
-         have it, too; name that by --backup"
+        "{0}. To restore up to there, pass --allow-inexact. A later backup may have the revision, too; name that with \
+         --backup"
     )]
-    RebuildFailed {
-        backup: String,
-        revision: u64,
-        source: snapshot::build::Error,
-        /// The last revision before the damage in the log, and at least the backup's revision.
-        nearest: u64,
-    },
+    RebuildFailed(String),
+    #[error("{why}. To restore {instead}, pass --allow-inexact")]
+    Inexact { why: String, instead: String },
     #[error(
         "etcd began to ask for passwords after backup {0}, so anybody could read the restored data. Name a later backup \
          by --backup. To restore it all the same, give --without-passwords; for a Cluster, set spec.auth.enabled to false and \
          delete this pod"
     )]
     WithoutPasswords(String),
-    /// An earlier run has found the backup damaged, see [`super::refused`].
+    /// An earlier run has found the backup damaged, see `restore::refused`.
     #[error("{said} (this was found at {last}; the backup is read again after {again})")]
     KnownDamaged { said: String, last: jiff::Timestamp, again: jiff::Timestamp },
     #[error("{0}")]
@@ -78,32 +67,25 @@ pub(crate) enum Problem {
     Other(anyhow::Error),
 }
 
+impl From<archive_reader::Error> for Problem {
+    fn from(error: archive_reader::Error) -> Self {
+        use archive_reader::Error;
+        match error {
+            Error::Store(error) => Self::Archive(error),
+            Error::NoBackup(sentence) => Self::NoBackup(sentence),
+            Error::Vanished(_) => Self::Vanished(error.to_string()),
+            Error::Log { .. } => Self::RebuildFailed(error.to_string()),
+            Error::Disk { doing, source } => Self::Disk { doing, source },
+            Error::Stalled(seconds) => Self::DiskStalled(seconds),
+            other => Self::Other(other.into()),
+        }
+    }
+}
+
 impl Problem {
     /// An error of the disk; `doing` describes the operation.
     pub(crate) fn disk(doing: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Disk { doing: doing.into(), source }
-    }
-
-    /// Returns `Ok` if the error means a damaged change log. Only damage justifies restoring less of the log.
-    pub(crate) fn unless_damage(error: &archive::Error) -> Result<(), Self> {
-        match error.clone() {
-            archive::Error::NotFound(piece) => Err(Self::Other(anyhow::anyhow!(
-                "{piece} of the change log was merged with others meanwhile; they are looked for again"
-            ))),
-            archive::Error::Disk { path, kind, detail } => {
-                Err(Self::disk(format!("writing {path}"))(io::Error::new(kind, detail)))
-            }
-            error if fault_of(&error) == Fault::Backup => Ok(()),
-            error => Err(error.into()),
-        }
-    }
-
-    /// For errors after the manifest was read: a missing object means that the backup was deleted meanwhile.
-    pub(crate) fn while_reading(self, backup: &str) -> Self {
-        match self {
-            Self::Archive(archive::Error::NotFound(_)) => Self::Vanished(backup.to_owned()),
-            other => other,
-        }
     }
 
     /// A fixed word for events, conditions and metric labels.
@@ -114,10 +96,9 @@ impl Problem {
             Self::NoBackup(_) => "NoBackup",
             Self::Vanished(_) => "BackupDeleted",
             Self::OtherManifest { .. } => "OtherManifest",
-            Self::Snapshot { .. } | Self::Contradiction { .. } | Self::KnownDamaged { .. } => {
-                "Damaged"
-            }
-            Self::RebuildFailed { .. } => "LogDamaged",
+            Self::KnownDamaged { .. } => "Damaged",
+            Self::Inexact { .. } => "Inexact",
+            Self::RebuildFailed(_) => "LogDamaged",
             Self::WithoutPasswords(_) => "WithoutPasswords",
             Self::Incompatible(_) => "IncompatibleVersion",
             Self::NoEtcdutl(_) => "NoEtcdutl",
@@ -143,9 +124,8 @@ impl Problem {
             Self::NoBackup(_) => Fault::Store,
             Self::Vanished(_)
             | Self::OtherManifest { .. }
-            | Self::Snapshot { .. }
-            | Self::Contradiction { .. }
-            | Self::RebuildFailed { .. }
+            | Self::Inexact { .. }
+            | Self::RebuildFailed(_)
             | Self::KnownDamaged { .. } => Fault::Backup,
             Self::DataDirNotEmpty(_) | Self::Busy(_) => Fault::DataDir,
             Self::NoRoom { .. } | Self::Disk { .. } | Self::Stalled(_) | Self::DiskStalled(_) => {
@@ -159,9 +139,7 @@ impl Problem {
 
     /// Whether the content of the backup is damaged.
     pub(crate) fn is_damage(&self) -> bool {
-        let damaged = |error: &archive::Error| matches!(error, archive::Error::Damaged { .. });
-        matches!(self, Self::Snapshot { .. } | Self::Contradiction { .. })
-            || matches!(self, Self::Archive(error) if damaged(error))
+        matches!(self, Self::Archive(archive::Error::Damaged { .. }))
     }
 
     /// Whether the same run may succeed later. False for problems of a backup, a version or the content of a data
@@ -220,42 +198,14 @@ mod tests {
             no(Error::damaged("x", "y")),
             no(Error::NotFound(text())),
             no(Error::UnknownFormat { what: text(), format: 2 }),
-            Problem::Snapshot { backup: text(), source: snapshot::Error::Digest },
+            archive_reader::Error::Vanished("0000000000000004-20261226T182128Z".parse().unwrap())
+                .into(),
         ] {
             assert!(!problem.is_retryable() && problem.fault() == Fault::Backup, "{problem:?}");
         }
         for problem in [Problem::Incompatible(text()), Problem::DataDirNotEmpty(text())] {
             assert!(!problem.is_retryable() && problem.fault() != Fault::Backup, "{problem:?}");
         }
-    }
-
-    /// Retention may delete a backup during a restore if the credentials cannot write the mark that the backup is read.
-    #[test]
-    fn a_backup_that_is_deleted_while_it_is_read_is_reported_as_such_and_another_is_offered() {
-        let vanished =
-            Problem::Archive(Error::NotFound("x/data.db.gz".into())).while_reading("7-x");
-        assert!(!vanished.is_retryable() && vanished.fault() == Fault::Backup);
-        let said = vanished.to_string();
-        assert!(said.starts_with("backup 7-x was deleted while it was being read"), "{said}");
-        let other = Problem::Archive(Error::Unavailable("x".into())).while_reading("7-x");
-        assert_eq!(other.reason(), "Unavailable");
-    }
-
-    #[test]
-    fn only_damage_allows_to_leave_out_a_part_of_the_log() {
-        let text = || "x".to_owned();
-        for error in [
-            Error::Unavailable(text()),
-            Error::Throttled(text()),
-            Error::Credentials(text()),
-            Error::Denied { what: text(), detail: text() },
-            Error::Other { what: text(), detail: text() },
-            Error::NotFound(text()),
-        ] {
-            let problem = Problem::unless_damage(&error).unwrap_err();
-            assert!(problem.is_retryable() && problem.fault() != Fault::Backup, "{problem:?}");
-        }
-        Problem::unless_damage(&Error::damaged("x", "y")).unwrap();
     }
 
     #[test]

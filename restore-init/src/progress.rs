@@ -36,23 +36,22 @@ impl Progress {
 
     /// `done` is the number of all bytes so far.
     pub(crate) fn update(&mut self, done: u64) {
+        if self.done == self.total {
+            return;
+        }
         self.done = done.min(self.total);
         if let Some(bar) = &self.bar {
-            return bar.set_position(self.done);
+            bar.set_position(self.done);
+            if self.done == self.total {
+                bar.finish();
+            }
+            return;
         }
         let since = self.done.saturating_sub(self.logged);
         let is_much = since > 0 && since.saturating_mul(TENTHS) >= self.total;
-        if is_much && self.done < self.total || self.logged_at.elapsed() >= LOG_INTERVAL {
+        if is_much || self.done == self.total || self.logged_at.elapsed() >= LOG_INTERVAL {
             print(line(self.stage, self.done, self.total, self.start.elapsed()));
             (self.logged_at, self.logged) = (Instant::now(), self.done);
-        }
-    }
-
-    pub(crate) fn finish(mut self) {
-        self.done = self.total;
-        match &self.bar {
-            Some(bar) => bar.finish(),
-            None => print(line(self.stage, self.done, self.total, self.start.elapsed())),
         }
     }
 }

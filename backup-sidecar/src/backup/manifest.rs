@@ -8,7 +8,7 @@ use archive::{
     digest::Digest,
     layout::{ArchivePath, DATA},
     log::{self, Place},
-    manifest::{Cluster, Counts, EtcdId, FORMAT, GZIP, Manifest, Member, Raw, Source, Stored},
+    manifest::{Cluster, Counts, EtcdId, FORMAT, Manifest, Member, Raw, Source, Stored},
     store::Store,
 };
 use jiff::Timestamp;
@@ -56,7 +56,7 @@ pub(super) fn build(parts: Parts<'_>) -> Manifest {
             object: DATA.to_owned(),
             size: stored_size,
             sha256: stored_sha256,
-            encodings: vec![GZIP.to_owned()],
+            encodings: archive::encoding::Encoding::default().names(),
             unknown: Map::new(),
         },
         counts: Counts {

@@ -12,7 +12,7 @@
 
 use archive::{
     digest::Digest,
-    gzip::{BLOCK, Compressor},
+    encoding::Encoding,
     store::{PART, Parts, Upload},
 };
 use bytes::Bytes;
@@ -130,7 +130,8 @@ async fn feed(
     progress: &Progress,
     mut limiter: RateLimiter,
 ) -> Result<(), Stop> {
-    let (mut gzip, mut blocks) = (Compressor::default(), Parts::default());
+    let encoding = Encoding::default();
+    let (mut gzip, mut blocks) = (encoding.encoder(), Parts::default());
     let mut take = async |block: Bytes| {
         check.raw(block.clone()).await.map_err(|()| Stop::NextStageEnded)?;
         send_all(gzip.push(block).await?, &members).await
@@ -140,7 +141,7 @@ async fn feed(
         let length = bytes.len();
         progress.add_received(u64::try_from(length).unwrap_or(u64::MAX));
         while !bytes.is_empty() {
-            if let Some(block) = blocks.fill(&mut bytes, BLOCK) {
+            if let Some(block) = blocks.fill(&mut bytes, encoding.block_size()) {
                 take(block).await?;
             }
         }

@@ -7,13 +7,12 @@ use archive::{
     layout::{ArchivePath, BackupId},
     store::Store,
 };
+use archive_reader::Finding;
 use jiff::Timestamp;
 
 use super::job::Progress;
-use crate::clock::now;
+use super::verification;
 use crate::error::Problem;
-use crate::verification;
-use crate::verification::Finding;
 
 /// Reads and checks every stored byte, and stores the result beside the backup. Gives the time of the check. A damaged
 /// backup stays in the store, marked as damaged, and the next attempt takes another backup.
@@ -33,16 +32,15 @@ pub(super) async fn run(
         );
         Problem::new("NotFound", sentence)
     };
-    let listed = find().await?.ok_or_else(gone)?;
-    match verification::verify(store, &listed, &|_, _| progress.next_stage(), None, now).await {
+    match verification::run(store, archive, id, None, &|_, _| progress.next_stage()).await {
         // Take the time from the listing, so that later listings show the same time.
         Finding::Good { .. } => find().await?.and_then(|it| it.verified).ok_or_else(gone),
         Finding::Damaged(problem) => Err(Problem::new(
             "Damaged",
             format!("the backup was stored, but is damaged when it is read back: {problem}"),
         )),
-        Finding::Removed => Err(gone()),
         Finding::Unknown(error) => Err(error.into()),
+        _ => Err(gone()),
     }
 }
 

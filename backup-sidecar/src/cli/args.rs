@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::user::UserArgs;
 
 const STORE: &str = "\
-Where the backups are: s3://BUCKET/PREFIX?endpoint=URL, file:///FOLDER, gs://BUCKET/PREFIX or \
+Where the backups are: s3://BUCKET/PREFIX?endpoint=URL, a folder, gs://BUCKET/PREFIX or \
 az://ACCOUNT/CONTAINER/PREFIX. Credentials are never in this URL; they come from the environment";
 
 #[derive(Debug, Clone, clap::Args)]

@@ -1,10 +1,11 @@
 //! The commands.
 
-mod database;
+mod completions;
 mod diff;
 mod fetch;
 mod follow;
 mod get;
+mod history;
 mod keys;
 mod list;
 mod moment;
@@ -12,40 +13,41 @@ mod once;
 mod opened;
 mod prune;
 mod put_back;
-mod reach;
+mod selection;
 mod serve;
 mod show;
-mod state;
 mod verify;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
-const EXAMPLES: &str = "\
+use super::signals::until_interrupted;
+
+/// The examples are part of the template, because clap wraps all other text, and wrapped commands cannot be pasted.
+const HELP_TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{all-args}
+
 Examples:
-  Back up any etcd into a folder, and list the backup:
-    etcd-backup-sidecar once --endpoints http://127.0.0.1:2379 --store file:///backups --cluster kv
-    etcd-backup-sidecar list --store file:///backups
+  # Back up any etcd into a folder, and list the backup
+  etcd-backup-sidecar once --endpoints http://127.0.0.1:2379 --store /backups --cluster kv
+  etcd-backup-sidecar list --store /backups
 
-  The same with TLS and an S3 store (keys from the environment, as for every AWS tool):
-    etcd-backup-sidecar once --cluster kv --endpoints https://10.0.0.1:2379 \\
-      --cacert ca.crt --cert client.crt --key client.key \\
-      --store 's3://bucket/prefix?endpoint=http://minio:9000'
+  # The same with TLS and S3; the keys come from the environment, as for every AWS tool
+  etcd-backup-sidecar once --cluster kv --endpoints https://etcd.example.com:2379 \\
+    --cacert ca.crt --cert client.crt --key client.key \\
+    --store 's3://bucket/prefix?endpoint=http://minio:9000'
 
-  Restore: fetch the database and restore it with etcdutl:
-    etcd-backup-sidecar fetch latest -o kv.db --store file:///backups
-    etcdutl snapshot restore kv.db --data-dir new
+  # Find out when a key was deleted, and bring it back
+  etcd-backup-sidecar history /shop/cart/17 --store /backups
+  etcd-backup-sidecar put-back /shop/cart/17 --at 812345 --store /backups
 
-  The same with only gunzip, from the path that `show` prints:
-    gunzip -c data.db.gz > kv.db
+  # Write the database of ten minutes ago, for etcdutl snapshot restore
+  etcd-backup-sidecar fetch --at '10m ago' -o kv.db --store /backups
 
-  The database as it was at revision 812345, just before a mistake:
-    etcd-backup-sidecar fetch --revision 812345 -o kv.db --store file:///backups
-
-Exit codes: 0 success, 1 failed, 2 the command line cannot be used.";
+Exit codes: 0 all of the job was done, 1 it failed or was only partly done, 2 invalid command line.
+";
 
 /// Takes, verifies, stores and serves backups of etcd clusters.
 #[derive(Debug, Parser)]
-#[command(version, after_help = EXAMPLES)]
+#[command(version, help_template = HELP_TEMPLATE)]
 pub(crate) struct Args {
     #[command(subcommand)]
     pub command: Command,
@@ -76,38 +78,62 @@ pub(crate) enum Command {
     List(list::ListArgs),
     /// Shows the details of one backup, or the changes around a revision or a time
     Show(show::ShowArgs),
-    /// Reads backups from the store, checks every byte and records the result
+    /// Reads backups and the change log, checks every byte and records the result
     Verify(verify::VerifyArgs),
     /// Deletes backups that no rule keeps, and unfinished ones that are older than a day
     Prune(prune::PruneArgs),
-    /// Writes a backup's uncompressed database into a file, for etcdutl
+    /// Writes the database of a backup or a moment into a file, for etcdutl
     Fetch(fetch::FetchArgs),
     /// Lists the keys as they were at a revision or a time
     Keys(keys::KeysArgs),
     /// Prints a key's value as it was at a revision or a time
     Get(get::GetArgs),
-    /// Lists the changes between two revisions or times, in order. Use it to find the revision before a mistake
+    /// Lists the keys that differ between two moments, each with its last change
     Diff(diff::DiffArgs),
+    /// Lists every change of a key or a prefix with its revision and time. Use it to find a deletion
+    History(history::HistoryArgs),
     /// Compares the keys of a running etcd with those at a revision or a time. With --yes, restores the earlier keys
     PutBack(put_back::PutBackArgs),
     /// Writes every change of an etcd into the store, until it is stopped
     Follow(follow::FollowArgs),
+    /// Prints a completion script for a shell
+    Completions(completions::CompletionsArgs),
+}
+
+impl Command {
+    /// Whether the job is done even if nobody reads all of the output, as after `| head`.
+    pub(crate) fn may_lose_output(&self) -> bool {
+        match self {
+            Self::Prune(args) => args.dry_run,
+            Self::PutBack(args) => !args.yes,
+            Self::Verify(_) => false,
+            _ => true,
+        }
+    }
 }
 
 /// The error is a [`crate::error::Usage`] if the command line is wrong.
 pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
+    let unchanged = "nothing of it is left";
     match command {
         Command::Serve(args) => serve::run(args).await,
         Command::Once(args) => once::run(args).await,
         Command::List(args) => list::run(args).await,
-        Command::Show(args) => show::run(args).await,
-        Command::Verify(args) => verify::run(args).await,
+        Command::Show(args) => until_interrupted(show::run(args), unchanged).await,
+        Command::Verify(args) => {
+            until_interrupted(verify::run(args), "not everything was verified").await
+        }
         Command::Prune(args) => prune::run(args).await,
-        Command::Fetch(args) => fetch::run(args).await,
-        Command::Keys(args) => keys::run(args).await,
-        Command::Get(args) => get::run(args).await,
-        Command::Diff(args) => diff::run(args).await,
-        Command::PutBack(args) => put_back::run(args).await,
+        Command::Fetch(args) => until_interrupted(fetch::run(args), unchanged).await,
+        Command::Keys(args) => until_interrupted(keys::run(args), unchanged).await,
+        Command::Get(args) => until_interrupted(get::run(args), unchanged).await,
+        Command::Diff(args) => until_interrupted(diff::run(args), unchanged).await,
+        Command::History(args) => until_interrupted(history::run(args), unchanged).await,
+        Command::PutBack(args) => {
+            let state = "what was put back until now stays so, and another run does the rest";
+            until_interrupted(put_back::run(args), state).await
+        }
         Command::Follow(args) => follow::run(args).await,
+        Command::Completions(args) => completions::run(&args, Args::command()),
     }
 }

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use api::sidecar::{SidecarConfig, paths};
-use archive::{layout::BackupId, location::Location};
+use archive::{layout::BackupId, location::Location, store::Timeouts};
+use archive_reader::input;
 
 use super::args::{EtcdArgs, OwnerArgs};
 use crate::backup::Owner;
@@ -112,7 +113,11 @@ impl TryFrom<OwnerArgs> for Owner {
 
 /// Parses `--store`. The error does not repeat the URL, because it may contain a secret.
 pub(crate) fn location(url: &str) -> Result<Location, Usage> {
-    url.parse().map_err(|error: archive::Error| Usage(format!("--store: {error}")))
+    input::store(url).map_err(|error| Usage(format!("--store: {error}")))
+}
+
+pub(crate) fn store_timeouts() -> Result<Timeouts, Usage> {
+    input::store_timeouts().map_err(|error| usage(&error))
 }
 
 pub(crate) fn id(text: &str) -> Result<BackupId, Usage> {

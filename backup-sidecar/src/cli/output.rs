@@ -1,8 +1,12 @@
 //! What commands print: results to standard output, everything else to standard error.
 
-use std::io::{self, IsTerminal, Write};
+use std::cell::RefCell;
+use std::fmt::Display;
+use std::io::{self, BufWriter, IsTerminal, Write};
 
 use jiff::Timestamp;
+use serde::ser::{Error, Serialize, SerializeSeq, Serializer};
+use serde_json::Value;
 
 /// Prints a line of the result. Fails when the reader has closed the pipe, as after `| head`.
 pub(crate) fn line(text: impl AsRef<str>) -> anyhow::Result<()> {
@@ -17,8 +21,63 @@ pub(crate) fn remark(text: impl AsRef<str>) {
     }
 }
 
-pub(crate) fn json(value: &impl serde::Serialize) -> anyhow::Result<()> {
-    line(serde_json::to_string_pretty(value)?)
+/// Prints a line on standard error that users must see, such as which data a command has used.
+pub(crate) fn note(text: impl Display) {
+    drop(writeln!(io::stderr(), "{text}"));
+}
+
+pub(crate) fn warn(text: impl Display) {
+    note(format_args!("warning: {text}"));
+}
+
+/// Prints any number of lines, up to the first error.
+pub(crate) fn lines<E: Into<anyhow::Error>>(
+    lines: impl Iterator<Item = Result<String, E>>,
+) -> anyhow::Result<()> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    for line in lines {
+        writeln!(out, "{}", line.map_err(Into::into)?)?;
+    }
+    Ok(out.flush()?)
+}
+
+pub(crate) fn json(value: &impl Serialize) -> anyhow::Result<()> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    serde_json::to_writer_pretty(&mut out, value).map_err(io::Error::from)?;
+    writeln!(out)?;
+    Ok(out.flush()?)
+}
+
+/// A JSON array whose items are never in memory together. It can be printed once.
+pub(crate) struct Streamed<'a, T>(RefCell<Box<dyn Iterator<Item = Result<T, String>> + 'a>>);
+
+impl<'a, T> Streamed<'a, T> {
+    pub(crate) fn new<E: Display>(items: impl Iterator<Item = Result<T, E>> + 'a) -> Self {
+        Self(RefCell::new(Box::new(items.map(|item| item.map_err(|error| error.to_string())))))
+    }
+}
+
+impl<T: Serialize> Serialize for Streamed<'_, T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut array = serializer.serialize_seq(None)?;
+        for item in &mut *self.0.borrow_mut() {
+            array.serialize_element(&item.map_err(S::Error::custom)?)?;
+        }
+        array.end()
+    }
+}
+
+/// An object with the fields of both.
+pub(crate) fn merged(mut one: Value, other: Value) -> Value {
+    if let (Some(fields), Value::Object(more)) = (one.as_object_mut(), other) {
+        fields.extend(more);
+    }
+    one
+}
+
+/// `1 key`, `2 keys`.
+pub(crate) fn counted(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 pub(crate) fn table<const N: usize>(

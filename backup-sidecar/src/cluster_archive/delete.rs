@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use archive::{
-    Result, abandoned,
-    catalogue::{self, Listed},
+    Result, abandoned, catalogue,
     layout::{ArchivePath, BackupId},
     prune::{self, Pruned},
     retention::{self, Fate},
@@ -51,12 +50,14 @@ impl ClusterArchive {
         now: Timestamp,
     ) -> Result<Pruned> {
         with_timeout(DELETE_TIMEOUT, "deleting old backups", async {
-            let listed = catalogue::list(&*self.store, &self.path).await?;
-            let candidates: Vec<_> = listed.iter().map(|one| self.candidate(one)).collect();
+            let catalog = self.catalog_of(None).await?;
+            let listed: Vec<_> =
+                catalog.backups.iter().filter_map(|it| it.listed.clone()).collect();
+            let candidates: Vec<_> = catalog.backups.iter().map(|it| it.candidate()).collect();
             let noted = prune::pinned(&*self.store, &listed, now).await?;
             let pinned = &self.pins.of(&self.path) | &noted;
             let needed = match log {
-                Some(keep) => self.needed_by_log(&listed, now, keep).await?,
+                Some(keep) => self.needed_by_log(&catalog, now, keep).await?,
                 None => BTreeSet::new(),
             };
             let pinned = &pinned | &needed;
@@ -66,22 +67,11 @@ impl ClusterArchive {
             let backups: Vec<_> = listed.iter().filter(|one| unwanted.contains(&one.id)).collect();
             let pruned = prune::delete_all(&*self.store, &backups).await;
             if log.is_none() {
-                self.delete_discontinued_log(&listed, now).await?;
+                self.delete_discontinued_log(&catalog, now).await?;
             }
             Ok(pruned)
         })
         .await
-    }
-
-    /// A backup whose manifest could not be read counts as damaged, so that it does not push out a good one.
-    pub(super) fn candidate(&self, listed: &Listed) -> retention::Candidate {
-        let known = self.known_of(listed);
-        let flaw = listed.flaw(known.as_ref().map(|known| known.backup.stored_size));
-        retention::Candidate {
-            id: listed.id,
-            is_damaged: known.is_none() || flaw.is_some(),
-            locked_until: known.and_then(|known| known.locked_until),
-        }
     }
 
     /// Removes abandoned uploads, also those of earlier clusters with the same name: their own sidecars are gone. Gives

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use archive::{
     Result,
-    catalogue::Listed,
     layout::BackupId,
     log::{self, Base, PieceName, Run, RunId},
     store::{Reading, Span},
 };
+use archive_reader::Catalog;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{ClusterArchive, LIST_TIMEOUT, with_timeout};
@@ -32,20 +32,20 @@ impl ClusterArchive {
     /// The backups that the log needs to keep its revisions restorable for the period `keep`.
     pub(super) async fn needed_by_log(
         &self,
-        listed: &[Listed],
+        catalog: &Catalog,
         now: Timestamp,
         keep: SignedDuration,
     ) -> Result<BTreeSet<BackupId>> {
         let runs = log::list(&*self.store, &self.path).await?;
         let now = log::now(&*self.store, &self.path, now).await?;
-        Ok(log::staying(&runs, &self.bases(listed, now), now, keep))
+        Ok(log::staying(&runs, &bases(catalog, now), now, keep))
     }
 
     /// Deletes a change log that was removed from the policy, a day after its last write, if a backup has its last
     /// revision.
     pub(super) async fn delete_discontinued_log(
         &self,
-        listed: &[Listed],
+        catalog: &Catalog,
         now: Timestamp,
     ) -> Result<()> {
         let runs = log::list(&*self.store, &self.path).await?;
@@ -53,24 +53,10 @@ impl ClusterArchive {
             return Ok(());
         }
         let now = log::now(&*self.store, &self.path, now).await?;
-        log::discontinued(&runs, &self.bases(listed, now), now)
-            .delete(&*self.store, &self.path)
-            .await
+        log::discontinued(&runs, &bases(catalog, now), now).delete(&*self.store, &self.path).await
     }
+}
 
-    fn bases(&self, listed: &[Listed], now: Timestamp) -> Vec<Base> {
-        let base = |one: &Listed| Base {
-            revision: one.id.revision(),
-            compacted: one.id.revision(),
-            start: one.id.start(),
-            committed: one.committed,
-            is_sound: !self.candidate(one).is_damaged,
-            auth_enabled: self.known_of(one).is_some_and(|known| known.backup.auth_enabled),
-            users_changed: self
-                .known_of(one)
-                .and_then(|known| log::UsersChanged::of_order(known.backup.request.as_deref()?)),
-            is_read: one.is_read(now),
-        };
-        listed.iter().map(base).collect()
-    }
+fn bases(catalog: &Catalog, now: Timestamp) -> Vec<Base> {
+    catalog.backups.iter().map(|backup| backup.base(Some(now))).collect()
 }

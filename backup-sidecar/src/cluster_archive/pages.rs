@@ -6,7 +6,10 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::{KnownBackup, Page};
+use archive_reader::Backup;
+
+/// A page of a list, and the token of the next page if there is one.
+pub(crate) type Page = (Vec<Arc<Backup>>, Option<String>);
 
 /// Lists that are kept; a further one replaces the oldest.
 const MAX_LISTS: usize = 8;
@@ -23,12 +26,12 @@ struct Kept {
 #[derive(Debug)]
 struct Rest {
     token: String,
-    rows: Vec<Arc<KnownBackup>>,
+    rows: Vec<Arc<Backup>>,
 }
 
 impl Pages {
     /// The first `limit` rows, and the token of the rest if there is one.
-    pub(super) fn begin(&self, mut rows: Vec<Arc<KnownBackup>>, limit: usize) -> Page {
+    pub(super) fn begin(&self, mut rows: Vec<Arc<Backup>>, limit: usize) -> Page {
         let rest = rows.split_off(limit.min(rows.len()));
         let next = (!rest.is_empty()).then(|| self.keep(rest));
         (rows, next)
@@ -44,7 +47,7 @@ impl Pages {
         Some(self.begin(rows, limit))
     }
 
-    fn keep(&self, rows: Vec<Arc<KnownBackup>>) -> String {
+    fn keep(&self, rows: Vec<Arc<Backup>>) -> String {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         kept.number = kept.number.wrapping_add(1);
         // Random, so that a sidecar does not accept the token of another process.

@@ -2,6 +2,7 @@
 
 use api::sidecar::{BackupOrder, BackupRequest, RequestState, StoredBackup};
 use archive::manifest::Reason;
+use archive_reader::reason_name;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -10,7 +11,6 @@ use super::queue::{Origin, QueuedBackup, order_status};
 use super::running::Running;
 use super::state::Scheduler;
 use crate::error::Problem;
-use crate::stored_backup::reason_name;
 
 impl Scheduler {
     /// Answers the command or queues a backup. A reply that cannot be sent is dropped: the caller has stopped waiting.
@@ -65,12 +65,12 @@ impl Scheduler {
             !read_back.contains(&backup.reason.as_str()) || backup.verified.is_some()
         };
         let known = own.iter().find(|known| {
-            let backup = &known.backup;
+            let backup = &known.stored;
             let is_complete = backup.damaged.is_none() && is_verified(backup);
             backup.request.as_deref() == Some(id) && is_complete
         })?;
         let status = order_status(id, RequestState::Stored, None);
-        Some(BackupRequest { backup: Some(known.backup.clone()), ..status })
+        Some(BackupRequest { backup: Some(known.stored.clone()), ..status })
     }
 
     /// Removes orders from the queue whose backups are found in the first listing.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use api::sidecar::{RequestState, SidecarStatus};
 use archive::prune::Pruned;
 use archive::store::Store;
+use archive_reader::Backup;
 use jiff::Timestamp;
 use schedule::Last;
 use tokio::time::Instant;
@@ -18,7 +19,7 @@ use super::messages::Refusal;
 use super::queue::{Origin, order_status};
 use super::running::WorkResult;
 use super::state::{Scheduler, SchedulerContext};
-use crate::cluster_archive::{ClusterArchive, KnownBackup, Listing};
+use crate::cluster_archive::{ClusterArchive, Listing};
 use crate::error::Problem;
 
 const RETENTION_FAILS: &str = "old backups cannot be deleted";
@@ -198,10 +199,10 @@ impl Scheduler {
 
 /// The last success according to the archive. A backup from the future was taken before the clock was set back; if
 /// there are only such backups, the last success counts as now.
-fn last_success<'a>(own: impl Iterator<Item = &'a KnownBackup>, now: Timestamp) -> Option<Last> {
+fn last_success<'a>(own: impl Iterator<Item = &'a Backup>, now: Timestamp) -> Option<Last> {
     let lasts = own
-        .filter(|known| known.backup.damaged.is_none())
-        .map(|known| Last { started: known.backup.start_time, finished: known.backup.finish_time });
+        .filter(|known| known.stored.damaged.is_none())
+        .map(|known| Last { started: known.stored.start_time, finished: known.stored.finish_time });
     let (past, future): (Vec<_>, Vec<_>) = lasts.partition(|last| last.finished <= now);
     let latest = past.into_iter().max_by_key(|last| last.finished);
     latest.or_else(|| (!future.is_empty()).then_some(Last { started: now, finished: now }))

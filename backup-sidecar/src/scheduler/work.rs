@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::sidecar::RequestState;
+use archive_reader::reason_name;
 use futures::FutureExt;
 use tokio::time::Instant;
 
@@ -12,7 +13,6 @@ use super::running::{Running, RunningBackup, WorkResult};
 use super::state::Scheduler;
 use crate::backup::job::Progress;
 use crate::cluster_archive::ClusterArchive;
-use crate::stored_backup::reason_name;
 
 /// How often abandoned uploads are removed and the backups are listed again.
 const CLEANUP_INTERVAL: Duration = Duration::from_hours(1);

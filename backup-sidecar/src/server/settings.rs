@@ -14,7 +14,6 @@ use url::Url;
 use super::client_name::ClientName;
 use crate::members::cluster_info;
 use crate::scheduler::Open;
-use crate::store_timeouts;
 
 /// The search for credentials may take a few calls.
 const OPEN_TIMEOUT: Duration = Duration::from_mins(1);
@@ -96,7 +95,7 @@ impl Settings {
 /// Checks the URL now; the store is opened later, because that may fail for a while.
 fn opener(url: &str) -> anyhow::Result<Open> {
     let location: Location = url.parse()?;
-    let timeouts = store_timeouts::from_env()?;
+    let timeouts = archive_reader::input::store_timeouts()?;
     Ok(Box::new(move || {
         let location = location.clone();
         let open = async move { location.open_usable(timeouts).await };

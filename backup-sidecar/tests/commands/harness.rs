@@ -17,6 +17,7 @@ pub struct Archive {
     url: String,
     environment: Vec<(String, String)>,
     folder: TempDir,
+    temporary: TempDir,
 }
 
 /// Set in the child of a test: the URL of the store.
@@ -39,7 +40,7 @@ impl Archive {
     pub fn in_a_folder() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let url = format!("file://{}", folder.path().display());
-        Self { url, environment: Vec::new(), folder }
+        Self { url, environment: Vec::new(), folder, temporary: tempfile::tempdir().unwrap() }
     }
 
     /// A copy of `tests/golden/archive`.
@@ -59,6 +60,7 @@ impl Archive {
             url: format!("s3://{bucket}/backups?endpoint={}", server.endpoint()),
             environment: environment.into(),
             folder: tempfile::tempdir().unwrap(),
+            temporary: tempfile::tempdir().unwrap(),
         }
     }
 
@@ -107,6 +109,8 @@ impl Archive {
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap())
             .env("ETCD_BACKUP_STORE", &self.url)
+            // Previews of `put-back` are remembered there.
+            .env("TMPDIR", self.temporary.path())
             .envs(self.environment.clone())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -133,6 +137,19 @@ impl Archive {
 
     pub async fn run(&self, words: &[&str]) -> Run {
         Run::of(self.command(words).spawn().unwrap()).await
+    }
+
+    /// Runs the program on a terminal that gets `typed` as input, and returns what the terminal shows.
+    #[allow(dead_code, reason = "only some tests need it")]
+    pub async fn on_a_terminal(&self, arguments: &str, typed: &str) -> String {
+        let line = format!("{} {arguments}", env!("CARGO_BIN_EXE_etcd-backup-sidecar"));
+        let mut script = self.command_of(Path::new("script"), &["-qec", &line, "/dev/null"]);
+        let mut child = script.env("TERM", "xterm").stdin(Stdio::piped()).spawn().unwrap();
+        let mut input = child.stdin.take().unwrap();
+        tokio::io::AsyncWriteExt::write_all(&mut input, typed.as_bytes()).await.unwrap();
+        let run = Run::of(child).await;
+        assert_eq!(run.code, Some(0), "{run:?}");
+        run.stdout
     }
 
     /// Runs a command that must succeed, and returns its JSON.
@@ -186,8 +203,9 @@ impl Run {
     #[track_caller]
     pub fn fails(&self, code: i32) -> &str {
         assert_eq!(self.code, Some(code), "{self:?}");
-        // On a busy machine the program also prints its progress.
-        let is_progress = |line: &&str| line.starts_with("backup: ");
+        // Before it, a command may say which data it reads.
+        let notes = ["using revision ", "reading revisions ", "warning: "];
+        let is_progress = |line: &&str| notes.iter().any(|note| line.starts_with(note));
         let said = self.stderr.lines().skip_while(is_progress).collect::<Vec<_>>().join("\n");
         let start = self.stderr.find(&said).unwrap();
         let said = self.stderr[start..].trim();

@@ -13,6 +13,7 @@ mod access;
 mod auth;
 mod damage;
 mod errors;
+mod exact;
 mod faults;
 mod followed;
 mod harness;
@@ -25,10 +26,12 @@ mod logged;
 mod moments;
 mod pruning;
 mod put_back;
+mod put_back_guards;
 mod released;
 mod source;
 mod taking;
 mod tls;
+mod typing;
 
 #[path = "../../../crates/snapshot/tests/support/restored.rs"]
 #[allow(dead_code, reason = "some of it is only for the other tests")]

@@ -98,9 +98,8 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
     }
     assert!(!file.exists());
     let tomorrow = ["fetch", "--time", "2100-01-01T00:00:00Z", "-o", file.to_str().unwrap()];
-    assert_eq!(archive.json(&tomorrow).await["id"], *id);
-    let words = ["fetch", "--time", "2100-01-01T00:00:00Z", &id, "-o", "x"];
-    assert_eq!(archive.run(&words).await.code, Some(2));
+    assert!(archive.run(&tomorrow).await.fails(1).contains("is in the future"));
+    assert_eq!(archive.json(&[&tomorrow[..], &["--allow-inexact"]].concat()).await["id"], *id);
 }
 
 #[tokio::test]

@@ -30,7 +30,8 @@ async fn keys_become_what_they_were_and_others_are_left_alone(version: Version) 
         client.put(name, &noise(900_000)).await.unwrap();
     }
     let lease = etcdctl(&["lease", "grant", "900"]);
-    etcdctl(&["put", "/fig/leased", "x", "--lease", lease.split_whitespace().nth(1).unwrap()]);
+    let lease = lease.split_whitespace().nth(1).unwrap();
+    etcdctl(&["put", "/fig/leased", "x", "--lease", lease]);
     client.put(b"/plum", b"ripe").await.unwrap();
     let good = client.put(b"/fig/again", b"same").await.unwrap().to_string();
     let then = client.get_prefix(b"/fig").await.unwrap();
@@ -40,6 +41,7 @@ async fn keys_become_what_they_were_and_others_are_left_alone(version: Version) 
     client.put(b"/fig/000", b"rotten").await.unwrap();
     etcdctl(&["del", "--prefix", "/fig/1"]);
     etcdctl(&["del", "--prefix", "/fig/l"]);
+    etcdctl(&["lease", "revoke", lease]);
     client.put(b"/fig/new", b"x").await.unwrap();
     let last = client.put(b"/plum", b"eaten").await.unwrap();
 

@@ -63,6 +63,7 @@ async fn commands_about_keys() {
             "get /shop/binary",
             "get /shop/cart/1",
             "diff --from 4",
+            "history --prefix /shop/cart",
         ])
         .await
     );

@@ -17,6 +17,7 @@ mod families;
 mod golden;
 mod rivals;
 mod sidecar;
+mod sources;
 mod times;
 
 #[path = "../commands/harness.rs"]

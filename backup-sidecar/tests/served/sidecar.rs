@@ -110,6 +110,13 @@ impl Site {
         running
     }
 
+    /// A client of the sidecar, as restore-init has one.
+    #[allow(dead_code, reason = "only some tests need it")]
+    pub fn client(&self) -> sidecar_client::SidecarClient {
+        sidecar_client::SidecarClient::at(self.api, "localhost", ClientConfig::clone(&self.config))
+            .unwrap()
+    }
+
     pub async fn ask(&self, method: Method, path: &str, body: &str) -> Answer {
         client::ask(self.api, &self.config, method, path, body).await.unwrap()
     }

@@ -23,7 +23,9 @@ use crate::{
 
 mod choice;
 
-pub use choice::{Newest, at_revision, at_time, by_id, newest, newest_whole};
+pub use choice::{Newest, by_id, newest, newest_whole};
+#[expect(deprecated, reason = "released names stay")]
+pub use choice::{at_revision, at_time};
 
 /// Manifests that are read concurrently.
 const CONCURRENT_READS: usize = 32;

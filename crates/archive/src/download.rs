@@ -20,10 +20,11 @@ use tokio::task::{AbortHandle, spawn_blocking};
 
 use crate::{
     digest::Digest,
+    encoding::Encoding,
     error::{Error, Result},
     key::Key,
     layout::ArchivePath,
-    manifest::{GZIP, Manifest},
+    manifest::Manifest,
     store::{Reading, Span, Store},
 };
 
@@ -32,7 +33,7 @@ mod resume;
 
 use check::Expected;
 
-pub use resume::persist;
+pub use resume::{persist, retry};
 
 /// Pieces that wait in each channel. Pieces of a store have at most 1 MiB, those of the decoder 256 KiB.
 const MAX_WAITING: usize = 4;
@@ -73,7 +74,7 @@ impl Download {
 
     fn begin(origin: Arc<dyn Origin>, manifest: &Manifest, is_proven: bool) -> Result<Self> {
         let what = format!("backup {}", manifest.id);
-        check_encodings(&what, &manifest.stored.encodings)?;
+        Encoding::of(&what, &manifest.stored.encodings)?;
         let expected = Expected::of(manifest, is_proven);
         let received = Arc::new(AtomicU64::new(0));
         let (send_stored, stored) = mpsc::channel(MAX_WAITING);
@@ -127,15 +128,6 @@ pub fn prove(manifest: &Manifest, raw_sha256: Digest) -> Result<()> {
         return Ok(());
     }
     Err(check::other_digest(&format!("backup {}", manifest.id), "decoded"))
-}
-
-fn check_encodings(what: &str, encodings: &[String]) -> Result<()> {
-    if encodings == [GZIP] {
-        return Ok(());
-    }
-    Err(Error::Unsupported(format!(
-        "the encodings {encodings:?} of {what} in this version, which knows gzip alone; use a newer one"
-    )))
 }
 
 /// An object of a store.

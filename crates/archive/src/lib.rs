@@ -12,7 +12,7 @@
 //! ```
 //!
 //! All code above the trait [`store::Store`] is the same for all stores and gets the time as an argument. This
-//! crate does not call etcd or Kubernetes, and does not parse snapshots.
+//! crate does not call etcd or Kubernetes. `archive-reader` combines its parts to answer questions about an archive.
 
 pub mod abandoned;
 pub mod attempt;
@@ -21,6 +21,7 @@ mod clock;
 pub mod compatibility;
 pub mod digest;
 pub mod download;
+pub mod encoding;
 pub mod error;
 pub mod gzip;
 pub mod keep;

@@ -36,6 +36,7 @@
 //! - The reader skips unknown fields and rejects an unknown `format`.
 
 mod chain;
+pub mod damage;
 mod delete;
 mod entry;
 mod error;

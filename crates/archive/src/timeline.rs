@@ -8,8 +8,10 @@
 //!
 //! The second candidate is preferred if etcd's users changed between the earlier backup and the revision.
 //!
-//! A time resolves to the last mark in the log before that time. If there was no log yet, it resolves to the last
-//! backup before that time.
+//! A time resolves to the last mark in the log or the last backup before that time, whichever is newer.
+//!
+//! Revisions are comparable only within one *history*. A restore starts another history: usually with another etcd
+//! cluster ID, and otherwise with a run that says so.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +23,7 @@ use crate::{
     manifest::EtcdId,
 };
 
+mod infer;
 mod marks;
 mod moment;
 mod pieces;
@@ -31,6 +34,7 @@ mod refusal;
 mod source;
 mod users;
 
+pub use marks::time_of;
 pub use moment::Moment;
 pub use pieces::Pieces;
 pub use read::read;
@@ -41,6 +45,8 @@ pub use users::{OtherUsers, last_auth};
 
 /// An active log gets a mark at least once a minute, even while no client writes to etcd.
 const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
+/// Marks are half a second apart, so a backup with no mark this long after it was taken while no log was written.
+const FRESH: SignedDuration = SignedDuration::from_secs(1);
 
 /// The backups and change logs that a restore can choose from.
 #[derive(Clone, Debug, Default)]
@@ -98,7 +104,10 @@ pub struct Choice<'a> {
     pub revision: u64,
 }
 
-/// The backups of one etcd cluster in one archive, and its runs.
+/// The UID, the etcd cluster ID, and the run that started the history if an earlier one has the same cluster ID.
+type HistoryId<'a> = (&'a str, Option<EtcdId>, Option<RunId>);
+
+/// The backups and runs of one history.
 struct History<'a> {
     snapshots: Vec<&'a Snapshot>,
     runs: Vec<Run>,
@@ -142,6 +151,28 @@ impl Timeline {
         steps.filter(|step| step.piece.time >= snapshot.id.start()).collect()
     }
 
+    /// Splits the timeline into one for each history that has a sound backup. Each has one log, without a mark.
+    pub fn by_history(&self) -> Vec<Self> {
+        let one = |((uid, ..), history): (HistoryId<'_>, History<'_>)| Self {
+            snapshots: history.snapshots.into_iter().cloned().collect(),
+            logs: vec![Log { uid: uid.to_owned(), runs: history.runs, mark: None }],
+        };
+        self.histories().into_iter().map(one).collect()
+    }
+
+    fn history<'a>(&self, uid: &'a str, cluster: Option<EtcdId>, time: Timestamp) -> HistoryId<'a> {
+        let runs = self.logs.iter().filter(|log| log.uid == uid).flat_map(|log| &log.runs);
+        let infos = runs.filter_map(|run| run.info.as_ref());
+        let starts = infos.filter(|info| {
+            info.is_other_history() && Some(info.cluster.etcd_cluster_id) == cluster
+        });
+        (uid, cluster, starts.map(|info| info.run).filter(|run| run.start() <= time).max())
+    }
+
+    fn history_of<'a>(&self, snapshot: &'a Snapshot) -> HistoryId<'a> {
+        self.history(&snapshot.uid, snapshot.etcd_cluster, snapshot.id.start())
+    }
+
     fn sound(&self) -> impl Iterator<Item = &Snapshot> {
         self.snapshots.iter().filter(|one| one.is_sound)
     }
@@ -159,13 +190,15 @@ impl Timeline {
     fn by_mark(&self, snapshot: &Snapshot, time: Timestamp) -> Result<Option<Choice<'_>>, Refusal> {
         let log = self.logs.iter().find(|log| log.uid == snapshot.uid);
         let is_marked = |mark: &Mark| time.duration_since(mark.answered) < LONGEST_PAUSE;
+        let start = snapshot.id.start();
+        let oldest = if start <= time { FRESH } else { LONGEST_PAUSE };
         let Some((cluster, mark)) = log.and_then(|log| log.mark).filter(|(_, mark)| {
-            // Otherwise there was no log when the backup was taken.
-            is_marked(mark) || mark.answered > snapshot.id.start()
+            // Otherwise the backup is newer than the mark.
+            time.duration_since(mark.answered) < oldest || mark.answered > start
         }) else {
             return Ok(None);
         };
-        let of = (snapshot.uid.as_str(), Some(cluster));
+        let of = self.history(&snapshot.uid, Some(cluster), mark.answered);
         match self.histories().into_iter().find(|(history, _)| *history == of) {
             Some((_, history)) if is_marked(&mark) => history
                 .lead(mark.revision)
@@ -188,20 +221,21 @@ impl Timeline {
         }
     }
 
-    fn histories(&self) -> BTreeMap<(&str, Option<EtcdId>), History<'_>> {
+    fn histories(&self) -> BTreeMap<HistoryId<'_>, History<'_>> {
         let mut histories: BTreeMap<_, History<'_>> = BTreeMap::new();
         for one in self.sound() {
             let begin = || History { snapshots: Vec::new(), runs: self.runs(one) };
-            histories.entry(one.history()).or_insert_with(begin).snapshots.push(one);
+            histories.entry(self.history_of(one)).or_insert_with(begin).snapshots.push(one);
         }
         histories
     }
 
-    /// The runs of the etcd cluster of this backup.
-    fn runs(&self, of: &Snapshot) -> Vec<Run> {
+    /// The runs in the history of this backup.
+    pub fn runs(&self, of: &Snapshot) -> Vec<Run> {
         let runs = self.logs.iter().filter(|log| log.uid == of.uid).flat_map(|log| &log.runs);
         let id = |run: &Run| run.info.as_ref().map(|info| info.cluster.etcd_cluster_id);
-        runs.filter(|run| id(run) == of.etcd_cluster).cloned().collect()
+        let own = self.history_of(of);
+        runs.filter(|run| self.history(&of.uid, id(run), run.id.start()) == own).cloned().collect()
     }
 }
 
@@ -224,10 +258,6 @@ impl Snapshot {
 
     fn oldest(&self) -> u64 {
         self.compact_revision.max(1)
-    }
-
-    fn history(&self) -> (&str, Option<EtcdId>) {
-        (&self.uid, self.etcd_cluster)
     }
 }
 

@@ -1,15 +1,13 @@
 //! Reading and writing keys through one member.
 
-use etcd_client::{Compare, CompareOp, GetOptions, Txn, TxnOp, TxnOpResponse};
+use etcd_client::{
+    Compare, CompareOp, GetOptions, GetResponse, PutOptions, Txn, TxnOp, TxnOpResponse,
+};
 
 use crate::{Error, MemberClient, error::note_unknown_outcome};
 
-/// Keys per request of [`MemberClient::get_prefix`].
-const PAGE: i64 = 64;
-
-/// The largest answer. By default etcd refuses values over 1.5 MiB, so a page of the largest values fits. The
-/// default of gRPC, 4 MiB, would be too small for three of them.
-const MAX_ANSWER_SIZE: usize = 128 * 1024 * 1024;
+/// The largest answer with one key. By default etcd refuses values over 1.5 MiB, but users can raise that limit.
+pub(crate) const MAX_ANSWER_SIZE: usize = 128 << 20;
 
 /// A key with its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,9 +29,14 @@ pub struct KeyValue {
 impl MemberClient {
     /// Writes a key and returns the new revision. The write is committed when this returns.
     pub async fn put(&self, key: &[u8], value: &[u8]) -> Result<i64, Error> {
-        let mut client = self.etcd.kv_client();
+        self.put_leased(key, value, 0).await
+    }
+
+    /// Like [`Self::put`], with a lease; 0 means none.
+    pub async fn put_leased(&self, key: &[u8], value: &[u8], lease: i64) -> Result<i64, Error> {
+        let (mut client, options) = (self.etcd.kv_client(), PutOptions::new().with_lease(lease));
         let answer = self
-            .call("put", self.timeouts.kv, client.put(key, value, None))
+            .call("put", self.timeouts.kv, client.put(key, value, Some(options)))
             .await
             .map_err(note_unknown_outcome)?;
         Ok(answer.header().map_or(0, etcd_client::ResponseHeader::revision))
@@ -41,47 +44,13 @@ impl MemberClient {
 
     /// Reads a key linearizably; `None` if it does not exist.
     pub async fn get(&self, key: &[u8]) -> Result<Option<KeyValue>, Error> {
-        Ok(self.read_keys(key, GetOptions::new()).await?.0.pop())
+        self.get_at(key, 0).await
     }
 
-    /// Reads all keys that begin with `prefix` into memory, in order, at one revision, and in pages.
-    pub async fn get_prefix(&self, prefix: &[u8]) -> Result<Vec<KeyValue>, Error> {
-        self.get_prefix_at(prefix, 0).await
-    }
-
-    /// Like [`Self::get_prefix`], at an earlier revision that is not compacted. 0 means the current revision.
-    pub async fn get_prefix_at(
-        &self,
-        prefix: &[u8],
-        revision: i64,
-    ) -> Result<Vec<KeyValue>, Error> {
-        let mut all = Vec::new();
-        self.visit_prefix_at(prefix, revision, |key| all.push(key)).await?;
-        Ok(all)
-    }
-
-    /// Like [`Self::get_prefix_at`], but calls `visit` for each key and keeps at most one page in memory.
-    pub async fn visit_prefix_at(
-        &self,
-        prefix: &[u8],
-        mut revision: i64,
-        mut visit: impl FnMut(KeyValue),
-    ) -> Result<(), Error> {
-        let (end, mut from) = (end_of_prefix(prefix), prefix.to_vec());
-        if from.is_empty() {
-            // etcd refuses an empty key; a single zero byte is the first possible key.
-            from.push(0);
-        }
-        loop {
-            let page =
-                GetOptions::new().with_range(end.clone()).with_limit(PAGE).with_revision(revision);
-            let (keys, read_at) = self.read_keys(&from, page).await?;
-            let Some(last) = keys.last() else { return Ok(()) };
-            from.clone_from(&last.key);
-            from.push(0);
-            revision = if revision == 0 { read_at } else { revision };
-            keys.into_iter().for_each(&mut visit);
-        }
+    /// Like [`Self::get`], at an earlier revision that is not compacted. 0 means the current revision.
+    pub async fn get_at(&self, key: &[u8], revision: i64) -> Result<Option<KeyValue>, Error> {
+        let options = GetOptions::new().with_revision(revision);
+        Ok(take_keys(&mut self.read_keys(key, options, MAX_ANSWER_SIZE).await?).pop())
     }
 
     /// Deletes a key. Returns whether the key existed.
@@ -99,23 +68,25 @@ impl MemberClient {
         Transaction { member: self, seen: Vec::new(), changes: Vec::new() }
     }
 
-    /// The keys of one page, and the present revision.
-    async fn read_keys(
+    pub(crate) async fn read_keys(
         &self,
         key: &[u8],
         options: GetOptions,
-    ) -> Result<(Vec<KeyValue>, i64), Error> {
-        let mut client = self.etcd.kv_client().max_decoding_message_size(MAX_ANSWER_SIZE);
-        let mut answer = self.call("get", self.timeouts.kv, client.get(key, Some(options))).await?;
-        let revision = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
-        let keys = answer.take_kvs().into_iter().map(|kv| {
-            let (create_revision, mod_revision) = (kv.create_revision(), kv.mod_revision());
-            let (version, lease) = (kv.version(), kv.lease());
-            let (key, value) = kv.into_key_value();
-            KeyValue { key, value, create_revision, mod_revision, version, lease }
-        });
-        Ok((keys.collect(), revision))
+        largest: usize,
+    ) -> Result<GetResponse, Error> {
+        let mut client = self.etcd.kv_client().max_decoding_message_size(largest);
+        self.call("get", self.timeouts.kv, client.get(key, Some(options))).await
     }
+}
+
+pub(crate) fn take_keys(answer: &mut GetResponse) -> Vec<KeyValue> {
+    let keys = answer.take_kvs().into_iter().map(|kv| {
+        let (create_revision, mod_revision) = (kv.create_revision(), kv.mod_revision());
+        let (version, lease) = (kv.version(), kv.lease());
+        let (key, value) = kv.into_key_value();
+        KeyValue { key, value, create_revision, mod_revision, version, lease }
+    });
+    keys.collect()
 }
 
 /// Changes of different keys that happen together, if none of the keys was changed since it was read. By default etcd
@@ -130,8 +101,13 @@ pub struct Transaction<'a> {
 impl Transaction<'_> {
     /// Writes a key without a lease. `seen` is its `mod_revision` when it was read; 0 if it did not exist.
     pub fn put(&mut self, key: &[u8], value: &[u8], seen: i64) {
+        self.put_leased(key, value, 0, seen);
+    }
+
+    /// Like [`Self::put`], with a lease; 0 means none.
+    pub fn put_leased(&mut self, key: &[u8], value: &[u8], lease: i64, seen: i64) {
         self.seen.push((key.to_vec(), seen));
-        self.changes.push(TxnOp::put(key, value, None));
+        self.changes.push(TxnOp::put(key, value, Some(PutOptions::new().with_lease(lease))));
     }
 
     /// Deletes a key.
@@ -174,30 +150,5 @@ impl Transaction<'_> {
             return Err(Error::Other { code: "Internal".into(), message });
         }
         Ok(changed)
-    }
-}
-
-/// The first key after all that begin with `prefix`; a zero byte means "no end" to etcd.
-fn end_of_prefix(prefix: &[u8]) -> Vec<u8> {
-    let mut end = prefix.to_vec();
-    while let Some(last) = end.pop() {
-        if last < u8::MAX {
-            end.push(last + 1);
-            return end;
-        }
-    }
-    vec![0]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_prefix_ends_before_the_next_key_that_does_not_have_it() {
-        assert_eq!(end_of_prefix(b"/a"), b"/b");
-        assert_eq!(end_of_prefix(b"a\xff\xff"), b"b");
-        assert_eq!(end_of_prefix(b"\xff"), [0]);
-        assert_eq!(end_of_prefix(b""), [0]);
     }
 }

@@ -63,6 +63,8 @@ fn args(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin) -> Vec<
         format!("--restore-id={}/{member}/{}", cluster.uid, restored_from(origin)),
     ];
     args.extend(origin.uid.iter().map(|uid| format!("--uid={uid}")));
+    // A recovery takes what is left of the change log, and the report says what is missing.
+    args.extend(origin.up_to.is_none().then(|| "--allow-inexact".to_owned()));
     args.extend(origin.without_passwords.then(|| "--without-passwords".to_owned()));
     args.push(match origin.raised_by {
         Some(number) => format!("--bump-revision={number}"),

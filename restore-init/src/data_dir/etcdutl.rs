@@ -69,7 +69,7 @@ impl Etcdutl {
     }
 
     /// Restores the snapshot in the workspace into a data directory there.
-    pub(crate) async fn restore(
+    pub(super) async fn restore(
         &self,
         member: &Member,
         workspace: &Workspace,

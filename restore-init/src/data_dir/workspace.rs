@@ -12,6 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use archive_reader::Destination;
 use rustix::fs::statvfs;
 
 use super::fsync;
@@ -22,9 +23,9 @@ const COPIES: u64 = 2;
 /// etcd allocates 64 MB for its WAL, and bbolt grows by 16 MB at a time; the rest is for changed pages.
 const MARGIN: u64 = 128 << 20;
 
-const SNAPSHOT: &str = "snapshot.db";
-const REBUILT: &str = "rebuilt.db";
-const LOG: &str = "log";
+const SNAPSHOT: &str = Destination::SNAPSHOT;
+const REBUILT: &str = Destination::REBUILT;
+const LOG: &str = Destination::LOG;
 const DATA: &str = "data";
 
 /// The folder is locked as long as this exists.
@@ -90,27 +91,14 @@ impl Workspace {
         Ok(Self { folder, _lock: lock })
     }
 
-    /// The path of the downloaded snapshot.
+    /// Where the database is written.
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// The path of the database.
     pub(crate) fn snapshot(&self) -> PathBuf {
         self.folder.join(SNAPSHOT)
-    }
-
-    /// The path of the snapshot that is rebuilt as it was at another revision.
-    pub(crate) fn rebuilt(&self) -> PathBuf {
-        self.folder.join(REBUILT)
-    }
-
-    /// A new folder for pieces of the change log.
-    pub(crate) fn log(&self) -> Result<PathBuf, Problem> {
-        let folder = self.folder.join(LOG);
-        fs::create_dir(&folder).map_err(Problem::disk(format!("making {}", folder.display())))?;
-        Ok(folder)
-    }
-
-    /// Removes the pieces.
-    pub(crate) fn remove_log(&self) -> Result<(), Problem> {
-        let removed = fs::remove_dir_all(self.folder.join(LOG));
-        removed.map_err(Problem::disk("removing the pieces of the change log"))
     }
 
     /// The path of the data directory before the rename.
@@ -132,9 +120,9 @@ impl Workspace {
     }
 
     /// Removes the content of the folder.
-    pub(crate) fn empty(&self) -> Result<(), Problem> {
+    fn empty(&self) -> Result<(), Problem> {
         let removing = || Problem::disk(format!("emptying {}", self.folder.display()));
-        for file in [self.snapshot(), self.rebuilt()] {
+        for file in [self.snapshot(), self.folder.join(REBUILT)] {
             ignore_missing(fs::remove_file(file)).map_err(removing())?;
         }
         for folder in [self.folder.join(LOG), self.data()] {

@@ -11,25 +11,33 @@ Exit codes:
   1    failed, and the next run may succeed: the store cannot be reached or does not accept the
        credentials, the disk is full, etcdutl failed
   2    the command line cannot be used
-  3    refused, and the next run would be refused too: the backup is damaged or missing, the data
-       directory has other data, or this version of etcd cannot read the backup
+  3    refused, and the next run would be refused too: the backup is damaged or missing, the exact
+       moment is not stored, the data directory has other data, or this version of etcd cannot read the backup
   143  ended by SIGTERM, 130 by SIGINT
 
 After a failure the data directory is unchanged and no temporary files are left; after a SIGKILL the next
 run starts over. Messages go to standard output, errors to standard error. The termination log, if the
 file exists, gets one line of JSON, and so does standard output with --json: reason, message, retryable,
-fault, backup, clusterUid, manifestDigest, revision, bumpedRevision, authEnabled, seconds, alreadyRestored.
+fault, backup, clusterUid, manifestDigest, revision, bumpedRevision, authEnabled, seconds, alreadyRestored.";
+
+/// The examples are part of the template, because clap wraps all other text, and wrapped commands cannot be pasted.
+pub(crate) const HELP_TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{all-args}{after-help}
 
 Examples:
-  etcd-restore-init run --from s3://backups/etcd?region=eu-west-1 --namespace shop --cluster orders \\
-      --data-dir /var/etcd/data
-  etcd-restore-init run --from file:///mnt/backups --cluster orders --to 812345 --data-dir /var/lib/etcd
-  etcd-restore-init run --from file:///mnt/backups --cluster orders \\
-      --backup 000000000001e240-20261122T164906Z --data-dir /var/lib/etcd";
+  etcd-restore-init run --from 's3://backups/etcd?region=eu-west-1' --namespace shop --cluster orders --data-dir new
+  etcd-restore-init run --from /mnt/backups --cluster orders --at 812345 --data-dir new
+  etcd-restore-init run --from /mnt/backups --cluster orders --at '10m ago' --data-dir new
+  etcd-restore-init run --from /mnt/backups --cluster orders --backup 000000000001e240-20261122T164906Z --data-dir new
+";
+
+/// Templates and env files leave variables empty, which means unset.
+fn quota(text: &str) -> Result<i64, std::num::ParseIntError> {
+    if text.is_empty() { Ok(0) } else { text.parse() }
+}
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RunArgs {
-    /// Where the backup is: `s3://BUCKET/PREFIX?endpoint=…&region=…`, `file:///DIR`, `gs://…`, `az://…`,
+    /// Where the backup is: `s3://BUCKET/PREFIX?endpoint=…&region=…`, a folder, `gs://…`, `az://…`,
     /// or a backup sidecar, `https://HOST:19999`. Credentials come from the environment and the
     /// usual files, never from the URL
     #[arg(long, value_parser = credentials::argument, value_name = "URL")]
@@ -39,11 +47,14 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "ID", default_value = "latest")]
     pub backup: String,
 
-    /// Restore the data as it was after this revision of etcd, such as 812345, or at this time, such as
-    /// 2026-11-24T03:00:00Z. Refused if that exact state cannot be restored. Where no change log was written, a time
-    /// means the last backup before it. With --backup, only that backup is used. latest: the end of the change log
-    #[arg(long, value_name = "REVISION|TIME")]
+    /// The moment to restore: a revision, a time such as 2026-11-24T03:00:00Z or '10m ago', or `latest`, which is the
+    /// end of the change log. With --backup, only that backup is used
+    #[arg(long, visible_alias = "at", value_name = "MOMENT", allow_hyphen_values = true)]
     pub to: Option<String>,
+
+    /// If that exact state cannot be restored, restore the last one before it instead of refusing
+    #[arg(long)]
+    pub allow_inexact: bool,
 
     /// SHA-256 of the backup's manifest; a backup with any other content is refused
     #[arg(long, value_name = "SHA256")]
@@ -89,6 +100,7 @@ pub(crate) struct RunArgs {
         value_name = "BYTES",
         env = "ETCD_QUOTA_BACKEND_BYTES",
         default_value_t = 0,
+        value_parser = quota,
         allow_negative_numbers = true
     )]
     pub quota_backend_bytes: i64,

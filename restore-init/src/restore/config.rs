@@ -4,10 +4,11 @@ use std::path::PathBuf;
 
 use archive::{
     digest::Digest,
-    layout::{ArchivePath, BackupId, LATEST},
+    layout::{ArchivePath, LATEST},
     location::Location,
     timeline::Moment,
 };
+use archive_reader::{Target, input};
 use url::Url;
 
 use super::args::RunArgs;
@@ -18,10 +19,8 @@ use crate::problem::Problem;
 #[derive(Debug)]
 pub(crate) struct Config {
     pub from: From,
-    /// `None`: the newest.
-    pub backup: Option<BackupId>,
-    /// `None`: the end of the backup if `backup` is set, otherwise the end of the change log.
-    pub to: Option<Moment>,
+    /// [`Target::or_earlier`] is set if the user accepts an inexact result.
+    pub target: Target,
     pub manifest_digest: Option<Digest>,
     pub uid: Option<String>,
     /// An absolute path without a slash at the end.
@@ -44,13 +43,6 @@ pub(crate) enum From {
     Sidecar { url: Url, tls_dir: PathBuf },
 }
 
-impl Config {
-    /// Whether the user asked for an exact revision or time.
-    pub(crate) fn is_exact(&self) -> bool {
-        self.to.is_some_and(|to| to != Moment::Latest)
-    }
-}
-
 impl TryFrom<RunArgs> for Config {
     type Error = Problem;
 
@@ -62,11 +54,21 @@ impl TryFrom<RunArgs> for Config {
         if backup.is_none() && args.manifest_digest.is_some() {
             return Err(usage("--manifest-digest pins one backup; name it by --backup"));
         }
-        let to = args.to.as_deref().map(str::parse::<Moment>).transpose().map_err(usage)?;
+        let to = args.to.as_deref().map(input::moment).transpose().map_err(usage)?;
+        let mut target = to.unwrap_or_default();
+        (target.backup, target.or_earlier) = (target.backup.or(backup), args.allow_inexact);
+        if backup.is_some_and(|backup| Some(backup) != target.backup) {
+            return Err(usage("--to and --backup name different backups; pass only one of them"));
+        }
+        // A relative time stays as it is written, so that a second run finds its own data directory.
+        let at = args
+            .to
+            .as_ref()
+            .map(|to| to.parse().map_or_else(|_| to.clone(), |it: Moment| it.to_string()));
         let manifest_digest = args.manifest_digest.as_deref().map(str::parse).transpose();
         Ok(Self {
             from: from(&args)?,
-            backup,
+            target,
             manifest_digest: manifest_digest.map_err(usage)?,
             data_dir: std::path::absolute(&args.data_dir).map_err(usage)?.components().collect(),
             member: MemberFlags::try_from(&args.member)?,
@@ -74,11 +76,10 @@ impl TryFrom<RunArgs> for Config {
             bump: (!args.keep_revisions && args.bump_revision > 0).then_some(args.bump_revision),
             without_passwords: args.without_passwords,
             etcdutl: args.etcdutl,
-            restore_id: args.restore_id.unwrap_or_else(|| match to {
+            restore_id: args.restore_id.unwrap_or_else(|| match at {
                 None => format!("{} of {}", args.backup, args.from),
                 Some(to) => format!("{} of {} at {to}", args.backup, args.from),
             }),
-            to,
             uid: args.uid,
         })
     }
@@ -87,11 +88,12 @@ impl TryFrom<RunArgs> for Config {
 fn from(args: &RunArgs) -> Result<From, Problem> {
     if args.from.starts_with("https:") {
         let url = Url::parse(&args.from).map_err(|error| usage(format!("--from: {error}")))?;
-        let missing = "a sidecar needs mutual TLS; give --tls-dir with tls.crt, tls.key, ca.crt";
+        let missing = "a sidecar needs mutual TLS; give --tls-dir with tls.crt, tls.key, ca.crt. For a bucket, \
+                       write s3://BUCKET/PREFIX?endpoint=URL";
         let tls_dir = args.tls_dir.clone().ok_or_else(|| usage(missing))?;
         return Ok(From::Sidecar { url, tls_dir });
     }
-    let location = args.from.parse().map_err(usage)?;
+    let location = input::store(&args.from).map_err(usage)?;
     let missing = "a store may keep many clusters' backups; give --cluster, and --namespace too if it ran \
                    in Kubernetes";
     let cluster = args.cluster.clone().ok_or_else(|| usage(missing))?;
@@ -138,7 +140,7 @@ mod tests {
             (&["--from=file:///backups"], "give --cluster"),
             (&["--from=file:///backups", "--cluster=../x"], "cannot be a part of a path"),
             (&[SIDECAR[0], SIDECAR[1], "--backup=7"], "is no backup's ID"),
-            (&[SIDECAR[0], SIDECAR[1], "--to=yesterday"], "neither a revision nor a time"),
+            (&[SIDECAR[0], SIDECAR[1], "--to=soon"], "neither a revision nor a time"),
             (
                 &[SIDECAR[0], SIDECAR[1], &format!("--manifest-digest={:064}", 0)],
                 "name it by --backup",

@@ -23,28 +23,26 @@
 //! stays beside the data directory ([`refused`]).
 
 pub(crate) mod args;
-mod check;
 mod compatibility;
 mod config;
-mod download;
-mod rebuild;
 mod refused;
 mod report;
-mod sidecar;
 mod source;
 
+use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use futures::future::OptionFuture;
+use archive::timeline::OtherUsers;
+use archive_reader::{DatabaseFile, Destination, Reader, RestorePlan};
 use tokio::task::spawn_blocking;
 
 pub(crate) use report::Outcome;
 
-use self::{args::RunArgs, config::Config, report::Report, source::SelectedBackup};
+use self::{args::RunArgs, config::Config, report::Report};
 use crate::data_dir::marker::{self, State};
-use crate::data_dir::{alarms, etcdutl::Etcdutl, fsync, workspace::Workspace};
+use crate::data_dir::{self, etcdutl::Etcdutl, workspace::Workspace};
 use crate::{
-    output::print, problem::Problem, stall_timeout::with_stall_timeout, stop_signals::StopSignals,
+    output::print, problem::Problem, progress::Progress, stall_timeout, stop_signals::StopSignals,
 };
 
 pub(crate) async fn run(args: RunArgs) -> Outcome {
@@ -65,24 +63,47 @@ async fn restore(config: &Config, report: &mut Report) -> Result<(), Problem> {
         report.was_restored_before(*earlier, remarks);
         return Ok(());
     }
-    let (etcdutl, backup) = tokio::select! {
+    let (etcdutl, reader, mut plan) = tokio::select! {
         biased;
         problem = signals.next() => return Err(problem),
         prepared = Box::pin(prepare(config, report)) => prepared?,
     };
     let workspace = Workspace::create(&config.data_dir)?;
-    let (made, backup) =
-        restore_up_to_damage(config, &workspace, &etcdutl, backup, report, &mut signals).await;
+    fault::point("workspace");
+    let database = tokio::select! {
+        biased;
+        problem = signals.next() => Err(problem),
+        written = Box::pin(database(config, &workspace, &reader, &mut plan, report)) => written,
+    };
+    let made = async {
+        let (database, manifest) = (database?, &plan.manifest);
+        let machine = rustix::system::uname();
+        let member = config.member.member(&manifest.members, &machine.nodename().to_string_lossy());
+        print(format_args!(
+            "for the member {} with the peer URLs {}",
+            member.name, member.peer_urls
+        ));
+        data_dir::create(&etcdutl, &workspace, &database, &member, report.bump(), &mut signals)
+            .await?;
+        report.add_remarks(data_dir::alarms::remove_outdated(
+            &workspace.data(),
+            config.quota,
+            manifest,
+        )?);
+        marker::mark(&workspace.data(), &config.restore_id, report.known(), report.remarks())?;
+        data_dir::publish(&workspace, &config.data_dir)
+    };
+    let made = Box::pin(made).await;
     // Remove the folder after a failure too, to free a full disk. If the disk hangs or a second signal arrives, the
     // next run removes the folder.
     let removed = tokio::select! {
-        removed = with_stall_timeout(spawn_blocking(move || workspace.remove())) => removed,
+        removed = stall_timeout::limit().wait(spawn_blocking(move || workspace.remove())) => removed.map_err(Problem::from),
         problem = signals.next() => Err(problem),
     };
     let removed = removed.and_then(|it| it.map_err(|error| Problem::Other(error.into()))?);
     match &made {
         Ok(()) => refused::forget(&config.data_dir),
-        Err(problem) => refused::note(&config.data_dir, &backup, problem, source::now()).await,
+        Err(problem) => refused::note(&config.data_dir, &reader, &plan, problem).await,
     }
     if let (Err(_), Err(left)) = (&made, &removed) {
         eprintln!("the next run removes the working folder: {left}");
@@ -94,114 +115,59 @@ async fn restore(config: &Config, report: &mut Report) -> Result<(), Problem> {
 async fn prepare(
     config: &Config,
     report: &mut Report,
-) -> Result<(Etcdutl, SelectedBackup), Problem> {
+) -> Result<(Etcdutl, Reader, RestorePlan), Problem> {
     // Concurrently, because each takes at least a tenth of a second.
-    let (etcdutl, backup) =
+    let (etcdutl, (reader, plan)) =
         tokio::try_join!(Etcdutl::find(config.etcdutl.as_deref()), source::select(config))?;
-    let bump = etcdutl.bump(config.bump);
-    report.backup_selected(&backup, bump)?;
-    compatibility::check(&backup.manifest, &etcdutl.version)?;
-    refused::check(&config.data_dir, &backup, source::now()).await?;
-    Ok((etcdutl, backup))
+    report.planned(&plan, etcdutl.bump(config.bump))?;
+    compatibility::check(&plan.manifest, &etcdutl.version)?;
+    refused::check(&config.data_dir, &reader, &plan).await?;
+    Ok((etcdutl, reader, plan))
 }
 
-/// Restores the backup and its change log. If the log is damaged and no exact revision was asked for, restores up to
-/// the damage, or the backup alone.
-async fn restore_up_to_damage(
+/// Writes the database into the workspace. Damage in the log may shorten the plan.
+async fn database(
     config: &Config,
     workspace: &Workspace,
-    etcdutl: &Etcdutl,
-    mut backup: SelectedBackup,
+    reader: &Reader,
+    plan: &mut RestorePlan,
     report: &mut Report,
-    signals: &mut StopSignals,
-) -> (Result<(), Problem>, SelectedBackup) {
-    loop {
-        let made = make(config, workspace, etcdutl, &backup, report, signals).await;
-        let Err(problem @ Problem::RebuildFailed { nearest, .. }) = &made else {
-            return (made, backup);
-        };
-        if backup.is_exact {
-            return (made, backup);
-        }
-        backup = backup.up_to(*nearest, problem);
-        let prepared = report.log_shortened(&backup).and_then(|()| workspace.empty());
-        if let Err(problem) = prepared {
-            return (Err(problem), backup);
-        }
+) -> Result<DatabaseFile, Problem> {
+    workspace.check_space(plan.manifest.raw.size)?;
+    check_passwords(config, reader, plan, None).await?;
+    let progress = Mutex::new(Progress::new("download", plan.manifest.stored.size));
+    let on_progress =
+        |done, _| progress.lock().unwrap_or_else(PoisonError::into_inner).update(done);
+    let mut to = Destination::new(workspace.folder(), config.bump.is_none(), &on_progress);
+    to.stall_timeout = stall_timeout::limit();
+    let (planned, warned) = (plan.revision, plan.warnings.len());
+    let written = reader.write_database(plan, &to).await;
+    plan.warnings.iter().skip(warned).for_each(|warning| eprintln!("{warning}"));
+    let database = written?;
+    if plan.revision != planned {
+        report.shortened(plan)?;
     }
+    if plan.revision != planned || database.other_users.is_some() {
+        check_passwords(config, reader, plan, database.other_users).await?;
+    }
+    if plan.revision != plan.manifest.revision {
+        print(format_args!("rebuilt it as it was at revision {}", plan.revision));
+    }
+    report.add_remarks(database.remarks());
+    Ok(database)
 }
 
-async fn make(
+/// Refuses data without the passwords that protected it, at the restored revision or later.
+async fn check_passwords(
     config: &Config,
-    workspace: &Workspace,
-    etcdutl: &Etcdutl,
-    backup: &SelectedBackup,
-    report: &mut Report,
-    signals: &mut StopSignals,
+    reader: &Reader,
+    plan: &RestorePlan,
+    at_revision: Option<OtherUsers>,
 ) -> Result<(), Problem> {
-    fault::point("workspace");
-    let Ready { size, unchecked } = snapshot(workspace, backup, report, signals).await?;
-    let machine = rustix::system::uname();
-    let host = machine.nodename().to_string_lossy();
-    let member = config.member.member(&backup.manifest.members, &host);
-    print(format_args!("for the member {} with the peer URLs {}", member.name, member.peer_urls));
-    let restoring = etcdutl.restore(&member, workspace, report.bump(), size, signals);
-    match unchecked {
-        Some(written) => {
-            check::run_with(restoring, &backup.manifest, workspace.snapshot(), written).await?;
-        }
-        None => restoring.await?,
+    if !config.without_passwords
+        && (at_revision == Some(OtherUsers::Opened) || reader.lacks_later_passwords(plan).await?)
+    {
+        return Err(Problem::WithoutPasswords(plan.manifest.id.to_string()));
     }
-    fault::point("restored");
-    report.add_remarks(alarms::remove_outdated(&workspace.data(), config.quota, &backup.manifest)?);
-    marker::mark(&workspace.data(), &config.restore_id, report.known(), report.remarks())?;
-    fsync::sync_tree(&workspace.data())?;
-    fault::point("marked");
-    fsync::rename(&workspace.data(), &config.data_dir)?;
-    fault::point("renamed");
     Ok(())
-}
-
-/// The snapshot that etcdutl takes.
-struct Ready {
-    size: u64,
-    /// The CRC-32 of the written bytes, if they are still to be checked.
-    unchecked: Option<u32>,
-}
-
-/// Downloads the snapshot. If another revision is wanted, rebuilds it.
-async fn snapshot(
-    workspace: &Workspace,
-    backup: &SelectedBackup,
-    report: &mut Report,
-    signals: &mut StopSignals,
-) -> Result<Ready, Problem> {
-    let manifest = &backup.manifest;
-    workspace.check_space(manifest.raw.size)?;
-    let work = async {
-        backup.check_passwords().await?;
-        let is_other = backup.revision != manifest.revision;
-        let log = if is_other { Some(workspace.log()?) } else { None };
-        // Download the pieces now, not after the snapshot: the sidecar may merge them in the meantime.
-        let pieces = async {
-            OptionFuture::from(log.as_ref().map(|log| backup.pieces(log))).await.transpose()
-        };
-        let written = async {
-            let written = download::run(backup, &workspace.snapshot()).await;
-            written.map_err(|problem| problem.while_reading(&manifest.id.to_string()))
-        };
-        let (pieces, written) = tokio::try_join!(Box::pin(pieces), Box::pin(written))?;
-        fault::point("downloaded");
-        let Some(pieces) = pieces else {
-            return Ok(Ready { size: manifest.raw.size, unchecked: Some(written) });
-        };
-        let made = rebuild::run(workspace, backup, pieces, written).await?;
-        report.add_remarks(made.remarks);
-        Ok(Ready { size: made.database.checked.size, unchecked: None })
-    };
-    tokio::select! {
-        biased;
-        problem = signals.next() => Err(problem),
-        ready = work => ready,
-    }
 }

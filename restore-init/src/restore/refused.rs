@@ -12,10 +12,10 @@ use std::{
 };
 
 use archive::digest::Digest;
+use archive_reader::{Reader, RestorePlan};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::source::SelectedBackup;
 use crate::problem::Problem;
 
 /// Smaller backups are always read again.
@@ -57,11 +57,12 @@ impl Refusal {
 /// Fails with the earlier error during the pause.
 pub(crate) async fn check(
     data_dir: &Path,
-    backup: &SelectedBackup,
-    now: Timestamp,
+    reader: &Reader,
+    backup: &RestorePlan,
 ) -> Result<(), Problem> {
     let Some(refusal) = read(data_dir) else { return Ok(()) };
-    if !refusal.applies(backup.digest, backup.written().await, now) {
+    let now = now();
+    if !refusal.applies(backup.digest, written(reader, backup).await, now) {
         return Ok(());
     }
     let again = refusal.last.saturating_add(refusal.pause()).unwrap_or(now);
@@ -72,9 +73,9 @@ pub(crate) async fn check(
 /// Writes the file if a large backup is damaged. An error is only printed: then the next run reads the backup again.
 pub(crate) async fn note(
     data_dir: &Path,
-    backup: &SelectedBackup,
+    reader: &Reader,
+    backup: &RestorePlan,
     problem: &Problem,
-    now: Timestamp,
 ) {
     if backup.manifest.stored.size < MIN_SIZE || !problem.is_damage() {
         return;
@@ -83,14 +84,23 @@ pub(crate) async fn note(
     let refusal = Refusal {
         manifest_digest: backup.digest,
         times: before.map_or(0, |before| before.times).saturating_add(1),
-        last: now,
+        last: now(),
         said: problem.to_string(),
-        written: backup.written().await,
+        written: written(reader, backup).await,
     };
     let written = serde_json::to_vec(&refusal).map_err(io::Error::from);
     if let Err(error) = written.and_then(|bytes| fs::write(file_of(data_dir), bytes)) {
         eprintln!("the note about the damaged backup cannot be written: {error}");
     }
+}
+
+async fn written(reader: &Reader, backup: &RestorePlan) -> Option<Timestamp> {
+    reader.source().written(&backup.archive, &backup.manifest).await
+}
+
+#[expect(clippy::disallowed_methods, reason = "the note contains the time")]
+fn now() -> Timestamp {
+    Timestamp::now()
 }
 
 /// To be called after a successful restore.

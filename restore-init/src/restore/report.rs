@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use api::restore::{EXIT_AGAIN, EXIT_REFUSED, EXIT_USAGE, Fault, RESTORED, RestoreReport};
+use archive::manifest::Manifest;
+use archive_reader::RestorePlan;
 
-use super::source::SelectedBackup;
 use crate::data_dir::etcdutl::Bump;
 use crate::output::print;
 use crate::problem::Problem;
@@ -27,36 +28,41 @@ pub(crate) struct Report {
 
 impl Report {
     /// Adds the facts about the backup, and logs them.
-    pub(crate) fn backup_selected(
-        &mut self,
-        backup: &SelectedBackup,
-        bump: Bump,
-    ) -> Result<(), Problem> {
-        let manifest = &backup.manifest;
-        self.known.backup = Some(manifest.id.to_string());
-        self.known.cluster_uid = Some(manifest.cluster.uid.clone());
-        self.known.manifest_digest = Some(backup.digest.to_string());
-        self.known.revision = Some(backup.revision);
-        self.known.auth_enabled = Some(manifest.auth_enabled);
+    pub(crate) fn planned(&mut self, plan: &RestorePlan, bump: Bump) -> Result<(), Problem> {
+        let Manifest { id, cluster, source, started, raw, stored, .. } = &plan.manifest;
+        self.known.backup = Some(id.to_string());
+        self.known.cluster_uid = Some(cluster.uid.clone());
+        self.known.manifest_digest = Some(plan.digest.to_string());
+        self.known.auth_enabled = Some(plan.manifest.auth_enabled);
         self.bump = bump.by;
         self.remarks.extend(bump.remark.map(str::to_owned));
-        self.known.bumped_revision = bump.by.map(|by| bumped(backup.revision, by)).transpose()?;
-        if let Some(problem) = &backup.log.problem {
-            let remark =
-                format!("changes after revision {} are missing: {problem}", backup.revision);
-            eprintln!("{remark}");
-            self.known.log_refused = Some(remark.clone());
-            self.remarks.push(remark);
-        }
-        print(backup.description());
-        print(self.revisions(manifest.compact_revision));
-        Ok(())
+        plan.warnings.iter().for_each(|warning| eprintln!("{warning}"));
+        let how = match plan.target.backup {
+            Some(_) => "as requested",
+            None if plan.target.is_latest() => "the newest",
+            None => "the closest to that moment",
+        };
+        let [raw, stored] = [raw.size, stored.size].map(|bytes| bytes.div_ceil(1_000_000));
+        print(format_args!(
+            "restoring backup {id} ({how}) of {}/{} (UID {}), begun {started} on etcd {}: {raw} MB, stored in \
+             {stored} MB",
+            cluster.namespace, cluster.name, cluster.uid, source.etcd_version,
+        ));
+        self.shortened(plan)
     }
 
-    /// Updates the report for a retry with the same backup and a shorter change log.
-    pub(crate) fn log_shortened(&mut self, backup: &SelectedBackup) -> Result<(), Problem> {
-        let bump = Bump { by: self.bump, remark: None };
-        self.backup_selected(backup, bump)
+    /// Takes the revision from the plan, which damage in the change log may have lowered.
+    pub(crate) fn shortened(&mut self, plan: &RestorePlan) -> Result<(), Problem> {
+        self.known.revision = Some(plan.revision);
+        self.known.bumped_revision = self.bump.map(|by| bumped(plan.revision, by)).transpose()?;
+        if let Some(why) = &plan.inexact {
+            eprintln!("{why}");
+            self.known.log_refused = Some(why.clone());
+            self.remarks.push(why.clone());
+        }
+        print(format_args!("using {plan}"));
+        print(self.revisions(plan.manifest.compact_revision));
+        Ok(())
     }
 
     fn revisions(&self, compacted: u64) -> String {

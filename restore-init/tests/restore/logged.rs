@@ -177,12 +177,13 @@ async fn a_damaged_log_fails_an_exact_restore_and_shortens_a_latest_one() {
 
     let program = Program::new(backup, &target, V).args(["--to", &logged.last.to_string()]);
     let refused = program.run().await.failed(3, "LogDamaged");
-    let nearest = format!("The nearest is {}.", logged.first_half);
+    let nearest = format!("the nearest is {}.", logged.first_half);
     assert!(refused.message.contains(&nearest), "{}", refused.message);
     assert_eq!(refused.fault, Some(Fault::Backup));
     assert_eq!(target.files(), Vec::<PathBuf>::new());
 
-    let report = Program::new(backup, &target, V).run().await.restored();
+    Program::new(backup, &target, V).run().await.failed(3, "LogDamaged");
+    let report = Program::new(backup, &target, V).args(["--allow-inexact"]).run().await.restored();
     let revision = logged.first_half;
     assert!(revision > backup.manifest.revision);
     assert_eq!(report.revision, Some(revision));
@@ -197,7 +198,9 @@ async fn a_restore_that_ends_at_a_hole_says_how_far_the_log_goes_on() {
     let (logged, target) = (Logged::start(V).await, Target::new());
     logged.lose_first_piece();
 
-    let report = Program::new(&logged.backup, &target, V).run().await.restored();
+    let program = || Program::new(&logged.backup, &target, V);
+    assert!(program().run().await.failed(3, "Inexact").message.ends_with("pass --allow-inexact"));
+    let report = program().args(["--allow-inexact"]).run().await.restored();
 
     assert_eq!(report.revision, Some(logged.backup.manifest.revision));
     let remark = report.log_refused.unwrap();
@@ -234,8 +237,9 @@ async fn passwords_behind_a_hole_or_after_the_last_change_count_too() {
 
     for backup in [&behind_hole.backup, &idle] {
         let target = Target::new();
-        Program::new(backup, &target, V).run().await.failed(3, "WithoutPasswords");
-        let report = Program::new(backup, &target, V).args(["--without-passwords"]).run().await;
+        let program = || Program::new(backup, &target, V).args(["--allow-inexact"]);
+        program().run().await.failed(3, "WithoutPasswords");
+        let report = program().args(["--without-passwords"]).run().await;
         assert_eq!(report.restored().revision, Some(backup.manifest.revision));
     }
 }

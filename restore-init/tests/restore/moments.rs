@@ -54,8 +54,12 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
         assert!(early.ends_with("the first is from 2026-11-22T16:49:06Z"), "{early}");
     }
     assert_eq!(target.files(), Vec::<std::path::PathBuf>::new());
-    let program = Program::new(&backup, &target, V).args(["--to", "2026-11-22T17:00:00Z"]);
-    assert_eq!(program.run().await.restored().revision, Some(last));
+    let program = || Program::new(&backup, &target, V).args(["--at", "2026-11-22 17:00 UTC"]);
+    let inexact = program().run().await.failed(3, "Inexact").message;
+    assert!(inexact.contains(&format!("revision {last} as of 2026-11-22T16:49:06Z")), "{inexact}");
+    let ended = program().args(["--allow-inexact"]).run().await;
+    assert!(ended.stderr.contains("no change log covers"), "{}", ended.stderr);
+    assert_eq!(ended.restored().revision, Some(last));
     // `--to` has another value, so the existing data directory is not the result of this restore.
     let program = Program::new(&backup, &target, V).args(["--to", &last.to_string()]);
     program.run().await.failed(3, "DataDirNotEmpty");

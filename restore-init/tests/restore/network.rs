@@ -30,14 +30,14 @@ async fn the_newest_backup_comes_from_the_sidecar() {
     let (backup, target) = (Stored::of(&original).await, Target::new());
     let sidecar = Sidecar::start(&backup, []).await;
 
-    let ended = program(&sidecar, &target).run().await;
+    let ended = program(&sidecar, &target).args(["--allow-inexact"]).run().await;
 
     let passed_over = format!("the newer backup {DAMAGED_ID} is passed over: it has worms");
     assert!(ended.stderr.contains(&passed_over), "{}", ended.stderr);
     let report = ended.restored();
     assert_eq!(report.manifest_digest, Some(backup.digest.to_string()));
     let id = backup.id();
-    let list = "/v1/backups?limit=1000";
+    let list = "/v1/backups?limit=4000";
     let pages = [list.to_owned(), format!("{list}&page=1-7f")];
     let (manifest, log) = (format!("/v1/backups/{id}/manifest"), "/v1/log".to_owned());
     let asked = [&pages[..], &[manifest, log, data(&backup, 0)]].concat();

@@ -118,10 +118,10 @@ impl Served {
             return answer(stream, "503 No", &error("the plums are not ripe")).await;
         }
         match what {
-            _ if path == "/v1/backups?limit=1000" => {
+            _ if path == "/v1/backups?limit=4000" => {
                 answer(stream, "200 OK", br#"{"backups": [], "next": "1-7f"}"#).await
             }
-            _ if path == "/v1/backups?limit=1000&page=1-7f" => {
+            _ if path == "/v1/backups?limit=4000&page=1-7f" => {
                 answer(stream, "200 OK", &self.list()).await
             }
             _ if path == "/v1/log" => answer(stream, "200 OK", &runs(&self.log)).await,

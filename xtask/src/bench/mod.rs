@@ -8,6 +8,7 @@ mod baseline;
 mod figure;
 mod idle_cost;
 mod inside;
+mod keys;
 mod lifecycle;
 mod log;
 mod members;
@@ -40,6 +41,8 @@ pub(crate) enum Bench {
     Backup(backup::Options),
     /// How soon changes are stored, and what the change log costs etcd's writers
     Log(log::Options),
+    /// The time and memory of keys, diff, history and put-back with a million keys
+    Keys(keys::Options),
     /// What a restore costs, beside `etcdutl snapshot restore` alone, and how long a cluster does not serve
     Restore(restore::Options),
 }
@@ -69,6 +72,9 @@ impl Bench {
             }
             Self::Log(options) => {
                 return Box::pin(log::run(&options)).await.map(|()| ExitCode::SUCCESS);
+            }
+            Self::Keys(options) => {
+                return Box::pin(keys::run(&options)).await.map(|()| ExitCode::SUCCESS);
             }
             Self::Restore(options) => {
                 return Box::pin(restore::run(&options)).await.map(|()| ExitCode::SUCCESS);

@@ -1,41 +1,30 @@
-//! `fetch`: writes the database of a backup into a file.
+//! `fetch`: writes the database of a backup or a moment into a file.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use archive::{
-    layout::LATEST,
-    timeline::{Moment, OtherUsers},
-};
-use snapshot::build::Options;
-use tokio::{
-    fs::{self, File},
-    task::spawn_blocking,
-};
+use archive::timeline::OtherUsers;
+use archive_reader::{Target, input};
 
-use super::{
-    database::{self, Written},
-    moment::{self, Found},
-    opened::OpenStore,
-};
+use super::moment::{self, ChoiceArgs, announce, blocking};
+use super::opened::{OpenStore, private_folder};
 use crate::cli::args::{ScopeArgs, StoreArgs};
-use crate::cli::output;
-use crate::verification;
+use crate::cli::{output, progress::Bar};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FetchArgs {
-    /// The backup, as `list` shows it, or `latest`. Optional with --revision or --time
+    /// The backup, as `list` shows it, or `latest`, which includes the change log. Optional with --at
     #[arg(required_unless_present_any = ["revision", "time"])]
     pub id: Option<String>,
 
-    /// The database as it was after this revision of etcd, with all keys, values, versions and leases
+    /// The same as --at with a revision
     #[arg(long, value_name = "N", conflicts_with = "time")]
     pub revision: Option<u64>,
 
-    /// The database as it was at this time, such as 2026-11-24T03:00:00Z, if a change log was written then; otherwise the
-    /// last backup that was begun at this time or before
-    #[arg(long, value_name = "TIME", conflicts_with = "id")]
-    pub time: Option<jiff::Timestamp>,
+    #[arg(long = "at", visible_alias = "time", value_name = "MOMENT", value_parser = input::moment,
+          allow_hyphen_values = true, help = moment::HELP)]
+    pub time: Option<Target>,
 
     /// Keep the whole history up to the revision. By default, values that the change log overwrites are dropped as in a
     /// compaction, because the whole history may exceed etcd's quota
@@ -51,6 +40,8 @@ pub(crate) struct FetchArgs {
     pub force: bool,
 
     #[command(flatten)]
+    pub choice: ChoiceArgs,
+    #[command(flatten)]
     pub store: StoreArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
@@ -58,50 +49,49 @@ pub(crate) struct FetchArgs {
 
 pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     refuse_existing(&args)?;
-    let opened = OpenStore::new(&args.store).await?;
-    let found = find(&opened, &args).await?;
-    let (id, revision) = (found.listed.id, found.revision);
-    let partial = Partial::beside(&args.output)?;
-    let options = Options { keep_revisions: args.keep_revisions };
-    let written = database::write(&opened, &found, &partial.path, options, args.store.json).await?;
-    let Written { size, unknown_leases, other_users, .. } = written;
-    if let Some(opened @ OtherUsers::Opened) = other_users {
-        bail!("revision {revision} cannot be restored: {opened}");
+    let at = moment::combined(args.id.as_deref(), args.revision, args.time)?;
+    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let mut plan = opened.plan(args.choice.lenient(at)?).await?;
+    args.choice.check(&plan)?;
+    let unwritten = || {
+        format!("{} cannot be written; check the folder and its free space", args.output.display())
+    };
+    let beside = args.output.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let beside = beside.unwrap_or(Path::new("."));
+    let folder = private_folder(beside).with_context(unwritten)?;
+    let written = opened.database(&mut plan, folder.path(), args.keep_revisions).await?;
+    args.choice.check(&plan)?;
+    let (id, revision, size) = (plan.manifest.id, plan.revision, written.size);
+    if written.other_users == Some(OtherUsers::Opened)
+        || opened.reader.lacks_later_passwords(&plan).await?
+    {
+        bail!("revision {revision} cannot be restored: {}", OtherUsers::Opened);
     }
+    let (file, bar) =
+        (File::open(&written.path).with_context(unwritten)?, Bar::new("hashing", opened.is_quiet));
+    let hash = blocking(move || {
+        file.sync_all()?;
+        Ok(archive_reader::hash(file, size)?)
+    });
+    let hash = hash.await.with_context(unwritten)?;
+    drop(bar);
     refuse_existing(&args)?;
-    let hash = hash(&partial.path, size).await?;
-    partial.keep(&args.output).await?;
+    let kept =
+        std::fs::rename(&written.path, &args.output).and_then(|()| File::open(beside)?.sync_all());
+    kept.with_context(unwritten)?;
+    announce("using", &plan);
+    let file = args.output.display().to_string();
     if args.store.json {
-        let file = args.output.display().to_string();
         return output::json(&serde_json::json!({
-            "id": id, "revision": revision, "file": file, "size": size, "hash": hash,
-            "unknownLeases": unknown_leases, "otherUsers": other_users.is_some()
+            "id": id, "revision": revision, "time": plan.time, "inexact": plan.inexact, "file": file, "size": size,
+            "hash": hash, "unknownLeases": written.unknown_leases, "otherUsers": written.other_users.is_some()
         }));
     }
-    let (size, hash, file) = (output::bytes(size), output::hash(hash), args.output.display());
-    output::line(format!("{id}: {size} in {file}, {hash}"))?;
+    output::line(format!("{id}: {} in {file}, {}", output::bytes(size), output::hash(hash)))?;
     if revision != id.revision() {
-        output::line(moment::remark(revision, unknown_leases))?;
+        output::line(format!("it holds the data as it was at revision {revision}"))?;
     }
-    other_users.map_or(Ok(()), |other| output::line(other.to_string()))
-}
-
-async fn find(opened: &OpenStore, args: &FetchArgs) -> anyhow::Result<Found> {
-    let moment = args.revision.map(Moment::Revision).or(args.time.map(Moment::Time));
-    if let Some(moment) = moment {
-        return moment::find(opened, &args.scope, args.id.as_deref(), moment).await;
-    }
-    let listed = opened.find(args.id.as_deref().unwrap_or(LATEST), &args.scope).await?;
-    let revision = listed.id.revision();
-    Ok(Found { listed, pieces: Vec::new(), joint: None, revision })
-}
-
-/// The hash that `etcdutl snapshot status` prints. Fails if the file is no database.
-async fn hash(path: &Path, size: u64) -> anyhow::Result<u32> {
-    let failed = || format!("{} cannot be read back", path.display());
-    let file = std::fs::File::open(path).with_context(failed)?;
-    let hashing = spawn_blocking(move || verification::hash(file, size));
-    hashing.await.with_context(failed)?.context("the fetched file is no etcd database")
+    written.remarks().iter().try_for_each(output::line)
 }
 
 fn refuse_existing(args: &FetchArgs) -> anyhow::Result<()> {
@@ -112,34 +102,4 @@ fn refuse_existing(args: &FetchArgs) -> anyhow::Result<()> {
         );
     }
     Ok(())
-}
-
-/// A temporary file, removed unless [`Partial::keep`] is called.
-struct Partial {
-    path: PathBuf,
-}
-
-impl Partial {
-    fn beside(output: &Path) -> anyhow::Result<Self> {
-        let name =
-            output.file_name().with_context(|| format!("{} names no file", output.display()))?;
-        let name = format!(".{}.{}.partial", name.to_string_lossy(), std::process::id());
-        Ok(Self { path: output.with_file_name(name) })
-    }
-
-    /// Renames the file and syncs the folder.
-    async fn keep(self, output: &Path) -> anyhow::Result<()> {
-        let failed = || format!("{} cannot be written", output.display());
-        fs::rename(&self.path, output).await.with_context(failed)?;
-        let folder = output.parent().filter(|folder| !folder.as_os_str().is_empty());
-        let folder = File::open(folder.unwrap_or(Path::new("."))).await.with_context(failed)?;
-        folder.sync_all().await.with_context(failed)
-    }
-}
-
-impl Drop for Partial {
-    fn drop(&mut self) {
-        // Fails after `keep`, which has renamed the file.
-        let _gone = std::fs::remove_file(&self.path);
-    }
 }

@@ -20,7 +20,6 @@ use crate::cli::{config, output};
 use crate::members::Members;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
-use crate::store_timeouts;
 
 /// The pause after a backup that failed.
 const PAUSE: std::time::Duration = std::time::Duration::from_secs(10);
@@ -54,7 +53,7 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
     let members = Members::try_from(args.etcd)?;
     let location = config::location(&args.store.store)?;
     let mut signals = telemetry::StopSignals::new()?;
-    let store: Arc<dyn Store> = location.open(store_timeouts::from_env()?).await?;
+    let store: Arc<dyn Store> = location.open(config::store_timeouts()?).await?;
     let archive = archive_of(&owner, &members).await?;
     let (snapshots, orders) = Snapshots::new();
     let backup = EtcdBackup {

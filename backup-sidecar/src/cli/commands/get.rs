@@ -1,22 +1,34 @@
 //! `get`: prints the value of a key at a moment.
 
-use std::io::{self, Write};
+use std::ffi::OsString;
+use std::io::{self, IsTerminal, Write};
+use std::path::PathBuf;
 
-use anyhow::Context;
+use anyhow::bail;
+use archive::layout::LATEST;
+use archive_reader::{Target, input, parse_key, printable, show_key};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::json;
 
-use super::state::State;
+use super::moment::{self, ChoiceArgs, announce, blocking};
+use super::{keys::Key, opened::OpenStore, selection};
 use crate::cli::args::{ScopeArgs, StoreArgs};
-use crate::cli::output;
+use crate::cli::{output, progress::Bar};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct GetArgs {
-    /// The key
-    pub key: String,
+    #[arg(required_unless_present = "key_from", help = selection::KEY_HELP)]
+    pub key: Option<OsString>,
 
-    /// A revision of etcd, a time such as 2026-11-24T03:00:00Z, or `latest`
-    #[arg(long, value_name = "REVISION|TIME", default_value = archive::layout::LATEST)]
-    pub at: archive::timeline::Moment,
+    #[arg(long, value_name = "FILE", conflicts_with = "key", help = selection::KEY_FROM_HELP)]
+    pub key_from: Option<PathBuf>,
 
+    #[arg(long, value_name = "MOMENT", default_value = LATEST, value_parser = input::moment,
+          allow_hyphen_values = true, help = moment::HELP)]
+    pub at: Target,
+
+    #[command(flatten)]
+    pub choice: ChoiceArgs,
     #[command(flatten)]
     pub store: StoreArgs,
     #[command(flatten)]
@@ -24,20 +36,45 @@ pub(crate) struct GetArgs {
 }
 
 pub(super) async fn run(args: GetArgs) -> anyhow::Result<()> {
-    let state = State::fetch(&args.store, &args.scope, args.at).await?;
-    let revision = state.found.revision;
-    let found = state.key(&args.key).await?;
-    let row = found.with_context(|| {
-        format!("there was no key {:?} at revision {revision}; see `keys`", args.key)
-    })?;
+    let raw = args.key.unwrap_or_default().into_encoded_bytes();
+    let key = args.key_from.as_deref().map_or_else(|| Ok(parse_key(&raw)), selection::key_from)?;
+    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let mut plan = opened.plan(args.choice.lenient(args.at)?).await?;
+    let keyspace = opened.keyspace(&mut plan).await?;
+    let (shown, bar) =
+        (show_key(&key).into_owned(), Bar::new("looking for the key", opened.is_quiet));
+    let found = blocking(move || match keyspace.get(&key)? {
+        // Earlier releases knew no escapes.
+        None if raw != key && !raw.is_empty() => Ok(keyspace.get(&raw)?),
+        found => Ok(found),
+    });
+    let found = found.await?;
+    drop(bar);
+    let row = match found {
+        Some(row) if !row.is_deletion => row,
+        found => {
+            plan.warnings.iter().chain(&plan.inexact).for_each(output::warn);
+            let deleted =
+                found.map(|row| format!("it was deleted in revision {}; ", row.mod_revision));
+            bail!(
+                "there was no key \"{shown}\" at {plan}; {}see `history` and `keys`",
+                deleted.unwrap_or_default()
+            );
+        }
+    };
+    announce("using", &plan);
     if args.store.json {
-        return output::json(&serde_json::json!({
-            "key": args.key, "revision": revision, "createRevision": row.create_revision,
-            "modRevision": row.mod_revision, "version": row.version, "lease": row.lease,
-            "value": String::from_utf8(row.value).ok()
-        }));
+        let text = str::from_utf8(&row.value).ok();
+        let mut more = json!({"revision": plan.revision, "time": plan.time, "inexact": plan.inexact, "value": text});
+        if text.is_none() {
+            more = output::merged(more, json!({"valueBase64": STANDARD.encode(&row.value)}));
+        }
+        return output::json(&output::merged(json!(Key::from(&row)), more));
     }
-    // Print the exact bytes, so that they can be piped into `etcdctl put`.
+    if io::stdout().is_terminal() {
+        return output::line(printable(row.value.strip_suffix(b"\n").unwrap_or(&row.value)));
+    }
+    // The exact bytes, so that they can be piped into `etcdctl put`.
     let mut out = io::stdout().lock();
     out.write_all(&row.value)?;
     Ok(out.flush()?)

@@ -1,40 +1,71 @@
 //! `keys`: lists the keys at a moment.
 
-use super::state::{State, text};
+use std::ffi::OsString;
+
+use archive::layout::LATEST;
+use archive_reader::{KeyName, Target, input, show_key};
+use serde::Serialize;
+use snapshot::Record;
+
+use super::moment::{self, ChoiceArgs, announce, blocking};
+use super::{opened::OpenStore, selection};
 use crate::cli::args::{ScopeArgs, StoreArgs};
-use crate::cli::output;
+use crate::cli::{output, progress::Bar};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct KeysArgs {
-    /// A revision of etcd, a time such as 2026-11-24T03:00:00Z, or `latest`
-    #[arg(long, value_name = "REVISION|TIME", default_value = archive::layout::LATEST)]
-    pub at: archive::timeline::Moment,
+    #[arg(long, value_name = "MOMENT", default_value = LATEST, value_parser = input::moment,
+          allow_hyphen_values = true, help = moment::HELP)]
+    pub at: Target,
 
-    /// Only keys that begin with this
-    #[arg(long, value_name = "TEXT", default_value = "")]
-    pub prefix: String,
+    #[arg(long, value_name = "PREFIX", default_value = "", help = selection::PREFIX_HELP)]
+    pub prefix: Vec<OsString>,
 
+    #[command(flatten)]
+    pub choice: ChoiceArgs,
     #[command(flatten)]
     pub store: StoreArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
 }
 
+/// A key in JSON.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Key {
+    create_revision: u64,
+    #[serde(flatten)]
+    name: KeyName,
+    lease: i64,
+    mod_revision: u64,
+    version: u64,
+}
+
+impl From<&Record> for Key {
+    fn from(record: &Record) -> Self {
+        let Record { create_revision, lease, mod_revision, version, .. } = *record;
+        Self { create_revision, name: record.key.as_slice().into(), lease, mod_revision, version }
+    }
+}
+
 pub(super) async fn run(args: KeysArgs) -> anyhow::Result<()> {
-    let state = State::fetch(&args.store, &args.scope, args.at).await?;
-    let keys = state.keys(&args.prefix).await?;
-    let live = keys.iter().filter(|(_, row)| !row.is_deletion);
-    if args.store.json {
-        let key = |(key, row): (&Vec<u8>, &snapshot::Record)| {
-            serde_json::json!({
-                "key": text(key), "createRevision": row.create_revision, "modRevision": row.mod_revision,
-                "version": row.version, "lease": row.lease
-            })
-        };
-        return output::json(&live.map(key).collect::<Vec<_>>());
-    }
-    for (key, _) in live {
-        output::line(text(key))?;
-    }
-    Ok(())
+    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let mut plan = opened.plan(args.choice.lenient(args.at)?).await?;
+    let keyspace = opened.keyspace(&mut plan).await?;
+    announce("using", &plan);
+    let bar = Bar::new("sorting keys", opened.is_quiet);
+    let rows =
+        blocking(move || Ok(keyspace.rows(&selection::prefixes(&args.prefix), false)?)).await?;
+    drop(bar);
+    blocking(move || {
+        let records = rows.map(|row| row.map(|row| row.record));
+        let live = records.filter(|record| !record.as_ref().is_ok_and(|it| it.is_deletion));
+        if args.store.json {
+            return output::json(&output::Streamed::new(
+                live.map(|it| it.map(|it| Key::from(&it))),
+            ));
+        }
+        output::lines(live.map(|record| record.map(|it| show_key(&it.key).into_owned())))
+    })
+    .await
 }

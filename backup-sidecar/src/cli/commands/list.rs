@@ -1,16 +1,10 @@
 //! `list`: prints the backups.
 
-use archive::{
-    catalogue::{self, Committed, Listed},
-    layout::ArchivePath,
-    log::{Base, Reach},
-};
-use futures::StreamExt;
+use archive_reader::{Backup, Range};
 
-use super::{opened::OpenStore, reach};
+use super::opened::OpenStore;
 use crate::cli::args::{ScopeArgs, StoreArgs};
-use crate::cli::output;
-use crate::stored_backup;
+use crate::cli::{output, progress::Bar};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListArgs {
@@ -21,75 +15,58 @@ pub(crate) struct ListArgs {
 }
 
 pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
-    let opened = OpenStore::new(&args.store).await?;
-    let found = opened.list(&args.scope).await?;
-    let read: Vec<_> = catalogue::read_all(&opened.store, found).collect().await;
-    // Leaves out backups that were deleted since they were listed.
-    let backups: Vec<_> = read.into_iter().filter(|(_, read)| !is_gone(read)).collect();
+    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let bar = Bar::new("listing", opened.is_quiet);
+    let catalog = opened.reader.catalog().await?;
     if args.store.json {
-        let store_url = opened.location.to_string();
-        let describe = |(one, read): &(Listed, _)| stored_backup::describe(&store_url, one, read);
-        let all: Vec<_> = backups.iter().map(describe).collect();
-        return output::json(&all);
+        return output::json(&catalog.backups.iter().map(|it| &it.stored).collect::<Vec<_>>());
     }
-    if backups.is_empty() {
-        output::remark(format!("no backups of that in {}", opened.store.name()));
+    let ranges = opened.reader.ranges(&catalog).await?;
+    drop(bar);
+    if catalog.backups.is_empty() {
+        output::remark(opened.reader.source().why_empty().await);
         return Ok(());
     }
-    let bases = backups.iter().map(|(one, read)| (one.archive.clone(), Base::of(one, read)));
-    print_stretches(&reach::find(&opened, bases).await?)?;
-    let rows: Vec<_> = backups.iter().map(|(one, read)| row(one, read)).collect();
+    print_ranges(&ranges)?;
+    let rows: Vec<_> = catalog.backups.iter().map(|backup| row(backup)).collect();
     output::table(
         ["ID", "CLUSTER", "STARTED", "REVISION", "DATABASE", "STORED", "ETCD", "REASON", "STATE"],
         &rows,
     )
 }
 
-/// Prints the ranges in which every revision and every second is restorable.
-fn print_stretches(logs: &[(ArchivePath, Reach)]) -> anyhow::Result<()> {
-    let mut rows = Vec::new();
-    for (archive, reach) in logs {
-        // Newest first, like the backups.
-        rows.extend(reach.stretches.iter().rev().map(|it| {
-            let revisions = format!("{} to {}", it.first, it.last);
-            [archive.to_string(), output::time(it.from), output::time(it.to), revisions]
-        }));
-    }
-    if rows.is_empty() {
+/// Prints the ranges in which every revision is restorable.
+fn print_ranges(ranges: &[Range]) -> anyhow::Result<()> {
+    if ranges.is_empty() {
         return Ok(());
     }
+    let row = |it: &Range| {
+        let revisions = format!("{} to {}", it.first, it.last);
+        [it.archive.to_string(), output::time(it.from), output::time(it.to), revisions]
+    };
+    let rows: Vec<_> = ranges.iter().map(row).collect();
     output::table(["CHANGE LOG", "FROM", "TO", "REVISIONS"], &rows)?;
     output::line("")
 }
 
-fn is_gone(read: &archive::Result<Committed>) -> bool {
-    matches!(read, Err(archive::Error::NotFound(_)))
-}
-
-fn row(listed: &Listed, read: &archive::Result<Committed>) -> [String; 9] {
-    let manifest = read.as_ref().ok().map(|committed| &committed.manifest);
-    let known = |text: Option<String>| text.unwrap_or_else(|| "?".to_owned());
-    let stored = manifest.map(|manifest| manifest.stored.size).or(listed.stored_size);
-    [
-        listed.id.to_string(),
-        listed.archive.to_string(),
-        output::time(listed.id.start()),
-        listed.id.revision().to_string(),
-        known(manifest.map(|manifest| output::bytes(manifest.raw.size))),
-        known(stored.map(output::bytes)),
-        known(manifest.map(|manifest| manifest.source.etcd_version.clone())),
-        known(manifest.map(|manifest| stored_backup::reason_name(manifest.reason).to_owned())),
-        state(listed, read),
-    ]
-}
-
-fn state(listed: &Listed, read: &archive::Result<Committed>) -> String {
-    let said = read.as_ref().ok().map(|committed| committed.manifest.stored.size);
-    let state = match (read, listed.flaw(said), listed.verified) {
-        (Err(error), ..) => format!("unreadable: {error}"),
-        (_, Some(flaw), _) => format!("damaged: {flaw}"),
-        (_, _, Some(time)) => format!("verified {}", output::time(time)),
+fn row(backup: &Backup) -> [String; 9] {
+    let Backup { id, archive, stored, .. } = backup;
+    let known = |text: &str| if backup.has_manifest() { text } else { "?" }.to_owned();
+    let state = match (&stored.damaged, stored.verified) {
+        (Some(error), _) if !backup.has_manifest() => format!("unreadable: {error}"),
+        (Some(flaw), _) => format!("damaged: {flaw}"),
+        (_, Some(time)) => format!("verified {}", output::time(time)),
         _ => "stored".to_owned(),
     };
-    if listed.is_kept { format!("kept, {state}") } else { state }
+    [
+        id.to_string(),
+        archive.to_string(),
+        output::time(id.start()),
+        id.revision().to_string(),
+        known(&output::bytes(stored.raw_size)),
+        if stored.stored_size > 0 { output::bytes(stored.stored_size) } else { "?".to_owned() },
+        known(&stored.etcd_version),
+        known(&stored.reason),
+        if stored.is_kept { format!("kept, {state}") } else { state },
+    ]
 }

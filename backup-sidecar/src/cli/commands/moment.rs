@@ -1,58 +1,105 @@
-//! Finds the backup and the log pieces that restore a revision or a time.
+//! What all commands that take a moment share: the flags, and saying which data was used.
 
-use anyhow::Context;
-use archive::{
-    catalogue::{self, Listed},
-    log::{Position, Step},
-    timeline::{self, Choice, Moment},
-};
+use std::path::Path;
 
-use super::{opened::OpenStore, opened::refuse_several_clusters};
-use crate::cli::args::ScopeArgs;
+use archive::layout::{BackupId, LATEST};
+use archive::timeline::Moment;
+use archive_reader::{DatabaseFile, Destination, Keyspace, RestorePlan, Target};
 
-/// The backup and the log pieces that restore a moment.
-pub(super) struct Found {
-    /// The backup.
-    pub listed: Listed,
-    /// The pieces of the change log to apply to the backup.
-    pub pieces: Vec<Step>,
-    /// A log position that the pieces must pass through.
-    pub joint: Option<Position>,
-    /// The last revision that is wanted.
-    pub revision: u64,
+use super::opened::{OpenStore, temporary_folder};
+use crate::cli::{config, output, progress::Bar};
+use crate::error::Usage;
+
+pub(super) const HELP: &str = "A revision, a time such as 2026-11-24T03:00:00Z or '10m ago', a backup's ID, or \
+                               `latest`, which is the end of the change log";
+
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub(crate) struct ChoiceArgs {
+    /// Use only this backup and the change log after it. Needed for a revision that was written twice
+    #[arg(long, value_name = "ID")]
+    pub backup: Option<BackupId>,
+
+    /// If that exact state is not stored, use the last one before it
+    #[arg(long)]
+    pub allow_inexact: bool,
 }
 
-/// Chooses the backup and the pieces. If `id` is given, uses only that backup, even if it is damaged.
-pub(super) async fn find(
-    opened: &OpenStore,
-    scope: &ScopeArgs,
-    id: Option<&str>,
-    moment: Moment,
-) -> anyhow::Result<Found> {
-    let backups = match id {
-        Some(id) => vec![opened.find(id, scope).await?],
-        None => opened.list(scope).await?,
-    };
-    refuse_several_clusters(backups.iter().map(|listed| &listed.archive))?;
-    let mut timeline = timeline::read(&opened.store, backups.clone(), moment).await?;
-    for snapshot in &mut timeline.snapshots {
-        snapshot.is_sound |= id.is_some();
+impl ChoiceArgs {
+    /// For a command that writes; see [`Self::check`].
+    pub fn strict(self, mut at: Target) -> Result<Target, Usage> {
+        if at.backup.zip(self.backup).is_some_and(|(one, other)| one != other) {
+            return Err(Usage("two different backups are named; pass only one of them".into()));
+        }
+        (at.backup, at.or_earlier) = (at.backup.or(self.backup), self.allow_inexact);
+        Ok(at)
     }
-    let choice = timeline
-        .choose(moment)
-        .with_context(|| format!("looked in {}; see what `list` shows", opened.store.name()))?;
-    let found = catalogue::by_id(&backups, choice.snapshot.id, Some(&choice.snapshot.uid))?;
-    let Choice { pieces, joint, revision, .. } = choice;
-    Ok(Found { listed: found.clone(), pieces, joint, revision })
+
+    /// For a command that only prints. `latest` then ends before damage, with a warning.
+    pub fn lenient(self, at: Target) -> Result<Target, Usage> {
+        let mut target = self.strict(at)?;
+        target.or_earlier |= target.is_latest();
+        Ok(target)
+    }
+
+    /// Refuses to write an inexact state without the user's consent.
+    pub fn check(self, plan: &RestorePlan) -> anyhow::Result<()> {
+        match &plan.inexact {
+            Some(why) if !self.allow_inexact => {
+                anyhow::bail!("{why}. To use {plan}, pass --allow-inexact")
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
-/// Describes how the rebuilt database differs from the backup.
-pub(super) fn remark(revision: u64, unknown_leases: u64) -> String {
-    let leases = match unknown_leases {
-        0 => String::new(),
-        number => format!(
-            "; {number} leases of its keys ended before the backup was taken, so they get an hour from the restore on"
-        ),
-    };
-    format!("it holds the data as it was at revision {revision}{leases}")
+/// The target of `show` and `fetch`, which also take a backup as an argument and a revision as a flag.
+pub(super) fn combined(
+    id: Option<&str>,
+    revision: Option<u64>,
+    at: Option<Target>,
+) -> Result<Target, Usage> {
+    let backup = id.filter(|id| *id != LATEST).map(config::id).transpose()?;
+    let at = at.unwrap_or_else(|| Target::new(None, revision.map(Moment::Revision)));
+    ChoiceArgs { backup, allow_inexact: false }.strict(at)
+}
+
+impl OpenStore {
+    pub(super) async fn plan(&self, target: Target) -> anyhow::Result<RestorePlan> {
+        self.reader.plan(target).await.map_err(|error| self.explain(error))
+    }
+
+    /// Writes and checks the database.
+    pub(super) async fn database(
+        &self,
+        plan: &mut RestorePlan,
+        folder: &Path,
+        keep_revisions: bool,
+    ) -> anyhow::Result<DatabaseFile> {
+        let bar = Bar::new(&format!("reading revision {}", plan.revision), self.is_quiet);
+        let on_progress = |done, total| bar.bytes(done, total);
+        let to = Destination::new(folder, keep_revisions, &on_progress);
+        let file = self.reader.write_database(plan, &to).await?;
+        file.check().await?;
+        Ok(file)
+    }
+
+    /// The keys of a plan, in a file that has no name any more.
+    pub(super) async fn keyspace(&self, plan: &mut RestorePlan) -> anyhow::Result<Keyspace> {
+        let folder = temporary_folder()?;
+        // All revisions stay, because they show when keys were deleted.
+        Ok(Keyspace::open(&self.database(plan, folder.path(), true).await?)?)
+    }
+}
+
+/// Says which data is used, and whether that is what was asked for. `verb` is a word such as `using`.
+pub(super) fn announce(verb: &str, plan: &RestorePlan) {
+    plan.warnings.iter().chain(&plan.inexact).for_each(output::warn);
+    output::note(format!("{verb} {plan}"));
+}
+
+/// Runs work that reads files or prints on another thread, so that signals are still handled.
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
+) -> anyhow::Result<T> {
+    tokio::task::spawn_blocking(work).await?
 }

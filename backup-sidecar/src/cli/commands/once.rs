@@ -16,15 +16,13 @@ use super::opened::OpenStore;
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use crate::backup::pipeline::Rate;
 use crate::backup::{EtcdBackup, Owner};
-use crate::cli::args::{EtcdArgs, OwnerArgs, StoreArgs};
+use crate::cli::args::{EtcdArgs, OwnerArgs, ScopeArgs, StoreArgs};
 use crate::cli::config::client_url;
-use crate::cli::progress::Transferred;
-use crate::cli::{output, progress};
+use crate::cli::{output, progress::Bar, signals::interrupted};
 use crate::clock::now;
 use crate::error::Problem;
 use crate::members::Members;
 use crate::members::cluster_info::ClusterInfoSource;
-use crate::stored_backup;
 
 /// The removal of an interrupted backup takes a few small calls.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,7 +77,7 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
     let members = Members::try_from(args.etcd)?;
     let is_tls = members.tls.is_some();
     let member = args.member.map(|url| client_url("--member", &url, is_tls)).transpose()?;
-    let opened = OpenStore::new(&args.store).await?;
+    let opened = OpenStore::new(&args.store, &ScopeArgs::default()).await?;
     let rate = Rate::from_megabytes(args.rate);
     let (lock, stop) = (opened.location.lock(), CancellationToken::new());
     let cluster_info = ClusterInfoSource::None;
@@ -87,12 +85,8 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
     let job = BackupJob { reason: args.reason.into(), request: None, member, cluster: None };
     let counts = Arc::new(Progress::default());
     let running = backup.run(opened.store.clone(), job, counts.clone());
-    let transferred = || Transferred {
-        read: counts.received(),
-        total: counts.expected(),
-        sent: Some(counts.sent()),
-    };
-    let mut work = pin!(progress::show("backup", args.store.json, transferred, running));
+    let transferred = || [counts.received(), counts.expected(), counts.sent()];
+    let mut work = pin!(Bar::new("backup", opened.is_quiet).follow(transferred, running));
     let outcome = tokio::select! {
         outcome = &mut work => outcome.map_err(|problem| anyhow!(problem))?,
         () = interrupted() => {
@@ -156,15 +150,7 @@ fn print_result(opened: &OpenStore, manifest: &Manifest, is_json: bool) -> anyho
         manifest.source.member,
         output::bytes(manifest.raw.size),
         output::bytes(manifest.stored.size),
-        stored_backup::object_url(&opened.location.to_string(), &data),
+        archive_reader::object_url(&opened.location.to_string(), &data),
     ));
     output::line(manifest.id.to_string())
-}
-
-/// Waits for SIGTERM or SIGINT.
-pub(super) async fn interrupted() {
-    match telemetry::StopSignals::new() {
-        Ok(mut signals) => drop(signals.next().await),
-        Err(_) => std::future::pending().await,
-    }
 }

@@ -1,94 +1,82 @@
-//! Opens the store.
+//! Opens the store for reading.
 
-use std::collections::BTreeSet;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use archive::{
-    catalogue::{self, Listed},
-    layout::{ArchivePath, LATEST},
-    location::Location,
-    store::Store,
-};
+use archive::{layout::LATEST, location::Location, store::Store};
+use archive_reader::{Backup, Reader, Scope, StoreSource};
+use tempfile::TempDir;
 
 use crate::cli::args::{ScopeArgs, StoreArgs};
-use crate::cli::config;
-use crate::error::Usage;
-use crate::store_timeouts;
+use crate::cli::{config, output};
 
 pub(super) struct OpenStore {
-    pub(super) location: Location,
-    pub(super) store: Arc<dyn Store>,
+    pub location: Location,
+    pub store: Arc<dyn Store>,
+    pub source: StoreSource,
+    /// Of the selected backups.
+    pub reader: Reader,
+    /// Whether progress bars are left out.
+    pub is_quiet: bool,
 }
 
 impl OpenStore {
-    pub(super) async fn new(args: &StoreArgs) -> anyhow::Result<Self> {
+    pub async fn new(args: &StoreArgs, scope: &ScopeArgs) -> anyhow::Result<Self> {
         let location = config::location(&args.store)?;
-        let store = location.open(store_timeouts::from_env()?).await?;
-        Ok(Self { location, store })
+        let store = location.open(config::store_timeouts()?).await?;
+        let scope =
+            Scope::new(scope.namespace.as_deref(), scope.cluster.as_deref(), scope.uid.as_deref());
+        let source = StoreSource::new(store.clone(), &location.to_string(), scope);
+        Ok(Self {
+            location,
+            store,
+            reader: Reader::new(source.clone()),
+            source,
+            is_quiet: args.json,
+        })
     }
 
-    /// The selected backups, newest first.
-    pub(super) async fn list(&self, scope: &ScopeArgs) -> anyhow::Result<Vec<Listed>> {
-        let mut found = match (&scope.namespace, &scope.cluster) {
-            (Some(namespace), Some(cluster)) => {
-                catalogue::list_of_name(&*self.store, namespace, cluster).await
-            }
-            _ => catalogue::list_of_all(&*self.store).await,
-        }?;
-        found.retain(|listed| is_selected(scope, &listed.archive));
-        Ok(found)
-    }
-
-    /// The selected backup with this ID, or the latest one.
-    pub(super) async fn find(&self, id: &str, scope: &ScopeArgs) -> anyhow::Result<Listed> {
+    /// The backup with this ID, or the newest one for `latest`.
+    pub async fn backup(&self, id: &str) -> anyhow::Result<Arc<Backup>> {
         let id = if id == LATEST { None } else { Some(config::id(id)?) };
-        let found = self.list(scope).await?;
-        let one = match id {
-            Some(id) => catalogue::by_id(&found, id, scope.uid.as_deref()).cloned(),
-            None => self.latest(&found).await?,
-        };
-        one.with_context(|| format!("looked in {}; see what `list` shows", self.store.name()))
+        let (backup, skipped) =
+            self.reader.backup(id).await.map_err(|error| self.explain(error))?;
+        skipped.iter().for_each(output::warn);
+        Ok(backup)
     }
 
-    /// The newest backup that is not known to be damaged, as a restore chooses it. If all are damaged, the newest.
-    pub(super) async fn latest(&self, found: &[Listed]) -> anyhow::Result<archive::Result<Listed>> {
-        refuse_several_clusters(found.iter().map(|listed| &listed.archive))?;
-        let Some(newest) = catalogue::newest_whole(&*self.store, found).await? else {
-            let none = || archive::Error::NotFound("a backup of that".to_owned());
-            return Ok(catalogue::newest(found).cloned().ok_or_else(none));
-        };
-        for (id, flaw) in &newest.passed_over {
-            tracing::warn!("the newer backup {id} is passed over: {flaw}");
+    /// Adds where to look if a backup is missing.
+    pub fn explain(&self, error: archive_reader::Error) -> anyhow::Error {
+        match error {
+            archive_reader::Error::Store(error @ archive::Error::NotFound(_)) => {
+                let advice = format!("looked in {}; see what `list` shows", self.store.name());
+                anyhow::Error::new(error).context(advice)
+            }
+            error => error.into(),
         }
-        Ok(Ok(newest.listed))
     }
 }
 
-pub(super) fn is_selected(
-    ScopeArgs { namespace, cluster, uid }: &ScopeArgs,
-    archive: &ArchivePath,
-) -> bool {
-    let matches =
-        |wanted: &Option<String>, value: &str| wanted.as_deref().is_none_or(|it| it == value);
-    matches(namespace, archive.namespace())
-        && matches(cluster, archive.cluster())
-        && matches(uid, archive.uid())
+/// A folder in `TMPDIR` for a database or a change log.
+pub(super) fn temporary_folder() -> anyhow::Result<TempDir> {
+    private_folder(&std::env::temp_dir())
+        .context("no temporary folder can be made; set TMPDIR to a folder with write access")
 }
 
-/// Fails if the archives belong to clusters with different names. Several UIDs with one name are fine: a restored
-/// cluster has another UID.
-pub(super) fn refuse_several_clusters<'a>(
-    archives: impl Iterator<Item = &'a ArchivePath>,
-) -> Result<(), Usage> {
-    let name = |archive: &ArchivePath| format!("{}/{}", archive.namespace(), archive.cluster());
-    let names: BTreeSet<_> = archives.map(name).collect();
-    if names.len() < 2 {
-        return Ok(());
+/// A new folder that only this user can read, whatever the umask.
+pub(super) fn private_folder(within: &Path) -> std::io::Result<TempDir> {
+    tempfile::Builder::new().permissions(PermissionsExt::from_mode(0o700)).tempdir_in(within)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_this_user_can_enter_a_temporary_folder() {
+        let folder = temporary_folder().unwrap();
+        assert_eq!(folder.path().metadata().unwrap().permissions().mode() & 0o777, 0o700);
     }
-    Err(Usage(format!(
-        "backups of several clusters are there ({}); choose one by --cluster, and by --namespace if two \
-         have the name",
-        names.into_iter().collect::<Vec<_>>().join(", ")
-    )))
 }

@@ -1,25 +1,22 @@
 //! `prune`: deletes the backups that no rule keeps.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use archive::{
     abandoned,
-    catalogue::{self, Listed},
+    catalogue::Listed,
     keep,
-    key::Key,
-    layout::{ArchivePath, BackupId},
-    log::{Base, Reach},
+    layout::ArchivePath,
     prune::{self, Pruned},
-    retention::{self, Candidate, Fate, Policy, Verdict},
+    retention::{Fate, Policy, Verdict},
 };
-use bytes::Bytes;
-use futures::StreamExt;
 
-use super::{opened::OpenStore, reach};
+use super::opened::OpenStore;
 use crate::cli::args::{ScopeArgs, StoreArgs};
-use crate::cli::output;
+use crate::cli::{output, progress::Bar};
 use crate::clock::now;
+use crate::retention::{self, Stored};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PruneArgs {
@@ -81,38 +78,30 @@ impl From<KeepArgs> for Policy {
 }
 
 pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
-    let opened = OpenStore::new(&args.store).await?;
-    let mut found = opened.list(&args.scope).await?;
-    let Some(folder) = folder_of_cluster(&opened, &args.scope).await? else {
-        output::remark(format!("no backups of that in {}", opened.store.name()));
+    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let bar = Bar::new("listing", opened.is_quiet);
+    let Some(folder) = opened.source.cluster_folder().await? else {
+        let none = opened.reader.source().why_empty().await;
+        ensure!(args.keep_ids.is_empty() && args.unkeep_ids.is_empty(), none);
+        bar.clear();
+        output::remark(none);
         return Ok(());
     };
-    let now = now();
+    let (catalog, now, store) = (opened.reader.catalog().await?, now(), &*opened.store);
+    let mut found: Vec<_> = catalog.backups.iter().filter_map(|it| it.listed.clone()).collect();
     set_kept(&opened, &mut found, &args).await?;
-    let read = catalogue::read_all(&opened.store, found.clone());
-    let facts = |(listed, committed): (Listed, _)| {
-        (
-            Candidate::of(&listed, &committed),
-            (listed.archive.clone(), Base::of(&listed, &committed)),
-        )
-    };
-    let (candidates, bases): (Vec<_>, Vec<_>) = read.map(facts).unzip().await;
-    let candidates = found.iter().map(|one| &one.archive).zip(candidates).collect();
-    let logs = reach::find(&opened, bases).await?;
-    // Reading the store's clock writes an object. A dry run must not write, so it uses the local clock.
-    let pinned = if args.dry_run {
-        retention::pinned(&found, now)
-    } else {
-        prune::pinned(&*opened.store, &found, now).await?
-    };
-    let policy = Policy::from(args.keep);
-    let concurrent = concurrent(&opened, &found, args.dry_run).await?;
-    let histories = histories(candidates, &concurrent).into_iter();
-    let mut verdicts: Vec<_> = histories
-        .flat_map(|history| retention::judge_together(history, &policy, &pinned, now))
-        .collect();
-    retention::keep_for_log(&mut verdicts, &begins(&logs));
-    let left = abandoned::find(&*opened.store, &folder, now).await?;
+    let candidates = catalog.backups.iter().map(|it| it.candidate()).collect();
+    let ranges = opened.reader.ranges(&catalog).await?;
+    let stored = Stored { listed: &found, candidates, ranges: &ranges };
+    let (verdicts, is_shared) =
+        retention::judge(store, stored, &args.keep.into(), now, args.dry_run).await?;
+    let left = abandoned::find(store, &folder, now).await?;
+    drop(bar);
+    if is_shared {
+        output::remark(
+            "several running clusters share this name, so the rules apply to each separately",
+        );
+    }
     print_verdicts(&verdicts, left.len(), args.store.json)?;
     if args.dry_run {
         return Ok(());
@@ -121,19 +110,11 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     let unwanted: BTreeSet<_> = unwanted.map(|(archive, verdict)| (*archive, verdict.id)).collect();
     let is_unwanted = |listed: &&Listed| unwanted.contains(&(&listed.archive, listed.id));
     let going: Vec<_> = found.iter().filter(is_unwanted).collect();
-    let pruned = prune::delete_all(&*opened.store, &going).await;
-    let removed = abandoned::remove(&*opened.store, &left).await?;
+    let bar = Bar::new("deleting", opened.is_quiet);
+    let pruned = prune::delete_all(store, &going).await;
+    let removed = abandoned::remove(store, &left).await?;
+    drop(bar);
     print_summary(&pruned, removed)
-}
-
-/// The backups that change logs start from. Only the writer of a log deletes pieces, because it knows their retention.
-fn begins(logs: &[(ArchivePath, Reach)]) -> BTreeSet<(&ArchivePath, BackupId)> {
-    let mut begins = BTreeSet::new();
-    for (archive, reach) in logs {
-        let bases = reach.stretches.iter().flat_map(|stretch| &stretch.begins);
-        begins.extend(bases.map(|base| (archive, BackupId::new(base.revision, base.start))));
-    }
-    begins
 }
 
 /// Sets or clears the keep mark. A dry run changes only the list in memory.
@@ -144,7 +125,8 @@ async fn set_kept(
 ) -> anyhow::Result<()> {
     let keep = args.keep_ids.iter().map(|id| (id, true));
     for (id, is_kept) in keep.chain(args.unkeep_ids.iter().map(|id| (id, false))) {
-        let Listed { id, archive, .. } = opened.find(id, &args.scope).await?;
+        let backup = opened.backup(id).await?;
+        let (id, archive) = (backup.id, backup.archive.clone());
         if args.dry_run {
             // The store stays unchanged.
         } else if is_kept {
@@ -157,66 +139,6 @@ async fn set_kept(
         }
     }
     Ok(())
-}
-
-/// Finds the archives whose backups alternate with another archive's, which means that several clusters share this
-/// name. Records the finding in the store, because the backups left after a prune may no longer show it.
-async fn concurrent<'a>(
-    opened: &OpenStore,
-    found: &'a [Listed],
-    dry_run: bool,
-) -> archive::Result<BTreeSet<&'a ArchivePath>> {
-    let mut turns: Vec<_> = found.iter().map(|listed| &listed.archive).collect();
-    turns.dedup();
-    let mut concurrent = BTreeSet::new();
-    for (index, archive) in turns.iter().enumerate() {
-        let last = turns.iter().rposition(|other| other == archive).unwrap_or(index);
-        concurrent.extend(turns.get(index..last).unwrap_or_default().iter().copied());
-    }
-    let all: BTreeSet<_> = turns.iter().copied().filter(|_| turns.len() > 1).collect();
-    for archive in all {
-        let record = archive.concurrent()?;
-        match opened.store.head(&record).await {
-            Ok(_) => _ = concurrent.insert(archive),
-            Err(archive::Error::NotFound(_)) if concurrent.contains(archive) && !dry_run => {
-                opened.store.put_if_absent(&record, Bytes::from_static(b"{}\n"), None).await?;
-            }
-            Err(archive::Error::NotFound(_)) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(concurrent)
-}
-
-/// Groups the backups for the rules, each group newest first. The backups of a cluster before and after a restore are one
-/// group. Each concurrent archive has its own, so that it does not push out the backups of another cluster.
-fn histories<'a, T>(
-    backups: Vec<(&'a ArchivePath, T)>,
-    concurrent: &BTreeSet<&ArchivePath>,
-) -> Vec<Vec<(&'a ArchivePath, T)>> {
-    if !concurrent.is_empty() {
-        output::remark(
-            "several clusters are backed up by turns under this name; the rules hold for each alone",
-        );
-    }
-    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (archive, backup) in backups {
-        let group = concurrent.contains(archive).then_some(archive);
-        groups.entry(group).or_default().push((archive, backup));
-    }
-    groups.into_values().collect()
-}
-
-/// The folder of the selected cluster, or of its UID if one is given. It may contain only abandoned uploads.
-async fn folder_of_cluster(opened: &OpenStore, scope: &ScopeArgs) -> anyhow::Result<Option<Key>> {
-    let mut archives = catalogue::archives(&*opened.store, None).await?;
-    archives.retain(|archive| super::opened::is_selected(scope, archive));
-    super::opened::refuse_several_clusters(archives.iter())?;
-    let folder = |archive: &ArchivePath| match scope.uid {
-        Some(_) => archive.folder(),
-        None => ArchivePath::folder_of_name(archive.namespace(), archive.cluster()),
-    };
-    Ok(archives.first().map(folder).transpose()?)
 }
 
 fn print_verdicts(

@@ -1,40 +1,67 @@
-//! `put-back`: resets the keys of a running etcd to their values at a moment.
-
-use anyhow::{bail, ensure};
-use api::sidecar::SidecarConfig;
-use etcd::MemberClient;
-
-use super::{
-    once::interrupted,
-    state::{State, text},
-};
-use crate::cli::args::{EtcdArgs, ScopeArgs, StoreArgs};
-use crate::cli::config::own_cluster;
-use crate::cli::output;
-use crate::members::Members;
-use crate::members::choice::{self, Purpose};
-use crate::members::source::ReachableMember;
+//! `put-back`: resets keys of a running etcd to their values at a moment.
+//!
+//! ```text
+//! keys at the moment ─┐                                  ┌─> preview, and a token that stands for it
+//!                     ├─> differences, in a sorted file ─┤
+//! etcd at a revision ─┘                                  └─> transactions that skip keys changed since that revision
+//! ```
 
 mod difference;
+mod preview;
+mod report;
 mod writing;
 
-use difference::Difference;
+use std::io::IsTerminal;
+use std::sync::Arc;
+
+use anyhow::{Context, bail, ensure};
+use api::sidecar::SidecarConfig;
+use archive::timeline::Moment;
+use archive_reader::{RestorePlan, Target, input, show_key};
+use etcd::{MemberClient, Window};
+
+use super::moment::{self, ChoiceArgs, announce, blocking};
+use super::{opened::OpenStore, selection::SelectionArgs};
+use crate::cli::args::{EtcdArgs, ScopeArgs, StoreArgs};
+use crate::cli::{config::own_cluster, output};
+use crate::members::Members;
+use crate::members::choice::{self, Purpose};
+
+use difference::{Comparison, Request};
+use preview::{Remembered, Token};
 use writing::Done;
+
+/// For the read that fixes the revision at which etcd is compared.
+const READ_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PutBackArgs {
-    /// A revision of etcd, a time such as 2026-11-24T03:00:00Z, or `latest`
-    #[arg(long, value_name = "REVISION|TIME")]
-    pub at: archive::timeline::Moment,
+    #[command(flatten)]
+    pub selection: SelectionArgs,
 
-    /// Only keys that begin with this; '' means all
-    #[arg(long, value_name = "TEXT")]
-    pub prefix: String,
+    #[arg(long, value_name = "MOMENT", value_parser = input::moment, allow_hyphen_values = true,
+          help = moment::HELP)]
+    pub at: Target,
 
-    /// Write the changes. Without --yes, only print them
+    /// Only bring back keys that are missing; delete and overwrite nothing
+    #[arg(long)]
+    pub no_delete: bool,
+
+    /// Write the changes. If the same command was run without --yes on this machine, only what that preview showed is
+    /// written. Without --yes, the changes are printed, and a terminal gets a prompt
     #[arg(long)]
     pub yes: bool,
 
+    /// With --yes: write only what the preview with this token showed
+    #[arg(long, value_name = "TOKEN", requires = "yes")]
+    pub preview: Option<Token>,
+
+    /// Write even if this etcd is not known to be the backed-up cluster or a restore of it
+    #[arg(long)]
+    pub allow_other_cluster: bool,
+
+    #[command(flatten)]
+    pub choice: ChoiceArgs,
     #[command(flatten)]
     pub etcd: EtcdArgs,
     #[command(flatten)]
@@ -43,108 +70,184 @@ pub(crate) struct PutBackArgs {
     pub scope: ScopeArgs,
 }
 
-pub(super) async fn run(args: PutBackArgs) -> anyhow::Result<()> {
-    let PutBackArgs { at, prefix, yes, etcd, store, mut scope } = args;
-    if let Some(SidecarConfig { cluster, .. }) =
-        own_cluster(&etcd)?.filter(|_| scope.cluster.is_none())
-    {
+pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
+    let (keys, selection) = args.selection.read()?;
+    let own = own_cluster(&args.etcd)?.map(|SidecarConfig { cluster, .. }| cluster);
+    if let Some(own) = own.as_ref().filter(|_| args.scope.cluster.is_none()) {
         // The store may also hold backups of other clusters, whose keys do not belong into this one.
-        scope.cluster = Some(cluster.name);
-        scope.namespace.get_or_insert(cluster.namespace);
+        args.scope.cluster = Some(own.name.clone());
+        args.scope.namespace.get_or_insert_with(|| own.namespace.clone());
     }
-    let members = Members::try_from(etcd)?;
-    // Connect before the download, so that a wrong address fails at once.
-    find(&members).await?;
-    let state = State::fetch(&store, &scope, at).await?;
-    let done = tokio::select! {
-        done = put_back(&members, &state, &prefix, yes, store.json) => done?,
-        () = interrupted() => bail!("interrupted; what was put back until now stays so, and another run does the rest"),
-    };
-    ensure!(
-        done.changed.is_empty(),
-        "{} keys were changed since they were compared, and left as they are; run it again to see what they are now",
-        done.changed.len()
-    );
-    Ok(())
-}
+    let members = Members::try_from(args.etcd.clone())?;
+    // Before the download, so that a wrong address fails at once.
+    let (_, url, cluster) = connect(&members).await?;
+    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let mut plan = opened.plan(args.choice.lenient(args.at)?).await?;
+    let is_own = own.is_some_and(|own| {
+        (&*own.namespace, &*own.name) == (plan.archive.namespace(), plan.archive.cluster())
+    });
+    let mut doubt = if is_own { None } else { stranger(&opened, &plan, &url, cluster).await? };
+    if args.yes {
+        allow(&args, &plan, doubt.as_deref())?;
+    }
+    let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
+    announce("using", &plan);
 
-/// Prints the differences, and writes them only if `is_meant` is set.
-async fn put_back(
-    members: &Members,
-    state: &State,
-    prefix: &str,
-    is_meant: bool,
-    is_json: bool,
-) -> anyhow::Result<Done> {
+    let remembered = Remembered::of(&plan, cluster, &selection, args.no_delete);
+    let token = args.preview.or_else(|| remembered.read().filter(|_| args.yes));
     // Log in again, because etcd expires an unused auth token after a few minutes.
-    let client = choose(&find(members).await?, state)?;
-    let (differences, revision) =
-        (difference::find(state, &client, prefix).await?, state.found.revision);
+    let client = reconnect(&members, cluster).await?;
+    let live = compared_revision(&client, &plan, token).await?;
+    let mut request = Request::new(selection, live, args.no_delete, opened.is_quiet);
+    request.look_for(keys, &args.selection.prefix);
+    let mut found = difference::find(keyspace.clone(), plan.revision, &client, request).await?;
+    check_matches(&found, &plan)?;
+    let own_token = Token::new(plan.revision, live, &mut found.differences)?;
+    ensure!(
+        token.is_none_or(|token| token == own_token),
+        "the preview showed other changes than this command would make; run it without --yes to see them"
+    );
+    if found.has_other_history && cluster == plan.manifest.cluster.etcd_cluster_id.0 {
+        doubt = doubt.or(Some(format!(
+            "{url} has the backup's cluster ID but other data at the same revisions: it was restored since, or is \
+             another one"
+        )));
+    }
+    if args.yes {
+        allow(&args, &plan, doubt.as_deref())?;
+    } else {
+        doubt.iter().for_each(output::warn);
+    }
+
+    let (mut differences, is_json) = (found.differences, args.store.json);
     if !is_json {
-        preview(&differences, revision, is_meant)?;
+        let revision = plan.revision;
+        differences = blocking(move || report::preview(differences, revision)).await?;
     }
-    let mut done = Done::default();
-    if is_meant {
-        done = writing::write(state, &client, &differences).await?;
+    let has_work = differences.count() > 0;
+    let may_ask = has_work && !is_json && allow(&args, &plan, doubt.as_deref()).is_ok();
+    let mut done = Done::new()?;
+    if args.yes || may_ask && confirm(&url).await? {
+        remembered.forget();
+        let client = reconnect(&members, cluster).await?;
+        done = writing::write(keyspace, &client, &mut differences, opened.is_quiet).await?;
+    } else {
+        remembered.write(own_token);
+        if has_work && !is_json {
+            let flags = more_flags(&args, &plan, doubt.is_some());
+            output::line(format!(
+                "to make exactly these changes, run it again with {flags}--yes --preview {own_token}"
+            ))?;
+        }
     }
-    if is_json {
-        print_json(&differences, &done, revision)?;
-    } else if is_meant && !differences.is_empty() {
-        print_done(&done)?;
-    }
-    Ok(done)
+    blocking(move || report::result(differences, done, &plan, own_token, is_json)).await
 }
 
-async fn find(members: &Members) -> anyhow::Result<Vec<ReachableMember>> {
-    Ok(members.find(None, etcd::Window::default()).await?)
+/// A healthy voter, its URL, and its cluster ID.
+async fn connect(members: &Members) -> anyhow::Result<(MemberClient, String, u64)> {
+    let found = members.find(None, Window::Large).await?;
+    let chosen = choice::choose(&found, Purpose::Regular, None)?;
+    Ok((chosen.client.clone(), chosen.url.clone(), chosen.status.cluster_id.0))
 }
 
-/// A healthy voter.
-fn choose(members: &[ReachableMember], state: &State) -> anyhow::Result<MemberClient> {
-    let chosen = choice::choose(members, Purpose::Regular, None)?;
-    let (there, then) = (chosen.status.cluster_id, state.etcd_cluster);
-    if there.0 != then.0 {
-        let then = String::from(then);
-        tracing::warn!(
-            "{} is etcd cluster {there}, and the backup is of {then}: it was restored since, or is another one",
-            chosen.url
+async fn reconnect(members: &Members, cluster: u64) -> anyhow::Result<MemberClient> {
+    let (client, url, now) = connect(members).await?;
+    ensure!(now == cluster, "{url} has become another etcd cluster meanwhile; nothing was written");
+    Ok(client)
+}
+
+/// Why the etcd may have nothing to do with the backup. A restored cluster has another ID, but its backups are stored
+/// under the same name.
+async fn stranger(
+    opened: &OpenStore,
+    plan: &RestorePlan,
+    url: &str,
+    cluster: u64,
+) -> anyhow::Result<Option<String>> {
+    let [now, then] = [archive::manifest::EtcdId(cluster), plan.manifest.cluster.etcd_cluster_id]
+        .map(String::from);
+    if now == then {
+        return Ok(None);
+    }
+    let (archive, store) = (&plan.archive, opened.store.clone());
+    let name = archive_reader::Scope::new(Some(archive.namespace()), Some(archive.cluster()), None);
+    let all = archive_reader::Reader::new(archive_reader::StoreSource::new(store, "", name))
+        .catalog()
+        .await?;
+    let is_known = all.backups.iter().any(|it| it.stored.etcd_cluster_id.as_ref() == Some(&now));
+    Ok((!is_known).then(|| {
+        format!("{url} is etcd cluster {now}, and the backup is of {then}: it was restored since, or is another one")
+    }))
+}
+
+/// Fails if writing needs a flag that is missing.
+fn allow(args: &PutBackArgs, plan: &RestorePlan, doubt: Option<&str>) -> anyhow::Result<()> {
+    if let Some(doubt) = doubt.filter(|_| !args.allow_other_cluster) {
+        bail!(
+            "{doubt}. Check the endpoints; to write to it all the same, pass --allow-other-cluster"
         );
     }
-    Ok(chosen.client.clone())
+    args.choice.check(plan)
 }
 
-fn preview(differences: &[Difference], revision: u64, is_done: bool) -> anyhow::Result<()> {
-    if differences.is_empty() {
-        return output::line(format!("all keys are as they were at revision {revision}"));
-    }
-    let row = |it: &Difference| [it.word().to_owned(), text(&it.key)];
-    output::table(["CHANGE", "KEY"], &differences.iter().map(row).collect::<Vec<_>>())?;
-    let leased = differences.iter().filter(|it| it.had_lease()).count();
-    if leased > 0 {
-        output::line(format!("{leased} of these keys had a lease and come back without one"))?;
-    }
-    if !is_done {
-        output::line(format!(
-            "with --yes these {} keys become what they were at revision {revision}",
-            differences.len()
-        ))?;
-    }
-    Ok(())
+/// What the command needs besides `--yes`.
+fn more_flags(args: &PutBackArgs, plan: &RestorePlan, has_doubt: bool) -> String {
+    let moves = !matches!(args.at.moment, None | Some(Moment::Revision(_)));
+    let flags = [
+        moves.then(|| format!("--at {} (in place of your --at) ", plan.revision)),
+        (plan.inexact.is_some() && !moves && !args.choice.allow_inexact)
+            .then(|| "--allow-inexact ".to_owned()),
+        (has_doubt && !args.allow_other_cluster).then(|| "--allow-other-cluster ".to_owned()),
+    ];
+    flags.into_iter().flatten().collect()
 }
 
-fn print_done(done: &Done) -> anyhow::Result<()> {
-    for key in &done.changed {
-        output::line(format!("left as it is, for it was changed meanwhile: {}", text(key)))?;
-    }
-    output::line(format!("{} keys were written and {} deleted", done.written, done.deleted))
+/// The revision of the running etcd that is compared: that of the preview, or the current one.
+async fn compared_revision(
+    client: &MemberClient,
+    plan: &RestorePlan,
+    token: Option<Token>,
+) -> anyhow::Result<u64> {
+    let Some(Token { at, live, .. }) = token else {
+        return Ok(client.moment(READ_TIMEOUT).await?.revision);
+    };
+    ensure!(
+        at == plan.revision,
+        "the preview was for revision {at}, and --at now means revision {}; pass --at {at}, or run it without --yes \
+         for a new preview",
+        plan.revision
+    );
+    Ok(live)
 }
 
-fn print_json(differences: &[Difference], done: &Done, revision: u64) -> anyhow::Result<()> {
-    let change = |it: &Difference| serde_json::json!({"change": it.word(), "key": text(&it.key), "hadLease": it.had_lease()});
-    let all: Vec<_> = differences.iter().map(change).collect();
-    let left: Vec<_> = done.changed.iter().map(|key| text(key)).collect();
-    output::json(&serde_json::json!({
-        "revision": revision, "changes": all, "written": done.written, "deleted": done.deleted,
-        "changedMeanwhile": left
-    }))
+/// A key that never existed is a typing error. A prefix may be empty on purpose.
+fn check_matches(found: &Comparison, plan: &RestorePlan) -> anyhow::Result<()> {
+    let revision = plan.revision;
+    for prefix in &found.unmatched_prefixes {
+        output::warn(format!(
+            "no key begins with \"{prefix}\", neither at revision {revision} nor now (a prefix has no wildcards)"
+        ));
+    }
+    match found.unmatched_keys.first() {
+        Some(key) => bail!(
+            "there is no key \"{}\", neither at revision {revision} nor now; see `history`",
+            show_key(key)
+        ),
+        None => Ok(()),
+    }
+}
+
+/// Asks only if a person has seen the preview and can answer.
+async fn confirm(url: &str) -> anyhow::Result<bool> {
+    if !(std::io::stdin().is_terminal() && std::io::stdout().is_terminal() && output::is_terminal())
+    {
+        return Ok(false);
+    }
+    eprint!("Make these changes in {url}? [y/N] ");
+    blocking(|| {
+        let mut answer = String::new();
+        std::io::stdin().read_line(&mut answer).context("reading the answer")?;
+        Ok(matches!(&*answer.trim().to_lowercase(), "y" | "yes"))
+    })
+    .await
 }

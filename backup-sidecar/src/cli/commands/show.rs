@@ -1,43 +1,42 @@
-//! `show`: prints everything that is known about one backup.
+//! `show`: prints everything that is known about one backup, or the changes around a moment.
 
-mod changes;
-
+use anyhow::ensure;
 use archive::{
-    catalogue::{self, Listed},
-    layout::LATEST,
-    log::Place,
-    manifest::Manifest,
-    store::Span,
-    timeline::Moment,
+    layout::LATEST, log::Place, manifest::Manifest, store::Span, timeline::Moment,
     verification::Verification,
 };
+use archive_reader::{Around, Backup, Target, input, object_url, reason_name};
 
-use super::opened::OpenStore;
+use super::moment::{self, ChoiceArgs, announce};
+use super::opened::{OpenStore, temporary_folder};
 use crate::cli::args::{ScopeArgs, StoreArgs};
 use crate::cli::output;
-use crate::stored_backup;
 
 /// The record of a verification has some hundred bytes.
 const MAX_VERIFICATION_SIZE: u64 = 1 << 16;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ShowArgs {
-    /// The backup, as `list` shows it, or `latest`
+    /// The backup, as `list` shows it, or `latest` for the newest
     #[arg(required_unless_present_any = ["revision", "time"])]
     pub id: Option<String>,
 
-    /// The changes around this revision, from the change log
+    /// The same as --at with a revision
     #[arg(long, value_name = "N", conflicts_with = "time")]
     pub revision: Option<u64>,
 
-    /// The changes around this time, such as 2026-11-24T03:00:00Z
-    #[arg(long, value_name = "TIME", conflicts_with = "id")]
-    pub time: Option<jiff::Timestamp>,
+    /// Show the changes around this moment, from the change log: a revision, or a time such as 2026-11-24T03:00:00Z or
+    /// '10m ago'
+    #[arg(long = "at", visible_alias = "time", value_name = "MOMENT", value_parser = input::moment,
+          allow_hyphen_values = true)]
+    pub time: Option<Target>,
 
     /// How many revisions are shown up to that moment, and after it
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub around: u64,
 
+    #[command(flatten)]
+    pub choice: ChoiceArgs,
     #[command(flatten)]
     pub store: StoreArgs,
     #[command(flatten)]
@@ -45,24 +44,23 @@ pub(crate) struct ShowArgs {
 }
 
 pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
-    let opened = OpenStore::new(&args.store).await?;
-    if let Some(moment) = args.revision.map(Moment::Revision).or(args.time.map(Moment::Time)) {
-        return changes::show(&opened, &args, moment).await;
+    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    if args.revision.is_some() || args.time.is_some() {
+        let at = moment::combined(args.id.as_deref(), args.revision, args.time)?;
+        return changes(&opened, args.choice.lenient(at)?, &args).await;
     }
-    let listed = opened.find(args.id.as_deref().unwrap_or(LATEST), &args.scope).await?;
-    let committed = catalogue::read(&*opened.store, &listed.archive, listed.id).await?;
+    let backup = opened.backup(args.id.as_deref().unwrap_or(LATEST)).await?;
+    let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
     let manifest = &committed.manifest;
-    let store_url = opened.location.to_string();
-    let data = listed.archive.object(listed.id, &manifest.stored.object)?;
-    let data = stored_backup::object_url(&store_url, &data);
-    let hash = hash(&opened, &listed).await;
+    let data = backup.archive.object(backup.id, &manifest.stored.object)?;
+    let data = object_url(&opened.location.to_string(), &data);
+    let hash = hash(&opened, &backup).await;
     if args.store.json {
-        let found = stored_backup::describe(&store_url, &listed, &Ok(committed.clone()));
         return output::json(&serde_json::json!({
-            "backup": found, "manifest": manifest, "hash": hash
+            "backup": backup.stored, "manifest": manifest, "hash": hash
         }));
     }
-    let found = match (listed.flaw(Some(manifest.stored.size)), listed.verified) {
+    let found = match (&backup.stored.damaged, backup.stored.verified) {
         (Some(flaw), _) => format!("DAMAGED: {flaw}"),
         (_, Some(time)) => format!("found good {}", output::time(time)),
         _ => "not yet".to_owned(),
@@ -70,7 +68,7 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
     let facts = facts(manifest).into_iter().chain([
         ("manifest digest", committed.digest.to_string()),
         ("read back", found),
-        ("kept for good", if listed.is_kept { "yes" } else { "no" }.to_owned()),
+        ("kept for good", if backup.stored.is_kept { "yes" } else { "no" }.to_owned()),
         ("etcdutl's hash", hash.map_or_else(unhashed, |hash| format!("{hash:x}"))),
         ("data", data),
     ]);
@@ -81,13 +79,52 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
     members(manifest)
 }
 
+async fn changes(opened: &OpenStore, target: Target, args: &ShowArgs) -> anyhow::Result<()> {
+    let plan = opened.plan(target).await?;
+    let all = opened.reader.around(&plan, args.around, temporary_folder()?.path()).await?;
+    ensure!(
+        !all.is_empty(),
+        "no change log has changes around revision {}; `history` and `diff` find those that backups have",
+        plan.revision
+    );
+    announce("using", &plan);
+    if args.store.json {
+        return output::json(&serde_json::json!({
+            "revision": plan.revision, "time": plan.time, "inexact": plan.inexact, "around": all
+        }));
+    }
+    output::table(
+        ["REVISION", "TIME", "CHANGE", "KEY"],
+        &all.iter().flat_map(rows).collect::<Vec<_>>(),
+    )?;
+    match target.moment {
+        Some(Moment::Time(time)) => {
+            output::line(format!("\n{time} means revision {}", plan.revision))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn rows(one: &Around) -> impl Iterator<Item = [String; 4]> {
+    let shown = one.changes.iter().map(|it| (it.change.word(), it.key.key.clone()));
+    let more = (one.more > 0).then(|| ("", format!("and {} more", one.more)));
+    shown.chain(more).map(|(change, key)| {
+        [
+            one.revision.to_string(),
+            one.time.map(output::time).unwrap_or_default(),
+            change.to_owned(),
+            key,
+        ]
+    })
+}
+
 fn unhashed() -> String {
     "not known; `verify --hash` computes it".to_owned()
 }
 
 /// The hash that `etcdutl snapshot status` prints, if the last verification has computed it.
-async fn hash(opened: &OpenStore, listed: &Listed) -> Option<u32> {
-    let key = listed.archive.verification(listed.id, listed.verified?, true).ok()?;
+async fn hash(opened: &OpenStore, backup: &Backup) -> Option<u32> {
+    let key = backup.archive.verification(backup.id, backup.stored.verified?, true).ok()?;
     let reading = opened.store.get(&key, Span::ALL).await.ok()?;
     let bytes = reading.bytes(MAX_VERIFICATION_SIZE).await.ok()?;
     Verification::from_bytes(key.as_str(), &bytes).ok()?.hash
@@ -102,7 +139,7 @@ fn facts(manifest: &Manifest) -> Vec<(&'static str, String)> {
         ("id", manifest.id.to_string()),
         ("cluster", format!("{}/{} (UID {})", cluster.namespace, cluster.name, cluster.uid)),
         ("etcd cluster", String::from(cluster.etcd_cluster_id)),
-        ("reason", stored_backup::reason_name(manifest.reason).to_owned()),
+        ("reason", reason_name(manifest.reason).to_owned()),
         ("started", output::time(manifest.started)),
         ("finished", output::time(manifest.finished)),
         ("revisions", format!("{} to {}", manifest.compact_revision.max(1), manifest.revision)),

@@ -1,16 +1,17 @@
-//! `verify`: reads backups back, checks every byte and stores the results.
+//! `verify`: reads backups and the change log after them, checks every byte and stores the results.
 
-mod change_log;
+use std::collections::BTreeMap;
 
 use anyhow::{Context, bail, ensure};
-use archive::{catalogue::Listed, layout::BackupId};
+use archive::{layout::ArchivePath, log::damage, timeline::Timeline};
+use archive_reader::{Backup, Catalog, Error, Finding, LogFinding};
+use serde::Serialize;
+use serde_json::json;
 
-use super::{database::BadLog, opened::OpenStore};
+use super::opened::{OpenStore, temporary_folder};
+use crate::backup::verification;
 use crate::cli::args::{ScopeArgs, StoreArgs};
-use crate::cli::{output, progress};
-use crate::clock::now;
-use crate::verification;
-use crate::verification::Finding;
+use crate::cli::{output, progress::Bar};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyArgs {
@@ -23,7 +24,8 @@ pub(crate) struct VerifyArgs {
     /// Also compute the hash that `etcdutl snapshot status` prints; needs space for the database in TMPDIR
     #[arg(long)]
     pub hash: bool,
-    /// Also rebuild the backup from the one before it and the change log, and compare all rows; needs space for both in TMPDIR
+    /// Also rebuild each backup from the one before it and the change log and compare all rows, and rebuild the end of
+    /// the log; needs space for two databases in TMPDIR. The change log is read and checked without this flag, too
     #[arg(long)]
     pub change_log: bool,
     #[command(flatten)]
@@ -32,39 +34,62 @@ pub(crate) struct VerifyArgs {
     pub scope: ScopeArgs,
 }
 
+/// The result for a part of the change log.
+#[derive(Clone, Debug, Serialize)]
+struct LogResult {
+    found: LogState,
+    message: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum LogState {
+    Good,
+    None,
+    Failed,
+    Unknown,
+}
+
+impl From<anyhow::Error> for LogResult {
+    fn from(error: anyhow::Error) -> Self {
+        match error.downcast_ref() {
+            Some(Error::Log { .. }) => Self { found: LogState::Failed, message: error.to_string() },
+            _ => Self {
+                found: LogState::Unknown,
+                message: format!("the change log was not checked: {error:#}"),
+            },
+        }
+    }
+}
+
 pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
-    let opened = OpenStore::new(&args.store).await?;
+    let opened = OpenStore::new(&args.store, &args.scope).await?;
     let backups = match &args.id {
-        Some(id) => vec![opened.find(id, &args.scope).await?],
-        None => opened.list(&args.scope).await?,
+        Some(id) => vec![opened.backup(id).await?],
+        None => opened.reader.catalog().await?.backups,
     };
     if backups.is_empty() {
-        bail!("no backups of that in {}, so nothing was verified", opened.store.name());
+        bail!("{}; nothing was verified", opened.reader.source().why_empty().await);
     }
-    let all = if args.change_log { opened.list(&args.scope).await? } else { Vec::new() };
-    let (mut results, mut bad, mut logs) = (Vec::new(), 0, Vec::new());
-    for listed in &backups {
-        let finding = verify(&opened, listed, &args).await?;
-        bad += usize::from(!finding.is_success());
-        let (mut line, mut result) = (result_line(listed, &finding), json(listed, &finding));
-        if args.change_log && matches!(finding, Finding::Good { .. }) {
-            let compare = || Box::pin(change_log::compare(&opened, &all, listed, args.store.json));
-            let compared = match compare().await {
-                // Retry once: pieces were merged or a backup was pruned during the comparison.
-                Err(error) if matches!(error.downcast_ref(), Some(archive::Error::NotFound(_))) => {
-                    compare().await
-                }
-                compared => compared,
-            };
-            let (found, message) = log_result(&compared);
-            line = format!("{line}; {message}");
-            if let Some(fields) = result.as_object_mut() {
-                fields.insert(
-                    "changeLog".into(),
-                    serde_json::json!({"found": found, "message": message}),
-                );
+    let (mut results, mut bad, mut logs, mut timelines) =
+        (Vec::new(), 0, Vec::new(), BTreeMap::new());
+    for backup in &backups {
+        let finding = verify(&opened, backup, &args).await?;
+        // Retention may delete a backup while `--all` reads for hours.
+        let is_good = matches!(finding, Finding::Good { .. });
+        bad += usize::from(!is_good && !(args.all && matches!(finding, Finding::Removed)));
+        let (mut line, mut result) = describe(backup, &finding);
+        if is_good {
+            let (before, after) = Box::pin(log_of(&opened, backup, &args, &mut timelines)).await;
+            if let Some(before) = &before {
+                line = format!("{line}; {}", before.message);
+                result = output::merged(result, json!({"changeLog": before}));
             }
-            logs.extend(compared.transpose());
+            if let Some(after) = &after {
+                line = format!("{line}\n  {}", after.message);
+                result = output::merged(result, json!({"logAfter": after}));
+            }
+            logs.extend(before.into_iter().chain(after).map(|it| it.found));
         }
         if !args.store.json {
             output::line(line)?;
@@ -80,63 +105,162 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         "{bad} of {count} backups could not be found good; keep the others and look at these"
     );
     ensure!(
-        !logs.iter().any(|log| log.as_ref().is_err_and(anyhow::Error::is::<BadLog>)),
-        "the change log could not be found good; restore backups and no revisions between them"
+        !logs.contains(&LogState::Failed),
+        "the change log could not be found good; take a new backup, and see `list` for what can be restored"
     );
     ensure!(
-        logs.iter().all(Result::is_ok),
+        !logs.contains(&LogState::Unknown),
         "the change log was not checked; correct the store or TMPDIR"
     );
     ensure!(
-        !args.change_log || !logs.is_empty(),
-        "no change log leads from one backup to the next, so none was verified"
+        !args.change_log || logs.contains(&LogState::Good),
+        "no change log leads to a backup or on from one, so none was verified"
     );
     Ok(())
 }
 
-fn log_result(compared: &anyhow::Result<Option<BackupId>>) -> (&'static str, String) {
-    match compared {
-        Ok(Some(before)) => ("good", format!("the change log leads to it from {before}")),
-        Ok(None) => ("none", "no change log leads to it".to_owned()),
-        Err(error) if error.is::<BadLog>() => ("failed", format!("{error:#}")),
-        Err(error) => ("unknown", format!("the change log was not checked: {error:#}")),
-    }
-}
-
-async fn verify(opened: &OpenStore, listed: &Listed, args: &VerifyArgs) -> anyhow::Result<Finding> {
+async fn verify(opened: &OpenStore, backup: &Backup, args: &VerifyArgs) -> anyhow::Result<Finding> {
     // The temporary file has no name, so the kernel removes it with the process.
     let spool = args.hash.then(tempfile::tempfile).transpose();
     let spool = spool
         .context("no temporary file can be created; set TMPDIR to a folder with write access")?;
-    let counts = verification::Counts::default();
-    let on_progress = |received, total| counts.set(received, total);
-    let work = verification::verify(&opened.store, listed, &on_progress, spool, now);
-    let id = listed.id.to_string();
-    Ok(progress::show(&id, args.store.json, || counts.get(), work).await)
+    let bar = Bar::new(&backup.id.to_string(), opened.is_quiet);
+    let on_progress = |received, total| bar.bytes(received, total);
+    Ok(verification::run(&opened.store, &backup.archive, backup.id, spool, &on_progress).await)
 }
 
-fn result_line(listed: &Listed, finding: &Finding) -> String {
-    match finding {
-        Finding::Good { hash: None } => format!("{}  good", listed.id),
-        Finding::Good { hash: Some(hash) } => {
-            format!("{}  good, {}", listed.id, output::hash(*hash))
+/// The results for the log that leads to a good backup, and for the log after it.
+async fn log_of(
+    opened: &OpenStore,
+    backup: &Backup,
+    args: &VerifyArgs,
+    timelines: &mut BTreeMap<ArchivePath, Timeline>,
+) -> (Option<LogResult>, Option<LogResult>) {
+    let bar = Bar::new("reading the change log", opened.is_quiet);
+    let mut attempts = 0..2;
+    loop {
+        // A backup that was marked as damaged has just been found good, so it is listed again.
+        if !timelines.contains_key(&backup.archive) || !backup.is_good() {
+            match timeline(opened, &backup.archive).await {
+                Ok(timeline) => drop(timelines.insert(backup.archive.clone(), timeline)),
+                Err(error) => return (None, Some(anyhow::Error::from(error).into())),
+            }
         }
-        Finding::Removed => format!("{}  was deleted meanwhile", listed.id),
-        Finding::Damaged(problem) => format!("{}  DAMAGED: {problem}", listed.id),
-        Finding::Unknown(error) => format!("{}  could not be read: {error}", listed.id),
+        let Some(timeline) = timelines.get(&backup.archive) else { return (None, None) };
+        let before =
+            if args.change_log { Some(before(opened, timeline, backup, &bar).await) } else { None };
+        let after = after(opened, timeline, backup, args, &bar).await.transpose();
+        let [before, after] =
+            [before, after].map(|it| it.map(|it| it.unwrap_or_else(LogResult::from)));
+        // Pieces are merged and backups are pruned while this runs.
+        if before.iter().chain(&after).all(|it| it.found != LogState::Unknown)
+            || attempts.next().is_none()
+        {
+            return (before, after);
+        }
+        timelines.remove(&backup.archive);
     }
 }
 
-fn json(listed: &Listed, finding: &Finding) -> serde_json::Value {
-    let (word, problem) = match finding {
-        Finding::Good { .. } => ("good", None),
-        Finding::Removed => ("deleted", None),
-        Finding::Damaged(problem) => ("damaged", Some(problem.clone())),
-        Finding::Unknown(error) => ("unknown", Some(error.to_string())),
-    };
-    let archive = listed.archive.to_string();
-    let hash = if let Finding::Good { hash } = finding { *hash } else { None };
-    serde_json::json!({
-        "id": listed.id, "archive": archive, "found": word, "problem": problem, "hash": hash
+async fn timeline(opened: &OpenStore, archive: &ArchivePath) -> archive::Result<Timeline> {
+    let mut catalog: Catalog = opened.reader.catalog().await?;
+    catalog.backups.retain(|backup| backup.archive == *archive);
+    opened.reader.histories(&catalog).await
+}
+
+async fn before(
+    opened: &OpenStore,
+    timeline: &Timeline,
+    backup: &Backup,
+    bar: &Bar,
+) -> anyhow::Result<LogResult> {
+    let (one, other, on_progress) =
+        (temporary_folder()?, temporary_folder()?, |done, all| bar.bytes(done, all));
+    let compared =
+        opened.reader.compare_with_log(timeline, backup, [one.path(), other.path()], &on_progress);
+    Ok(match compared.await? {
+        Some(id) => LogResult {
+            found: LogState::Good,
+            message: format!("the change log leads to it from {id}"),
+        },
+        None => {
+            LogResult { found: LogState::None, message: "no change log leads to it".to_owned() }
+        }
     })
+}
+
+async fn after(
+    opened: &OpenStore,
+    timeline: &Timeline,
+    backup: &Backup,
+    args: &VerifyArgs,
+    bar: &Bar,
+) -> anyhow::Result<Option<LogResult>> {
+    if timeline.logs.iter().all(|log| log.runs.is_empty()) {
+        return Ok(None);
+    }
+    let reader = &opened.reader;
+    let Some(found) =
+        reader.verify_log(timeline, backup, args.all, temporary_folder()?.path()).await?
+    else {
+        return Ok(None);
+    };
+    record(opened, &backup.archive, &found).await;
+    let until = found.until;
+    if let Some(problem) = found.problem {
+        let message = format!(
+            "the change log after it is DAMAGED, and good only up to revision {until}: {problem}"
+        );
+        return Ok(Some(LogResult { found: LogState::Failed, message }));
+    }
+    // Up to the next backup, that one's comparison rebuilds the log.
+    if args.change_log && !found.ends_at_backup {
+        reader
+            .rebuild_to_end(timeline, backup, temporary_folder()?.path(), &|done, all| {
+                bar.bytes(done, all)
+            })
+            .await?;
+    }
+    let message = format!("the change log after it is good up to revision {until}");
+    Ok(Some(LogResult { found: LogState::Good, message }))
+}
+
+/// Stores which pieces are damaged, for `list`. The damage is reported even if that fails.
+async fn record(opened: &OpenStore, archive: &ArchivePath, found: &LogFinding) {
+    let store = &*opened.store;
+    let work = async {
+        for step in &found.damaged {
+            damage::record(store, archive, step).await?;
+        }
+        for step in damage::list(store, archive).await?.intersection(&found.good) {
+            damage::forget(store, archive, step).await?;
+        }
+        Ok::<_, archive::Error>(())
+    };
+    if let Err(error) = work.await {
+        output::warn(format!(
+            "the result for the change log cannot be stored, so `list` will not show it: {error}"
+        ));
+    }
+}
+
+fn describe(backup: &Backup, finding: &Finding) -> (String, serde_json::Value) {
+    let (word, text, problem, hash) = match finding {
+        Finding::Good { hash: None } => ("good", "good".to_owned(), None, None),
+        Finding::Good { hash: Some(hash) } => {
+            ("good", format!("good, {}", output::hash(*hash)), None, Some(hash))
+        }
+        Finding::Damaged(problem) => {
+            ("damaged", format!("DAMAGED: {problem}"), Some(problem.clone()), None)
+        }
+        Finding::Unknown(error) => {
+            ("unknown", format!("could not be read: {error}"), Some(error.to_string()), None)
+        }
+        _ => ("deleted", "was deleted meanwhile".to_owned(), None, None),
+    };
+    let (id, archive) = (backup.id, backup.archive.to_string());
+    (
+        format!("{id}  {text}"),
+        json!({"id": id, "archive": archive, "found": word, "problem": problem, "hash": hash}),
+    )
 }

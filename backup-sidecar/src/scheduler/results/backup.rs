@@ -1,6 +1,7 @@
 //! Handles the result of an attempt to take a backup.
 
 use api::sidecar::{BackupRequest, RequestState};
+use archive_reader::Backup;
 use schedule::Last;
 use tokio::time::Instant;
 
@@ -11,7 +12,6 @@ use super::super::queue::{Origin, QueuedBackup, order_status};
 use super::super::running::RunningBackup;
 use super::super::state::Scheduler;
 use crate::backup::job::BackupOutcome;
-use crate::cluster_archive::KnownBackup;
 use crate::error::Problem;
 
 impl Scheduler {
@@ -68,7 +68,7 @@ impl Scheduler {
         self.answer_callers(backup.queued, known.as_deref());
     }
 
-    fn answer_callers(&self, backup: QueuedBackup, known: Option<&KnownBackup>) {
+    fn answer_callers(&self, backup: QueuedBackup, known: Option<&Backup>) {
         let Some(known) = known else {
             // Only a scheduled backup may end as unchanged.
             let problem = Problem::new("Unchanged", "the backup was not written; ask once more");
@@ -78,8 +78,8 @@ impl Scheduler {
             Origin::Schedule => {}
             Origin::Order(id) => {
                 let status = order_status(&id, RequestState::Stored, None);
-                let backup = Some(known.backup.clone());
-                let received = known.backup.raw_size;
+                let backup = Some(known.stored.clone());
+                let received = known.stored.raw_size;
                 let status = BackupRequest { backup, received, ..status };
                 self.shared.status.set_order(status, None);
             }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use api::sidecar::RecentBackup;
+use archive_reader::Backup;
 
 use super::super::state::Scheduler;
-use crate::cluster_archive::KnownBackup;
 
 /// The unit of sizes in the API, as in the 2017 operator: 10⁶ bytes.
 const MEGABYTE: f64 = 1e6;
@@ -19,10 +19,10 @@ impl Scheduler {
 
     pub(in crate::scheduler) fn publish_listing(&self) {
         let Some(listing) = &self.listing else { return };
-        let stored: u64 = listing.own.iter().map(|known| known.backup.stored_size).sum();
+        let stored: u64 = listing.own.iter().map(|known| known.stored.stored_size).sum();
         let [own, earlier] =
             [&listing.own, &listing.earlier].map(|list| u64::try_from(list.len()).unwrap_or(0));
-        let newest = listing.own.iter().find(|known| known.backup.damaged.is_none());
+        let newest = listing.own.iter().find(|known| known.stored.damaged.is_none());
         self.context.metrics.set_archive(own, stored, earlier);
         self.shared.status.update(|status| {
             status.recent_backup = newest.map(|known| recent(known));
@@ -34,8 +34,8 @@ impl Scheduler {
     }
 }
 
-fn recent(known: &KnownBackup) -> RecentBackup {
-    let backup = &known.backup;
+fn recent(known: &Backup) -> RecentBackup {
+    let backup = &known.stored;
     let took = Duration::try_from(backup.finish_time.duration_since(backup.start_time));
     let took = took.unwrap_or_default();
     RecentBackup {

@@ -1,6 +1,5 @@
 //! The stored backups: list, read, delete.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use api::sidecar::BackupList;
@@ -16,7 +15,7 @@ use super::range::Range;
 use super::{
     answers::answer, answers::json, failure::Failure, parameters::Parameters, state::Api, stream,
 };
-use crate::cluster_archive::{ClusterArchive, KnownBackup, Listing};
+use crate::cluster_archive::ClusterArchive;
 use crate::scheduler::Command;
 
 /// The deletion of thousands of backups takes minutes.
@@ -38,14 +37,11 @@ pub(super) async fn list(
             let sentence = "the rest of that list is not kept any more; begin a new one";
             Failure::new(StatusCode::GONE, "NoPage", sentence)
         })?,
-        None => archive.page(rows(archive.list().await?, all), limit),
+        None if all => archive.page(archive.catalog().await?.backups, limit),
+        None => archive.page(archive.catalog_of(None).await?.backups, limit),
     };
-    let backups = page.iter().map(|known| known.backup.clone()).collect();
+    let backups = page.iter().map(|known| known.stored.clone()).collect();
     json(StatusCode::OK, &BackupList { store: archive.identity().to_owned(), backups, next })
-}
-
-fn rows(listing: Listing, all: bool) -> Vec<Arc<KnownBackup>> {
-    if all { listing.all } else { listing.own }
 }
 
 /// The ID in the path, or that of the newest backup for `latest`.
@@ -66,13 +62,10 @@ pub(super) async fn one(
     let uid = parameters.text("uid");
     let archive = api.archive()?;
     let id = resolve_id(archive, &id, uid).await?;
-    let listing = archive.list().await?;
-    let all = listing.own.iter().chain(listing.earlier.iter().filter(|_| uid.is_some()));
-    let mut meant =
-        all.filter(|known| known.id == id && uid.is_none_or(|uid| known.backup.cluster_uid == uid));
+    let catalog = archive.catalog_of(uid).await?;
     let found =
-        meant.next().ok_or_else(|| Failure::not_found(format!("there is no backup {id}")))?;
-    json(StatusCode::OK, &found.backup)
+        catalog.by_id(id).map_err(|_| Failure::not_found(format!("there is no backup {id}")))?;
+    json(StatusCode::OK, &found.stored)
 }
 
 /// The compressed data, or a range of its bytes.

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::compatibility;
+use archive_reader::Backup;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::{HeaderName, Method, StatusCode, header};
 use axum::response::Response;
 
 use super::{answers::answer, failure::Failure, parameters::Parameters, state::Api, stream};
-use crate::cluster_archive::{ClusterArchive, KnownBackup};
+use crate::cluster_archive::ClusterArchive;
 use crate::scheduler::Command;
 
 /// The timeout of the 2017 operator.
@@ -57,11 +58,13 @@ pub(super) async fn newest(
 pub(super) async fn newest_of(
     archive: &ClusterArchive,
     uid: Option<&str>,
-) -> Result<Arc<KnownBackup>, Failure> {
-    let listing = archive.list().await?;
-    let all = listing.own.into_iter().chain(listing.earlier.into_iter().filter(|_| uid.is_some()));
-    let mut good = all.filter(|known| {
-        known.backup.damaged.is_none() && uid.is_none_or(|uid| known.backup.cluster_uid == uid)
-    });
-    good.next().ok_or_else(|| Failure::not_found("there is no backup yet; ask for /v1/backupnow"))
+) -> Result<Arc<Backup>, Failure> {
+    let catalog = archive.catalog_of(uid).await?;
+    let none = || Failure::not_found("there is no backup yet; ask for /v1/backupnow");
+    let newest = catalog.latest().ok_or_else(none)?;
+    if !newest.is_good() {
+        // Fails with the format of its manifest.
+        archive.committed(newest.id, uid).await?;
+    }
+    Ok(newest.clone())
 }

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use api::sidecar::SidecarStatus;
-use archive::log::{PieceName, RunId, RunInfo};
+use archive::log::{PieceName, RunId};
+use archive_reader::LogListing;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::Response;
@@ -28,25 +29,6 @@ pub(super) struct WithLog {
 }
 
 #[derive(Serialize)]
-struct Runs {
-    runs: Vec<StoredRun>,
-}
-
-#[derive(Serialize)]
-struct StoredRun {
-    run: RunId,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    info: Option<RunInfo>,
-    pieces: Vec<StoredPiece>,
-}
-
-#[derive(Serialize)]
-struct StoredPiece {
-    name: String,
-    size: u64,
-}
-
-#[derive(Serialize)]
 struct Flushed {
     revision: u64,
 }
@@ -63,13 +45,7 @@ pub(super) async fn list(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Failure> {
     let parameters = Parameters::of(query.as_deref());
-    let runs = api.archive()?.log(parameters.text("uid")).await?.into_iter().map(|run| {
-        let pieces = run.pieces.iter();
-        let pieces =
-            pieces.map(|piece| StoredPiece { name: piece.name.to_string(), size: piece.size });
-        StoredRun { run: run.id, info: run.info, pieces: pieces.collect() }
-    });
-    json(StatusCode::OK, &Runs { runs: runs.collect() })
+    json(StatusCode::OK, &LogListing::from(api.archive()?.log(parameters.text("uid")).await?))
 }
 
 /// A piece as it is stored.

@@ -55,13 +55,13 @@ async fn wait_for(api: &Api, request: BackupRequest, wait: Option<Duration>) -> 
 /// Finds the backup of an order that an earlier process has completed.
 async fn find_stored(api: &Api, id: &str) -> Result<BackupRequest, Failure> {
     let own = api.archive()?.list().await?.own;
-    let found = own.iter().find(|known| known.backup.request.as_deref() == Some(id));
+    let found = own.iter().find(|known| known.stored.request.as_deref() == Some(id));
     let known = found.ok_or_else(|| Failure::not_found(format!("there is no order {id}")))?;
     Ok(BackupRequest {
         id: id.to_owned(),
         state: RequestState::Stored,
-        received: known.backup.raw_size,
-        backup: Some(known.backup.clone()),
+        received: known.stored.raw_size,
+        backup: Some(known.stored.clone()),
         message: None,
         failed: None,
         is_behind: false,

@@ -80,11 +80,13 @@ pub fn newest(backups: &[Listed]) -> Option<&Listed> {
 }
 
 /// The newest backup that was begun at this time or before.
+#[deprecated(note = "use `archive_reader::Reader::plan`, which includes the change log")]
 pub fn at_time(backups: &[Listed], time: Timestamp) -> Option<&Listed> {
     newest_of(backups.iter().filter(|listed| listed.id.start() <= time))
 }
 
 /// The backup with the highest revision up to this one. All backups must be from one archive.
+#[deprecated(note = "use `archive_reader::Reader::plan`, which includes the change log")]
 pub fn at_revision(backups: &[Listed], revision: u64) -> Option<&Listed> {
     newest_of(backups.iter().filter(|listed| listed.id.revision() <= revision))
 }

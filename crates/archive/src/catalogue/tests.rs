@@ -210,6 +210,7 @@ fn a_store_that_was_copied_and_a_clock_that_was_ahead_change_no_order() {
 }
 
 #[test]
+#[expect(deprecated, reason = "released functions keep working")]
 fn revisions_decide_within_an_archive_and_the_time_between_archives() {
     let backups = [
         listed("a", 100, "09:00:00", "12:00:00"),

@@ -35,6 +35,17 @@ pub async fn persist<T>(mut ask: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     ask().await
 }
 
+/// Like [`persist`], for futures that must be `Send`, which the compiler cannot prove for an async closure.
+pub async fn retry<T, F: Future<Output = Result<T>>>(mut ask: impl FnMut() -> F) -> Result<T> {
+    for pause in PAUSES.into_iter().take(CALL_PAUSES) {
+        match ask().await {
+            Err(error) if error.is_retryable() => tokio::time::sleep(pause).await,
+            answer => return answer,
+        }
+    }
+    ask().await
+}
+
 /// Sends `size` bytes of the origin, or the error of the last attempt. `received` counts the bytes.
 pub(super) async fn read(
     what: String,

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::source::{self, Source};
 use crate::{
-    download::persist,
+    download::retry,
     error::{Error, Result},
     log::{self, Entry, Mark, PieceReader, Run, Step},
     manifest::EtcdId,
@@ -40,6 +40,13 @@ pub(super) async fn last(
     }))
 }
 
+/// When etcd was first seen at `revision` or later, according to the piece that has this revision. The time of the
+/// piece's last mark if there is no such mark.
+pub async fn time_of(source: &dyn Source, step: Step, revision: u64) -> Result<Timestamp> {
+    let mut marks = read(source, step).await?.into_iter().map(|(_, mark)| mark);
+    Ok(marks.find(|mark| mark.revision >= revision).map_or(step.piece.time, |mark| mark.answered))
+}
+
 /// Marks of a run on both sides of this time. Names have whole seconds, and a piece may have no mark.
 async fn around(source: &dyn Source, run: &Run, time: Timestamp) -> Result<Vec<(EtcdId, Mark)>> {
     let mut names: Vec<_> = run.pieces.iter().map(|listed| listed.name).collect();
@@ -67,7 +74,7 @@ async fn around(source: &dyn Source, run: &Run, time: Timestamp) -> Result<Vec<(
 }
 
 async fn read(source: &dyn Source, step: Step) -> Result<Vec<(EtcdId, Mark)>> {
-    let bytes = persist(async || source::whole(source, &step).await).await?;
+    let bytes = retry(|| source::whole(source, &step)).await?;
     marks(step, &bytes).map_err(|error| {
         let before = step.piece.first.saturating_sub(1);
         Error::damaged("the change log", format!("{error}; the nearest is {before}"))

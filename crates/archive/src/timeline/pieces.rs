@@ -16,9 +16,9 @@ use super::{
     users::Noted,
 };
 use crate::{
-    download::persist,
+    download::retry,
     error::{Error, Result},
-    log::{self, Entry, Opened, Position, Reader, Step, Threads},
+    log::{self, Entry, Opened, PieceReader, Position, Reader, Step, Threads},
     manifest::EtcdId,
 };
 
@@ -43,9 +43,9 @@ impl Pieces {
         folder: &Path,
         etcd_cluster: EtcdId,
     ) -> Result<Self> {
-        let one = async |step: Step| {
+        let one = |step: Step| async move {
             let path = path(folder, &step);
-            persist(async || fetch(source, &step, &path).await).await
+            retry(|| fetch(source, &step, &path)).await
         };
         let all: Vec<_> = steps.iter().copied().map(one).collect();
         stream::iter(all).buffer_unordered(CONCURRENT_READS).try_collect::<()>().await?;
@@ -77,6 +77,17 @@ impl Pieces {
     pub fn nearest(&self, backup: u64, wanted: u64) -> u64 {
         let sound = self.sound_until(wanted);
         if sound < wanted { sound.max(backup) } else { backup }
+    }
+
+    /// Reads the pieces up to `until` as a rebuild does, and returns the first error.
+    pub fn check(&self, until: u64) -> Result<(), LogError> {
+        self.entries(until, Arc::default()).try_for_each(|entry| entry.map(drop))
+    }
+
+    /// Opens one of the pieces.
+    pub fn open(&self, step: &Step) -> log::Result<PieceReader<File>> {
+        let Opened { run, name, bytes } = open(&self.folder, step)?;
+        PieceReader::open(run, name, bytes)
     }
 
     /// The revision before the first piece.

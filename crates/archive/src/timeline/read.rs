@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 
-use super::{Log, Moment, Snapshot, Source, StoredLog, Timeline, marks};
+use super::{Log, Moment, Snapshot, Source, StoredLog, Timeline, infer, marks};
 use crate::{
     catalogue::{self, Committed, Listed},
-    download::persist,
+    download::retry,
     error::{Error, Result},
     layout::ArchivePath,
     log::{Place, UsersChanged},
@@ -58,8 +58,10 @@ impl Timeline {
 
 impl Log {
     /// Reads the runs of the archive with this UID. If the moment is a time, also reads the mark for that time.
+    /// A run without a readable `run.json` gets its facts from its first piece.
     pub async fn read(source: &dyn Source, uid: String, moment: Moment) -> Result<Self> {
-        let runs = persist(async || source.runs().await).await?;
+        let mut runs = retry(|| source.runs()).await?;
+        infer::missing_infos(source, &uid, &mut runs).await?;
         let mark = match moment {
             Moment::Time(time) => marks::last(source, &runs, time).await?,
             Moment::Revision(_) | Moment::Latest => None,

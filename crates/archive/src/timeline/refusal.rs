@@ -8,7 +8,7 @@ use crate::layout::BackupId;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// There is nothing to choose from.
-    #[error("there is no sound backup of that")]
+    #[error("there is no undamaged backup")]
     Nothing,
     /// No backup has the revision.
     #[error("revision {wanted} cannot be restored; {}", nearest(*before, *after))]
@@ -38,7 +38,7 @@ pub enum Refusal {
     },
     /// The revision is in several histories, for example before and after a restore that kept revisions.
     #[error(
-        "revision {wanted} was written twice, in different histories; name the backup, too: {one} or {other}"
+        "revision {wanted} was written twice, in different histories; name the backup, too: --backup {one} or --backup {other}"
     )]
     Histories {
         /// The requested revision.
@@ -54,6 +54,6 @@ fn nearest(before: Option<u64>, after: Option<u64>) -> String {
     match (before, after) {
         (Some(before), Some(after)) => format!("the nearest are {before} and {after}"),
         (Some(one), None) | (None, Some(one)) => format!("the nearest is {one}"),
-        (None, None) => "nor is any other".to_owned(),
+        (None, None) => "nor can any other".to_owned(),
     }
 }

@@ -54,7 +54,7 @@ fn what_cannot_be_had_is_answered_by_what_can() {
     let first =
         "no backup is from 1970-01-01T00:29:59Z or before; the first is from 1970-01-01T00:30:00Z";
     assert_eq!(refused("1970-01-01T00:29:59Z"), first);
-    assert_eq!(chosen(&[], "7"), Err("there is no sound backup of that".to_owned()));
+    assert_eq!(chosen(&[], "7"), Err("there is no undamaged backup".to_owned()));
 }
 
 #[test]

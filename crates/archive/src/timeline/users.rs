@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::source::{self, Source};
 use crate::{
-    download::persist,
+    download::retry,
     error::{Error, Result},
     log::{self, Auth, Entry, PieceReader, Step},
 };
@@ -29,7 +29,7 @@ pub enum OtherUsers {
 pub async fn last_auth(source: &dyn Source, mut steps: Vec<Step>) -> Result<Option<Auth>> {
     steps.sort_unstable_by_key(|step| Reverse((step.piece.time, step.piece.last)));
     for step in steps.into_iter().take(SEARCHED_PIECES) {
-        let bytes = match persist(async || source::whole(source, &step).await).await {
+        let bytes = match retry(|| source::whole(source, &step)).await {
             Err(Error::Damaged { .. }) => continue,
             bytes => bytes?,
         };

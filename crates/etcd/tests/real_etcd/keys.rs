@@ -8,6 +8,47 @@ testbed::on_each_version!(
     a_prefix_is_read_as_it_was_at_a_revision,
 );
 
+/// Keys in groups of very different sizes, so that ranges are narrowed and widened, and then values that make a page
+/// too large.
+#[tokio::test]
+async fn pages_have_every_key_once_whatever_the_keys_have_in_common() {
+    let cluster = Cluster::start(Version::V3_6, 1).await;
+    let client = cluster.client(0).await;
+    let groups: [(&[u8], u16); 6] = [
+        (b"/", 3),
+        (&[b'a'; 300], 700),
+        (b"a\xff", 300),
+        (b"b/", 9000),
+        (b"b0", 1),
+        (b"\xff\xff", 600),
+    ];
+    let numbered = |(start, count): (&'static [u8], u16)| {
+        (0..count).map(move |it| [start, &it.to_be_bytes()].concat())
+    };
+    let mut expected: Vec<_> = groups.into_iter().flat_map(numbered).collect();
+    for keys in expected.chunks(120) {
+        let mut transaction = client.transaction();
+        keys.iter().for_each(|key| transaction.put(key, b"", 0));
+        transaction.commit().await.unwrap();
+    }
+    for key in numbered((b"b1", 20)) {
+        client.put(&key, &vec![7; 1 << 20]).await.unwrap();
+        expected.push(key);
+    }
+    expected.sort();
+    for prefix in [&b""[..], b"a", b"b", b"\xff"] {
+        let (mut pages, mut keys) = (client.pages(prefix, 0), Vec::new());
+        while let Some(page) = pages.next().await.unwrap() {
+            assert!(page.iter().map(|it| it.value.len()).sum::<usize>() <= 16 << 20);
+            keys.extend(page.into_iter().map(|it| it.key));
+        }
+        assert!(
+            keys.iter().eq(expected.iter().filter(|key| key.starts_with(prefix))),
+            "{prefix:?}"
+        );
+    }
+}
+
 async fn a_key_lives_from_put_to_delete(version: Version) {
     let cluster = Cluster::start(version, 1).await;
     let client = cluster.client(0).await;

@@ -14,7 +14,7 @@ use crate::certificates::sidecar_secrets::{ClientCertificate, SidecarSecrets};
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::owner::is_owned;
-use crate::sidecar::client::SidecarClient;
+use crate::sidecar::client::{self, SidecarClient};
 use crate::sidecar::watch::SidecarReport;
 use crate::spec::backup::ValidatedBackup;
 
@@ -104,7 +104,7 @@ impl BackupContext<'_> {
             return Ok(Some(Arc::clone(client)));
         }
         let ClientCertificate { trusted, own } = &known.identity;
-        let client = SidecarClient::new(address, &host, trusted, own)
+        let client = client::connect(address, &host, trusted, own)
             .map_err(|source| Error::Sidecar { what: "preparing to call it", source })?;
         let client = Arc::new(client);
         known.clients.insert(host, (address, Arc::clone(&client)));

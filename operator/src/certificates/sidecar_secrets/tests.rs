@@ -12,7 +12,7 @@ use super::*;
 use crate::certificates::x509::tests::new_authority;
 use crate::clock;
 use crate::k8s::fake_api_server::FakeApiServer;
-use crate::sidecar::client::SidecarClient;
+use crate::sidecar::client::connect;
 use crate::sidecar::client::tests::serve;
 use crate::spec::backup_defaults::{BackupDefaults, VolumeProvisioner};
 use crate::spec::{backup, validate};
@@ -88,7 +88,7 @@ async fn is_served(server: &Secret, identity: &ClientCertificate) -> bool {
     let (address, _server): (SocketAddr, AbortOnDropHandle<()>) =
         serve(&trusted, &pair(server, CURRENT).unwrap(), routes).await;
     let host = "orders-backup-sidecar.shop.svc";
-    let client = SidecarClient::new(address, host, &identity.trusted, &identity.own).unwrap();
+    let client = connect(address, host, &identity.trusted, &identity.own).unwrap();
     client.status(None).await.is_ok()
 }
 

@@ -1,8 +1,9 @@
 //! The client against a real server with mutual TLS on this machine.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
-use api::sidecar::RequestState;
+use api::sidecar::{BackupOrder, RequestState};
 use axum::Router;
 use axum::extract::{Path, RawQuery};
 use axum::http::StatusCode;
@@ -120,7 +121,7 @@ fn acceptor(trusted: &str, own: &CertifiedKey) -> TlsAcceptor {
 
 pub(crate) fn client(address: SocketAddr, authorities: &CertificateAuthority) -> SidecarClient {
     let own = pair(authorities, "orders-backup-client.shop.svc", Purpose::Client);
-    SidecarClient::new(address, HOST, &authorities.trusted, &own).unwrap()
+    connect(address, HOST, &authorities.trusted, &own).unwrap()
 }
 
 #[tokio::test]
@@ -212,8 +213,7 @@ async fn a_server_with_another_name_or_authority_is_refused() {
     let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let (address, _server) = sidecar(&authorities, Router::new()).await;
     let own = pair(&authorities, "orders-backup-client.shop.svc", Purpose::Client);
-    let other_name =
-        SidecarClient::new(address, "carts-backup-sidecar.shop.svc", &authorities.trusted, &own);
+    let other_name = connect(address, "carts-backup-sidecar.shop.svc", &authorities.trusted, &own);
     let error = other_name.unwrap().status(None).await.unwrap_err();
     assert!(matches!(error, SidecarError::Unreachable(_)), "{error:?}");
     let others = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();

@@ -22,7 +22,8 @@ use crate::stop_signals::StopSignals;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A killed process ends at once, unless it waits for a disk that does not answer.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The number of last lines for the error message.
+/// The number of last lines that are printed if etcdutl fails, and of those that go into the error message.
+const KEPT_LINES: usize = 100;
 const LAST_LINES: usize = 3;
 const MAX_LINE: usize = 400;
 
@@ -35,13 +36,13 @@ pub(super) async fn run(
 ) -> Result<(), Problem> {
     let id = child.id();
     let (out, err) = (child.stdout.take(), child.stderr.take());
-    let words = async { tokio::join!(forward(out), forward(err)).1 };
+    let words = async { tokio::join!(last_lines(out), last_lines(err)) };
     let ended = tokio::select! {
         ended = async { tokio::join!(child.wait(), words) } => Ok(ended),
         problem = until_stalled(id, database, size) => Err(problem),
         problem = signals.next() => Err(problem),
     };
-    let (status, words) = match ended {
+    let (status, (out, err)) = match ended {
         Ok(ended) => ended,
         Err(problem) => {
             // The process must have ended before its files are removed.
@@ -50,19 +51,23 @@ pub(super) async fn run(
         }
     };
     let status = status.map_err(Problem::disk("waiting for etcdutl"))?;
-    let words = Vec::from(words).join(" ");
-    if status.success() { Ok(()) } else { Err(Problem::Etcdutl { status, words }) }
+    if status.success() {
+        return Ok(());
+    }
+    for line in out.iter().chain(&err) {
+        print(format_args!("etcdutl: {line}"));
+    }
+    let last: Vec<_> = err.iter().skip(err.len().saturating_sub(LAST_LINES)).cloned().collect();
+    Err(Problem::Etcdutl { status, words: last.join(" ") })
 }
 
-/// Logs the output, and gives the last lines.
-async fn forward(stream: Option<impl AsyncRead + Unpin>) -> VecDeque<String> {
+async fn last_lines(stream: Option<impl AsyncRead + Unpin>) -> VecDeque<String> {
     let mut last = VecDeque::new();
     let Some(stream) = stream else { return last };
     let mut lines = BufReader::new(stream).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        print(format_args!("etcdutl: {line}"));
         last.push_back(line.chars().take(MAX_LINE).collect());
-        if last.len() > LAST_LINES {
+        if last.len() > KEPT_LINES {
             last.pop_front();
         }
     }
@@ -74,7 +79,7 @@ async fn until_stalled(id: Option<u32>, database: &Path, size: u64) -> Problem {
     let mut progress = Progress::new("restore", size);
     let mut ticks = interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let limit = stall_timeout::limit();
+    let limit = stall_timeout::limit().0;
     let (mut seen, mut since) = (activity(id), Instant::now());
     loop {
         ticks.tick().await;

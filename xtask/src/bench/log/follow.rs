@@ -27,7 +27,12 @@ pub(super) struct Follow {
 impl Follow {
     /// Returns when the first piece is stored.
     pub(super) async fn start(mut follow: Command) -> Result<Self> {
-        follow.args(["--log", "warn,etcd_backup_sidecar::log::ship=debug", "--log-format", "json"]);
+        follow.args([
+            "--log",
+            "warn,etcd_backup_sidecar::change_log::ship=debug",
+            "--log-format",
+            "json",
+        ]);
         let mut child = follow.stderr(Stdio::piped()).kill_on_drop(true).spawn()?;
         let (id, log) = child.id().zip(child.stderr.take()).context("`follow` has ended")?;
         let (send, stored) = watch::channel(Stored::new());

@@ -324,3 +324,21 @@ fn a_history_that_ended_before_the_run_of_a_backup_does_not_go_on_from_it() {
         assert!(refused.ends_with(&format!("the nearest is {latest}")), "{refused}");
     }
 }
+
+#[test]
+fn a_revision_of_two_histories_with_one_cluster_id_is_refused() {
+    let mut restored =
+        Run { id: RunId::new(at("10:30:00"), 2), ..run(2, &[(701, 750, "10:35:00")]) };
+    restored.info = Some(info(restored.id));
+    let runs = |restored: &Run| vec![run(1, &[(401, 900, "10:20:00")]), restored.clone()];
+    assert_eq!(found(&timeline(runs(&restored), None), Moment::Revision(650)), Ok((400, 1, 650)));
+
+    restored.info.as_mut().unwrap().set_other_history();
+    let timeline = timeline(runs(&restored), None);
+    for twice in [650, 720] {
+        let refused = found(&timeline, Moment::Revision(twice)).unwrap_err();
+        assert!(refused.contains("written twice"), "{refused}");
+    }
+    assert_eq!(found(&timeline, Moment::Latest), Ok((700, 1, 750)));
+    assert_eq!(timeline.by_history().len(), 2);
+}

@@ -1,0 +1,123 @@
+//! `history`: lists every stored change of some keys.
+
+use std::convert::Infallible;
+use std::io::IsTerminal;
+use std::sync::Arc;
+
+use anyhow::ensure;
+use archive_reader::{Change, Event, Target, input};
+use tokio::sync::mpsc;
+
+use super::moment::{ChoiceArgs, announce, blocking};
+use super::opened::{OpenStore, temporary_folder};
+use super::selection::SelectionArgs;
+use crate::cli::args::{ScopeArgs, StoreArgs};
+use crate::cli::{output, progress::Bar};
+
+/// Events that wait for the output. A key may have megabytes.
+const WAITING: usize = 16;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct HistoryArgs {
+    #[command(flatten)]
+    pub selection: SelectionArgs,
+
+    /// Only changes after this revision or time. Default: from the backup that the change log starts with, or from the
+    /// oldest backup if there is no log
+    #[arg(long, value_name = "MOMENT", value_parser = input::moment, allow_hyphen_values = true)]
+    pub from: Option<Target>,
+
+    /// Only changes up to this revision or time
+    #[arg(long, visible_alias = "at", value_name = "MOMENT", value_parser = input::moment,
+          allow_hyphen_values = true)]
+    pub to: Option<Target>,
+
+    #[command(flatten)]
+    pub choice: ChoiceArgs,
+    #[command(flatten)]
+    pub store: StoreArgs,
+    #[command(flatten)]
+    pub scope: ScopeArgs,
+}
+
+pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
+    let (_, selection) = args.selection.read()?;
+    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let bound = async |verb, at: Option<Target>| {
+        let Some(at) = at else { return anyhow::Ok(None) };
+        let plan = opened.plan(args.choice.lenient(at)?).await?;
+        announce(verb, &plan);
+        Ok(Some(plan))
+    };
+    let (from, to) = (bound("after", args.from).await?, bound("up to", args.to).await?);
+    let (folder, (events, received)) = (temporary_folder()?, mpsc::channel(WAITING));
+    let bar = Arc::new(Bar::new("reading the history", opened.is_quiet));
+    let (shown, is_json) = (bar.clone(), args.store.json);
+    let printing = tokio::spawn(blocking(move || print(received, &shown, is_json)));
+    let on_progress = |done, total| bar.bytes(done, total);
+    let bounds = [from.as_ref(), to.as_ref()];
+    let read = opened.reader.history(&selection, bounds, folder.path(), &on_progress, events).await;
+    // A failed output stops the reading, so it is the cause.
+    let (changes, damaged) = printing.await??;
+    bar.clear();
+    read?;
+    ensure!(
+        damaged == 0,
+        "the history is incomplete, because the change log is damaged; see `verify`"
+    );
+    if changes == 0 {
+        output::note("no change of these keys is stored in those revisions");
+    }
+    Ok(())
+}
+
+/// Returns the number of changes, and that of damaged pieces.
+fn print(
+    mut events: mpsc::Receiver<Event>,
+    bar: &Bar,
+    is_json: bool,
+) -> anyhow::Result<(u64, u64)> {
+    let (mut count, mut damaged, is_terminal) = (0, 0, std::io::stdout().is_terminal());
+    let changes = std::iter::from_fn(|| events.blocking_recv()).filter_map(|event| {
+        let note = match event {
+            Event::Change(change) => {
+                count += 1;
+                return Some(change);
+            }
+            Event::Reading { source, revisions } => {
+                format!("reading revisions {} to {} from {source}", revisions.start(), revisions.end())
+            }
+            Event::Compacted(revisions) => format!(
+                "warning: etcd had compacted revisions {} to {} before that backup, so their deletions and overwritten \
+                 values are missing; `diff` between two backups shows deleted keys",
+                revisions.start(),
+                revisions.end()
+            ),
+            Event::Damaged(problem) => {
+                damaged += 1;
+                format!("warning: {problem}")
+            }
+            _ => return None,
+        };
+        bar.around(|| output::note(note));
+        None
+    });
+    if is_json {
+        let mut changes = changes.peekable();
+        // Nothing is printed before the first change, in case the reading fails at once.
+        changes.peek();
+        output::json(&output::Streamed::new(changes.map(Ok::<_, Infallible>)))?;
+    } else {
+        let row = |revision: &str, time: &str, change: &str, key: &str| {
+            format!("{revision:<10}  {time:<20}  {change:<7}  {key}")
+        };
+        for (index, Change { change, key, revision, time, .. }) in changes.enumerate() {
+            let heading = (index == 0).then(|| row("REVISION", "TIME", "CHANGE", "KEY") + "\n");
+            let time = time.map_or_else(|| "?".to_owned(), output::time);
+            let text = heading.unwrap_or_default()
+                + &row(&revision.to_string(), &time, change.word(), &key.key);
+            if is_terminal { bar.around(|| output::line(text))? } else { output::line(text)? }
+        }
+    }
+    Ok((count, damaged))
+}

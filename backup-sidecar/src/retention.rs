@@ -1,0 +1,89 @@
+//! Decides which backups of one cluster name `prune` deletes. The sidecar judges only its own UID, in
+//! `cluster_archive`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use archive::{
+    catalogue::Listed,
+    layout::{ArchivePath, BackupId},
+    prune,
+    retention::{self, Candidate, Policy, Verdict},
+    store::Store,
+};
+use archive_reader::Range;
+use bytes::Bytes;
+use jiff::Timestamp;
+
+/// What is judged.
+pub(crate) struct Stored<'a> {
+    /// Newest first.
+    pub listed: &'a [Listed],
+    /// In the same order.
+    pub candidates: Vec<Candidate>,
+    pub ranges: &'a [Range],
+}
+
+/// The verdict on each backup, and whether several running clusters share the name. A dry run writes nothing.
+pub(crate) async fn judge<'a>(
+    store: &dyn Store,
+    Stored { listed, candidates, ranges }: Stored<'a>,
+    policy: &Policy,
+    now: Timestamp,
+    dry_run: bool,
+) -> archive::Result<(Vec<(&'a ArchivePath, Verdict)>, bool)> {
+    // Reading the store's clock writes an object, so a dry run uses the local clock.
+    let pinned = if dry_run {
+        retention::pinned(listed, now)
+    } else {
+        prune::pinned(store, listed, now).await?
+    };
+    let concurrent = concurrent(store, listed, dry_run).await?;
+    // The backups of a cluster before and after a restore are one group. Each concurrent archive has its own, so that
+    // it does not push out the backups of another cluster.
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (archive, candidate) in listed.iter().map(|one| &one.archive).zip(candidates) {
+        groups
+            .entry(concurrent.contains(archive).then_some(archive))
+            .or_default()
+            .push((archive, candidate));
+    }
+    let judged =
+        groups.into_values().flat_map(|it| retention::judge_together(it, policy, &pinned, now));
+    let mut verdicts: Vec<_> = judged.collect();
+    // Only the writer of a log deletes pieces, because it knows their retention.
+    let begins: BTreeSet<(&ArchivePath, BackupId)> = ranges
+        .iter()
+        .flat_map(|range| range.backups.iter().map(|id| (&range.archive, *id)))
+        .collect();
+    retention::keep_for_log(&mut verdicts, &begins);
+    Ok((verdicts, !concurrent.is_empty()))
+}
+
+/// Finds the archives whose backups alternate with another archive's, which means that several clusters share this
+/// name. Records the finding in the store, because the backups left after a prune may no longer show it.
+async fn concurrent<'a>(
+    store: &dyn Store,
+    found: &'a [Listed],
+    dry_run: bool,
+) -> archive::Result<BTreeSet<&'a ArchivePath>> {
+    let mut turns: Vec<_> = found.iter().map(|listed| &listed.archive).collect();
+    turns.dedup();
+    let mut concurrent = BTreeSet::new();
+    for (index, archive) in turns.iter().enumerate() {
+        let last = turns.iter().rposition(|other| other == archive).unwrap_or(index);
+        concurrent.extend(turns.get(index..last).unwrap_or_default().iter().copied());
+    }
+    let all: BTreeSet<_> = turns.iter().copied().filter(|_| turns.len() > 1).collect();
+    for archive in all {
+        let record = archive.concurrent()?;
+        match store.head(&record).await {
+            Ok(_) => _ = concurrent.insert(archive),
+            Err(archive::Error::NotFound(_)) if concurrent.contains(archive) && !dry_run => {
+                store.put_if_absent(&record, Bytes::from_static(b"{}\n"), None).await?;
+            }
+            Err(archive::Error::NotFound(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(concurrent)
+}

@@ -1,0 +1,242 @@
+//! Commands give exactly the moment that was asked for, or say why not. Most tests damage a copy of the golden archive:
+//! backups at the revisions 4 (18:21:28) and 7 (18:21:39), and a log up to revision 10 (18:21:43).
+
+use std::path::PathBuf;
+
+use crate::harness::{Archive, Run};
+
+const FIRST: &str = "0000000000000004-20261226T182128Z";
+const LAST_PIECE: &str = "0000000000000008-000000000000000a";
+
+fn of(archive: &Archive, part: &str) -> Vec<PathBuf> {
+    archive.files().into_iter().filter(|file| file.to_str().unwrap().contains(part)).collect()
+}
+
+fn remove(archive: &Archive, part: &str) {
+    of(archive, part).iter().for_each(|file| std::fs::remove_file(file).unwrap());
+}
+
+/// Returns the former bytes.
+fn damage(file: &PathBuf) -> Vec<u8> {
+    let good = std::fs::read(file).unwrap();
+    let mut bytes = good.clone();
+    bytes[60] ^= 1;
+    std::fs::write(file, bytes).unwrap();
+    good
+}
+
+async fn run(archive: &Archive, line: &str) -> Run {
+    let mut command = archive.command(&line.split(' ').collect::<Vec<_>>());
+    Run::of(command.current_dir(archive.scratch(".")).spawn().unwrap()).await
+}
+
+/// Every command that only prints warns and names what it used. `fetch` writes, so it needs the flag.
+async fn is_inexact(archive: &Archive, at: &str, why: &str, used: &str) {
+    for command in ["keys --at", "get /config --at", "diff --from 4 --to"] {
+        let run = run(archive, &format!("{command} {at}")).await;
+        assert_eq!(run.code, Some(0), "{command}: {run:?}");
+        let warning =
+            run.stderr.lines().find(|line| line.starts_with("warning: ") && line.contains(why));
+        assert!(warning.is_some() && run.stderr.contains(used), "{command}: {run:?}");
+    }
+    let refused = run(archive, &format!("fetch --at {at} -o kv.db")).await;
+    for words in [why, used, "--allow-inexact"] {
+        assert!(refused.fails(1).contains(words), "{words}: {refused:?}");
+    }
+    assert_eq!(
+        std::fs::read_dir(archive.scratch(".")).unwrap().count(),
+        1,
+        "only the archive is there"
+    );
+    let allowed = run(archive, &format!("fetch --at {at} -o kv.db --allow-inexact")).await;
+    assert!(allowed.code == Some(0) && allowed.stderr.contains(why), "{allowed:?}");
+    std::fs::remove_file(archive.scratch("kv.db")).unwrap();
+}
+
+#[tokio::test]
+async fn a_time_without_a_log_means_the_backup_before_it_and_says_so() {
+    let archive = Archive::golden();
+    remove(&archive, "/log/");
+    let used = "revision 4 as of 2026-12-26T18:21:28Z";
+    is_inexact(&archive, "2026-12-26T18:21:35Z", "no change log covers", used).await;
+    for at in ["2026-12-26T18:21:28Z", FIRST, "latest"] {
+        let exact = run(&archive, &format!("keys --at {at}")).await;
+        assert!(exact.stderr.starts_with("using revision "), "{exact:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_time_after_the_log_means_the_newer_of_its_last_mark_and_the_last_backup() {
+    let archive = Archive::golden();
+    let used = "revision 10 as of 2026-12-26T18:21:43Z";
+    is_inexact(&archive, "2026-12-26T18:22:30Z", "no change log covers", used).await;
+    for piece in ["0000000000000007-0000000000000007", LAST_PIECE, "000000000000000b-"] {
+        remove(&archive, piece);
+    }
+    let used = "revision 7 as of 2026-12-26T18:21:39Z";
+    is_inexact(&archive, "2026-12-26T18:21:45Z", "no change log covers", used).await;
+}
+
+#[tokio::test]
+async fn a_time_in_the_future_means_the_latest_and_says_so() {
+    is_inexact(&Archive::golden(), "2100-01-01T00:00:00Z", "in the future", "revision 10 as of")
+        .await;
+}
+
+#[tokio::test]
+async fn latest_ends_before_a_lost_or_damaged_piece_and_says_so() {
+    let (damaged, lost) = (Archive::golden(), Archive::golden());
+    damage(&damaged.file(LAST_PIECE));
+    remove(&lost, LAST_PIECE);
+    for archive in [damaged, lost] {
+        is_inexact(&archive, "latest", "changes after revision 7 are missing", "revision 7 as of")
+            .await;
+        assert!(run(&archive, "keys --at 9").await.fails(1).ends_with("the nearest is 7"));
+        let earlier = run(&archive, "get /config --at 9 --allow-inexact").await;
+        assert!(
+            earlier.stdout == "on" && earlier.stderr.contains("using revision 7 "),
+            "{earlier:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_backup_makes_latest_inexact_unless_the_log_has_its_changes() {
+    let archive = Archive::golden();
+    remove(&archive, "20261226T182139Z/data");
+    let covered = archive.json(&["get", "/config"]).await;
+    assert_eq!((&covered["revision"], covered["inexact"].as_str()), (&10.into(), None));
+    remove(&archive, "/log/");
+    let used = "revision 4 as of";
+    let refused = run(&archive, "fetch latest -o kv.db").await;
+    assert!(
+        refused.fails(1).contains("is passed over") && refused.stderr.contains(used),
+        "{refused:?}"
+    );
+}
+
+#[tokio::test]
+async fn the_log_is_used_without_its_run_json() {
+    let archive = Archive::golden();
+    remove(&archive, "run.json");
+    let found = archive.json(&["get", "/config"]).await;
+    assert_eq!((found["value"].as_str(), found["inexact"].as_str()), (Some("off"), None));
+    assert!(run(&archive, "list").await.stdout.contains("4 to 10"));
+    // Nothing tells whose log it is now.
+    damage(&archive.file("0000000000000005-0000000000000004"));
+    assert!(!run(&archive, "list").await.stdout.contains("4 to 10"));
+    let refused = run(&archive, "fetch latest -o kv.db").await;
+    assert!(
+        refused.fails(1).contains("later changes that do not continue this backup"),
+        "{refused:?}"
+    );
+    run(&archive, "verify latest").await.fails(1);
+}
+
+#[tokio::test]
+async fn verify_reads_the_log_to_its_end_and_list_then_shows_what_is_left() {
+    let archive = Archive::golden();
+    let piece = archive.file(LAST_PIECE);
+    let good = damage(&piece);
+    for command in
+        ["verify latest", "verify --all", "verify --all --change-log", &format!("verify {FIRST}")]
+    {
+        let verified = run(&archive, command).await;
+        assert!(
+            verified.fails(1).starts_with("the change log could not be found good"),
+            "{verified:?}"
+        );
+        assert!(verified.stdout.contains("good only up to revision 7"), "{verified:?}");
+    }
+    let listed = run(&archive, "list").await.stdout;
+    assert!(listed.contains("  4 to 7\n"), "{listed}");
+
+    std::fs::write(&piece, good).unwrap();
+    assert_eq!(run(&archive, "verify --all").await.code, Some(0));
+    assert!(run(&archive, "list").await.stdout.contains("  4 to 10\n"));
+}
+
+#[tokio::test]
+async fn verify_finds_every_piece_that_is_damaged_or_lost() {
+    let names = [
+        "5-0000000000000004",
+        "5-0000000000000006",
+        "7-0000000000000007",
+        "8-000000000000000a",
+        "b-",
+    ];
+    for name in names.map(|name| format!("000000000000000{name}")) {
+        let archive = Archive::golden();
+        damage(&archive.file(&name));
+        assert!(run(&archive, "verify --all").await.stdout.contains("DAMAGED"), "{name}");
+    }
+    for name in ["0000000000000007-0000000000000007", LAST_PIECE] {
+        let archive = Archive::golden();
+        remove(&archive, name);
+        run(&archive, "verify --all").await.fails(1);
+    }
+}
+
+#[tokio::test]
+async fn one_backup_with_a_log_after_it_can_be_verified() {
+    let archive = Archive::golden();
+    remove(&archive, "20261226T182139Z");
+    let verified = run(&archive, "verify --all --change-log").await;
+    assert!(
+        verified.code == Some(0) && verified.stdout.contains("good up to revision 10"),
+        "{verified:?}"
+    );
+}
+
+#[tokio::test]
+async fn verify_reports_what_a_restore_would_refuse() {
+    let archive = Archive::golden();
+    let file = archive.file("manifest-0000000000000007");
+    let manifest = std::fs::read_to_string(&file).unwrap();
+    let other = manifest.replace(r#""storageVersion": "3.6.0""#, r#""storageVersion": "3.5.0""#);
+    assert_ne!(manifest, other);
+    std::fs::write(file, other).unwrap();
+    assert!(run(&archive, "keys").await.fails(1).contains("storage version"));
+    assert!(run(&archive, "verify latest").await.stdout.contains("storage version"));
+}
+
+#[tokio::test]
+async fn history_finds_a_deletion_and_names_what_it_cannot_read() {
+    let archive = Archive::golden();
+    let rows = async |words: &[&str]| {
+        let all = archive.json(&[&["history"], words].concat()).await;
+        let row = |it: &serde_json::Value| {
+            format!(
+                "{} {} {}",
+                it["revision"],
+                it["change"].as_str().unwrap(),
+                it["time"].as_str().unwrap_or("?")
+            )
+        };
+        all.as_array().unwrap().iter().map(row).collect::<Vec<_>>()
+    };
+    assert_eq!(rows(&["/shop/cart/2"]).await, ["3 created ?", "7 deleted 2026-12-26T18:21:37.42Z"]);
+    let between = rows(&["--prefix", "/shop/cart", "--from", "5", "--to", "8"]).await;
+    assert_eq!(between, ["7 deleted 2026-12-26T18:21:37.42Z"]);
+    assert_eq!(rows(&["/shop/cart"]).await, [""; 0]);
+
+    damage(&archive.file("0000000000000007-0000000000000007"));
+    let incomplete = run(&archive, "history /shop/cart/1").await;
+    assert!(incomplete.fails(1).starts_with("the history is incomplete"), "{incomplete:?}");
+    assert!(incomplete.stdout.contains("deleted  /shop/cart/1"), "{incomplete:?}");
+
+    remove(&archive, "/log/");
+    assert_eq!(rows(&["/shop/cart/2"]).await, ["3 created ?", "7 deleted ?"]);
+}
+
+#[tokio::test]
+async fn a_closed_output_is_a_success_only_if_the_job_is_done() {
+    for (words, code) in
+        [(&["keys"][..], 0), (&["verify", "--all"], 1), (&["prune", "--keep-last=1"], 1)]
+    {
+        let (archive, (reader, writer)) = (Archive::golden(), std::io::pipe().unwrap());
+        drop(reader);
+        let run = Run::of(archive.command(words).stdout(writer).spawn().unwrap()).await;
+        assert_eq!(run.code, Some(code), "{words:?}: {run:?}");
+    }
+}

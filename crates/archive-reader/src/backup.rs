@@ -1,0 +1,209 @@
+//! Everything that the listing and the manifest say about one backup.
+
+use api::sidecar::StoredBackup;
+use archive::{
+    Error,
+    catalogue::{Committed, Listed},
+    key::Key,
+    layout::{ArchivePath, BackupId},
+    log::{Base, UsersChanged},
+    manifest::{EtcdId, Reason},
+    retention::Candidate,
+    timeline::Snapshot,
+};
+use jiff::Timestamp;
+
+/// A stored backup.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Backup {
+    /// The archive that contains it.
+    pub archive: ArchivePath,
+    /// Its ID.
+    pub id: BackupId,
+    /// As the API and `--json` show it.
+    pub stored: StoredBackup,
+    /// Its objects, if they were listed in a store.
+    pub listed: Option<Listed>,
+    locked_until: Option<Timestamp>,
+    /// `None` if the manifest cannot be read.
+    snapshot: Option<Snapshot>,
+}
+
+/// Whether a backup can be restored, as far as is known without reading its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum State<'a> {
+    /// No damage is known.
+    Good,
+    /// With the reason.
+    Damaged(&'a str),
+    /// A later release has written it.
+    NewerFormat,
+}
+
+impl Backup {
+    /// From the manifest alone. `store_url` is the URL of the store.
+    pub fn new(store_url: &str, archive: &ArchivePath, committed: &Committed) -> Self {
+        let Committed { manifest, digest } = committed;
+        let stored = StoredBackup {
+            reason: reason_name(manifest.reason).to_owned(),
+            etcd_cluster_id: Some(String::from(manifest.cluster.etcd_cluster_id)),
+            request: manifest.request.clone(),
+            etcd_version: manifest.source.etcd_version.clone(),
+            raft_applied_index: Some(manifest.raft_applied_index),
+            compact_revision: signed(manifest.compact_revision),
+            auth_enabled: manifest.auth_enabled,
+            raw_size: manifest.raw.size,
+            stored_size: manifest.stored.size,
+            manifest_digest: digest.to_string(),
+            start_time: manifest.started,
+            finish_time: manifest.finished,
+            revision: signed(manifest.revision),
+            ..named(store_url, archive, manifest.id)
+        };
+        let (locked_until, snapshot) = (manifest.locked_until, Some(manifest.into()));
+        Self {
+            archive: archive.clone(),
+            id: manifest.id,
+            stored,
+            listed: None,
+            locked_until,
+            snapshot,
+        }
+    }
+
+    /// A backup whose manifest cannot be read.
+    pub(crate) fn unreadable(store_url: &str, listed: Listed, error: &Error) -> Self {
+        let stored = StoredBackup {
+            stored_size: listed.stored_size.unwrap_or_default(),
+            finish_time: listed.committed,
+            verified: listed.verified,
+            damaged: Some(error.to_string()),
+            is_unread: matches!(error, Error::UnknownFormat { .. }),
+            is_kept: listed.is_kept,
+            ..named(store_url, &listed.archive, listed.id)
+        };
+        let (archive, id) = (listed.archive.clone(), listed.id);
+        Self { archive, id, stored, listed: Some(listed), locked_until: None, snapshot: None }
+    }
+
+    /// From a row of a sidecar's list, which does not name the backup's place in the change log.
+    pub(crate) fn served(archive: ArchivePath, stored: StoredBackup) -> archive::Result<Self> {
+        let id = stored.id.parse()?;
+        let snapshot = Snapshot {
+            id,
+            uid: stored.cluster_uid.clone(),
+            etcd_cluster: stored.etcd_cluster_id.clone().and_then(|id| EtcdId::try_from(id).ok()),
+            compact_revision: stored.compact_revision.unsigned_abs(),
+            run: None,
+            position: None,
+            users_changed: stored.request.as_deref().and_then(UsersChanged::of_order),
+            auth_enabled: stored.auth_enabled,
+            is_sound: true,
+        };
+        let snapshot = Some(snapshot).filter(|_| !stored.is_unread);
+        Ok(Self { archive, id, stored, listed: None, locked_until: None, snapshot })
+    }
+
+    /// Replaces what an earlier listing said: whether the data exists, the keep mark, and the last verification.
+    pub(crate) fn with_listing(mut self, listed: Listed) -> Self {
+        self.stored.damaged = listed.flaw(Some(self.stored.stored_size));
+        (self.stored.verified, self.stored.is_kept) = (listed.verified, listed.is_kept);
+        Self { listed: Some(listed), ..self }
+    }
+
+    /// Whether it can be restored.
+    pub fn state(&self) -> State<'_> {
+        match &self.stored.damaged {
+            _ if self.stored.is_unread => State::NewerFormat,
+            Some(problem) => State::Damaged(problem),
+            None => State::Good,
+        }
+    }
+
+    /// Whether no damage is known, and this version can read it.
+    pub fn is_good(&self) -> bool {
+        self.state() == State::Good
+    }
+
+    /// Whether its manifest could be read.
+    pub fn has_manifest(&self) -> bool {
+        self.snapshot.is_some()
+    }
+
+    /// The backup as retention judges it. An unreadable one counts as damaged, so that it pushes out no good one.
+    pub fn candidate(&self) -> Candidate {
+        Candidate { id: self.id, is_damaged: !self.is_good(), locked_until: self.locked_until }
+    }
+
+    /// The backup as the start of a change log. `now` is the store's time, if pins count.
+    pub fn base(&self, now: Option<Timestamp>) -> Base {
+        let (listed, snapshot) = (self.listed.as_ref(), self.snapshot.as_ref());
+        Base {
+            revision: self.id.revision(),
+            compacted: snapshot.map_or(self.id.revision(), |it| it.compact_revision),
+            start: self.id.start(),
+            committed: listed.map_or(self.stored.finish_time, |it| it.committed),
+            is_sound: self.is_good(),
+            auth_enabled: self.stored.auth_enabled,
+            users_changed: snapshot.and_then(|it| it.users_changed),
+            is_read: listed.zip(now).is_some_and(|(listed, now)| listed.is_read(now)),
+        }
+    }
+
+    pub(crate) fn snapshot(&self) -> Option<Snapshot> {
+        Some(Snapshot { is_sound: self.is_good(), ..self.snapshot.clone()? })
+    }
+}
+
+/// What the name of a backup says.
+fn named(store_url: &str, archive: &ArchivePath, id: BackupId) -> StoredBackup {
+    let folder = archive.backup(id.start());
+    StoredBackup {
+        id: id.to_string(),
+        cluster_uid: archive.uid().to_owned(),
+        reason: String::new(),
+        etcd_cluster_id: None,
+        request: None,
+        etcd_version: String::new(),
+        revision: signed(id.revision()),
+        raft_applied_index: None,
+        compact_revision: 0,
+        auth_enabled: false,
+        raw_size: 0,
+        stored_size: 0,
+        manifest_digest: String::new(),
+        start_time: id.start(),
+        finish_time: id.start(),
+        location: folder.map(|key| object_url(store_url, &key)).unwrap_or_default(),
+        verified: None,
+        damaged: None,
+        is_unread: false,
+        is_kept: false,
+    }
+}
+
+/// The reason as it is written in manifests.
+pub fn reason_name(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Scheduled => "scheduled",
+        Reason::OnDemand => "on-demand",
+        Reason::BeforeRecovery => "before-recovery",
+        Reason::BeforeUpgrade => "before-upgrade",
+        Reason::BeforeHibernation => "before-hibernation",
+        Reason::Final => "final",
+        Reason::Other => "other",
+    }
+}
+
+/// The URL of an object without the query, which only this program understands.
+pub fn object_url(store_url: &str, key: &Key) -> String {
+    let store_url = store_url.split('?').next().unwrap_or(store_url);
+    format!("{}/{key}", store_url.trim_end_matches('/'))
+}
+
+/// Revisions are signed numbers in etcd.
+fn signed(revision: u64) -> i64 {
+    i64::try_from(revision).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,55 @@
+//! The backups in a scope, and the choice of one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use archive::layout::{ArchivePath, BackupId};
+
+use crate::backup::{Backup, State};
+use crate::error::{Error, Result};
+
+/// Backups, newest first.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Catalog {
+    /// Damaged ones included.
+    pub backups: Vec<Arc<Backup>>,
+}
+
+impl Catalog {
+    /// The newest backup that is not known to be damaged. It may have a newer format: reading it then fails, because an
+    /// older backup would silently lack data.
+    pub fn latest(&self) -> Option<&Arc<Backup>> {
+        self.backups.iter().find(|backup| !matches!(backup.state(), State::Damaged(_)))
+    }
+
+    /// The backup with this ID. Fails if there is none, or if several archives have one.
+    pub fn by_id(&self, id: BackupId) -> archive::Result<&Arc<Backup>> {
+        let mut found = self.backups.iter().filter(|backup| backup.id == id);
+        match (found.next(), found.next()) {
+            (Some(one), None) => Ok(one),
+            (None, _) => Err(archive::Error::NotFound(format!("the backup {id}"))),
+            (Some(one), Some(other)) => Err(archive::Error::BadInput(format!(
+                "{id} is in the archives of the UIDs {} and {}; say which UID is meant",
+                one.archive.uid(),
+                other.archive.uid()
+            ))),
+        }
+    }
+
+    /// The archives that have these backups.
+    pub fn archives(&self) -> BTreeSet<ArchivePath> {
+        self.backups.iter().map(|backup| backup.archive.clone()).collect()
+    }
+}
+
+/// Fails if the archives belong to clusters with different names. Several UIDs with one name are fine: a restored
+/// cluster has another UID.
+pub(crate) fn one_cluster<'a>(archives: impl IntoIterator<Item = &'a ArchivePath>) -> Result<()> {
+    let name = |archive: &ArchivePath| format!("{}/{}", archive.namespace(), archive.cluster());
+    let names: BTreeSet<_> = archives.into_iter().map(name).collect();
+    if names.len() < 2 {
+        return Ok(());
+    }
+    Err(Error::SeveralClusters(Vec::from_iter(names).join(", ")))
+}

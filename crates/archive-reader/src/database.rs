@@ -1,0 +1,133 @@
+//! Writes the database of a [`RestorePlan`] into a file.
+//!
+//! ```text
+//! backup ─> SHA-256 ─> gunzip ─> snapshot.db ─┬─> check: raw digest, structure
+//! log pieces ─> log/ ─────────────────────────┴─> rebuilt.db, which replaces snapshot.db
+//! ```
+//!
+//! Without a rebuild the check is left to the caller, who can do other work meanwhile. No file is synced.
+
+pub(crate) mod destination;
+mod download;
+pub(crate) mod file;
+mod rebuild;
+pub(crate) mod stall;
+
+use std::fs;
+use std::path::Path;
+
+use archive::{
+    download::Download,
+    timeline::{self, Moment, Pieces},
+};
+use futures::future::OptionFuture;
+
+use crate::error::{Error, Result};
+use crate::plan::{RestorePlan, Target};
+use crate::reader::Reader;
+use destination::Destination;
+use file::DatabaseFile;
+
+/// How often the log is listed again because the writer has merged pieces meanwhile.
+const RELISTS: usize = 3;
+
+impl Reader {
+    /// Downloads the backup and, for another revision than its last, rebuilds it. If the log is damaged and
+    /// [`Target::or_earlier`] is set, `plan` is cut before the damage.
+    pub async fn write_database(
+        &self,
+        plan: &mut RestorePlan,
+        to: &Destination<'_>,
+    ) -> Result<DatabaseFile> {
+        let (archive, id) = (plan.archive.clone(), plan.manifest.id);
+        if to.pins
+            && let Err(error) = self.source.pin(&archive, id).await
+        {
+            plan.warnings.push(format!(
+                "backup {id} could not be marked as being read, so do not prune there now: {error}"
+            ));
+        }
+        let log = to.folder.join(Destination::LOG);
+        let is_other = plan.revision != plan.manifest.revision;
+        if is_other {
+            fs::create_dir(&log).map_err(Error::disk(format!("creating {}", log.display())))?;
+        }
+        // The pieces do not wait for the snapshot, because the writer may merge them meanwhile.
+        let pieces = async {
+            match OptionFuture::from(is_other.then(|| self.pieces(plan, &log))).await {
+                Some(Err(error)) if !matches!(error, Error::Log { .. }) => Err(error),
+                pieces => Ok(pieces),
+            }
+        };
+        let (pieces, file) = tokio::try_join!(Box::pin(pieces), Box::pin(self.download(plan, to)))?;
+        fault::point("downloaded");
+        let Some(pieces) = pieces else { return Ok(file) };
+        let rebuilding = Box::pin(rebuild::up_to_damage(plan, pieces, to));
+        let rebuilt =
+            file.check_during(rebuilding, |error| matches!(error, Error::Stalled(_))).await?;
+        fault::point("mid-build");
+        fs::remove_dir_all(&log).map_err(Error::disk(format!("removing {}", log.display())))?;
+        let Some((rebuilt, other_users)) = rebuilt else { return Ok(file.checked()) };
+        let renamed = fs::rename(to.folder.join(Destination::REBUILT), &file.path);
+        renamed.map_err(Error::disk("renaming the new database"))?;
+        Ok(file.rebuilt(&rebuilt, other_users))
+    }
+
+    /// Whether the backup has no passwords although the log shows them after the plan's revision. A rebuild does not
+    /// read that part of the log.
+    pub async fn lacks_later_passwords(&self, plan: &RestorePlan) -> Result<bool> {
+        if plan.manifest.auth_enabled {
+            return Ok(false);
+        }
+        let unread = plan.since_backup.iter().filter(|step| step.piece.first > plan.revision);
+        let (log, unread) = (self.source.log(&plan.archive), unread.copied().collect());
+        match timeline::last_auth(&*log, unread).await {
+            Ok(auth) => Ok(auth.is_some_and(|auth| auth.enabled)),
+            Err(error) => Err(log_error(error)),
+        }
+    }
+
+    async fn download(&self, plan: &RestorePlan, to: &Destination<'_>) -> Result<DatabaseFile> {
+        let manifest = &plan.manifest;
+        let download = Download::unproven(self.source.data(&plan.archive, manifest)?, manifest)?;
+        let path = to.folder.join(Destination::SNAPSHOT);
+        match download::run(download, &path, to).await {
+            Ok(written) => Ok(DatabaseFile::downloaded(path, manifest, written)),
+            Err(Error::Store(archive::Error::NotFound(_))) => Err(Error::Vanished(manifest.id)),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn pieces(&self, plan: &RestorePlan, folder: &Path) -> Result<Pieces> {
+        let (backup, revision) = (plan.manifest.id, plan.revision);
+        let (log, etcd) = (self.source.log(&plan.archive), plan.manifest.cluster.etcd_cluster_id);
+        let (mut steps, mut joint, mut relists) = (plan.pieces.clone(), plan.joint, 0..RELISTS);
+        loop {
+            let problem = match Pieces::download(&*log, steps, folder, etcd).await {
+                Ok(pieces) => return Ok(pieces.through(joint)),
+                Err(archive::Error::NotFound(_)) if relists.next().is_some() => {
+                    let target = Target::new(Some(backup), Some(Moment::Revision(revision)));
+                    let again = self.plan(target).await?;
+                    (steps, joint) = (again.pieces, again.joint);
+                    continue;
+                }
+                Err(error @ archive::Error::Damaged { .. }) => error.to_string(),
+                Err(error) => return Err(log_error(error)),
+            };
+            return Err(Error::Log { backup, revision, problem, nearest: backup.revision() });
+        }
+    }
+}
+
+/// A piece that is gone since the listing says nothing about the backup, and another attempt finds its successor.
+pub(crate) fn log_error(error: archive::Error) -> Error {
+    match error {
+        archive::Error::NotFound(piece) => Error::Stopped(format!(
+            "{piece} of the change log was merged with other pieces meanwhile; try again"
+        )),
+        archive::Error::Disk { path, kind, detail } => {
+            Error::disk(format!("writing {path}"))(std::io::Error::new(kind, detail))
+        }
+        error => error.into(),
+    }
+}

@@ -1,0 +1,101 @@
+//! Decides whether a choice is exactly what was asked for. Pure functions of the timeline.
+
+use archive::{
+    log::{Run, Step},
+    timeline::{Choice, Snapshot, Timeline},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::plan::{missing_after, seconds};
+
+/// Marks are half a second apart. A mark that is older than this at the wanted time means that the log had a gap.
+const TOLERANCE: SignedDuration = SignedDuration::from_secs(2);
+
+/// When the latest choice was last seen to be etcd's state.
+pub(crate) fn end_time(choice: &Choice<'_>, since_backup: &[Step]) -> Timestamp {
+    let at_end = since_backup.iter().filter(|step| step.piece.last == choice.revision);
+    at_end.map(|step| step.piece.time).fold(choice.snapshot.id.start(), Timestamp::max)
+}
+
+/// Why the latest choice, which is as of `time`, lacks changes that the archive knows about.
+pub(crate) fn latest(timeline: &Timeline, choice: &Choice<'_>, time: Timestamp) -> Option<String> {
+    let chosen = choice.snapshot;
+    let hole = timeline.behind_hole(choice);
+    let hole = hole.map(|last| format!("the change log has a hole there, and goes on to {last}"));
+    let problem = hole.or_else(|| {
+        let own: Vec<_> = timeline.runs(chosen).iter().map(|run| run.id).collect();
+        let of_this_etcd = |run: &Run| {
+            run.info.as_ref().map(|info| info.cluster.etcd_cluster_id) == chosen.etcd_cluster
+        };
+        let is_later = |run: &Run| {
+            run.pieces.iter().any(|listed| !listed.name.is_empty() && listed.name.time > time)
+        };
+        timeline.logs.iter().find_map(|log| {
+            let is_own = log.uid == chosen.uid;
+            let mut unused = log.runs.iter().filter(|run| {
+                if is_own { !own.contains(&run.id) } else { of_this_etcd(run) }
+            });
+            let run = unused.find(|run| is_later(run))?.id;
+            Some(format!(
+                "run {run} of the change log (UID {}) has later changes that do not continue this backup",
+                log.uid
+            ))
+        })
+    })?;
+    Some(missing_after(choice.revision, &problem))
+}
+
+/// When the choice for `wanted` was last seen to be etcd's state, and whether that makes it the state at `wanted`.
+pub(crate) fn time(
+    timeline: &Timeline,
+    choice: &Choice<'_>,
+    wanted: Timestamp,
+) -> (Timestamp, bool) {
+    let chosen = choice.snapshot;
+    let log = timeline.logs.iter().find(|log| log.uid == chosen.uid);
+    let marked = log.and_then(|log| log.mark).filter(|(cluster, mark)| {
+        Some(*cluster) == chosen.etcd_cluster && mark.revision == choice.revision
+    });
+    let marked = marked.map(|(_, mark)| mark.answered);
+    let is_same = |one: &&Snapshot| {
+        (&one.uid, one.etcd_cluster, one.id.revision())
+            == (&chosen.uid, chosen.etcd_cluster, choice.revision)
+    };
+    let starts = timeline.snapshots.iter().filter(is_same).map(|one| one.id.start());
+    // A later backup with the same revision shows that nothing changed until then.
+    let seen = starts.map(|start| start.min(wanted)).chain(marked).max();
+    let seen = seen.unwrap_or(chosen.id.start());
+    (seen, seen == wanted || marked.is_some_and(|it| wanted.duration_since(it) <= TOLERANCE))
+}
+
+/// The sentence for a time that no mark covers.
+pub(crate) fn uncovered(wanted: Timestamp, seen: Timestamp) -> String {
+    let (wanted, seen) = (seconds(wanted), seconds(seen));
+    format!(
+        "no change log covers {wanted}; the last known state before it is from {seen}, and changes in between are \
+         missing"
+    )
+}
+
+/// Why the revision may mean other changes today: etcd was restored, kept its cluster ID, and passed this number again.
+pub(crate) fn revision(timeline: &Timeline, choice: &Choice<'_>) -> Option<String> {
+    let (chosen, wanted) = (choice.snapshot, choice.revision);
+    let runs = timeline.logs.iter().filter(|log| log.uid == chosen.uid).flat_map(|log| &log.runs);
+    let later = runs.filter(|run| run.id.start() > chosen.id.start());
+    let mut later = later
+        .filter_map(|run| Some((run, run.info.as_ref()?)))
+        .filter(|(_, info)| Some(info.cluster.etcd_cluster_id) == chosen.etcd_cluster)
+        .skip_while(|(_, info)| !info.is_other_history())
+        .peekable();
+    let restored = later.peek()?.0.id.start();
+    let has_passed = later.any(|(run, info)| {
+        info.after >= Some(wanted) || run.pieces.iter().any(|listed| listed.name.last >= wanted)
+    });
+    has_passed.then(|| {
+        format!(
+            "revision {wanted} may have been written twice: etcd was restored before {restored}, and only the earlier \
+             history is stored; name its backup with --backup {}",
+            chosen.id
+        )
+    })
+}

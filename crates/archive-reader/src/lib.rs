@@ -1,0 +1,53 @@
+//! Answers every question about stored backups and change logs, from a store or from a sidecar.
+//!
+//! ```text
+//! ArchiveSource ─> Reader ─> Catalog                          which backups exist
+//!                     ├────> RestorePlan ─> DatabaseFile      the data at a moment
+//!                     │                        └─> Keyspace   its keys
+//!                     ├────> Finding, LogFinding              whether all of it can be read
+//!                     └────> ranges, changes, history         what the change log holds
+//! ```
+//!
+//! The crate prints nothing and reads no flags. It writes nothing into a store but pins, which keep retention away
+//! from a backup while it is read.
+
+mod backup;
+mod catalog;
+mod check;
+mod database;
+mod error;
+mod inexact;
+pub mod input;
+mod key;
+mod log_listing;
+mod plan;
+mod reader;
+mod resolve;
+mod sort;
+mod source;
+mod verify;
+mod verify_log;
+mod views;
+
+pub use backup::{Backup, State, object_url, reason_name};
+pub use catalog::Catalog;
+pub use database::{destination::Destination, file::DatabaseFile, stall::StallTimeout};
+pub use error::{Error, Result};
+pub use key::{KeyName, Selection, parse_key, printable, show_key};
+pub use log_listing::LogListing;
+pub use plan::{RestorePlan, Target};
+pub use reader::Reader;
+pub use sort::{Entries, Sorted, Sorter};
+pub use source::sidecar::SidecarSource;
+pub use source::store::{Scope, StoreSource};
+pub use source::{ArchiveSource, Row};
+pub use verify::{Finding, hash};
+pub use verify_log::LogFinding;
+pub use views::changes::{Around, Change, Kind};
+pub use views::diff::{Difference, differences};
+pub use views::history::Event;
+pub use views::keyspace::{KeyRow, Keyspace, Rows};
+pub use views::ranges::Range;
+
+/// Gets the number of bytes that have arrived, and the number of all.
+pub type OnProgress<'a> = source::OnProgress<'a>;

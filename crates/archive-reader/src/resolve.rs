@@ -1,0 +1,236 @@
+//! Turns a [`Target`] into a [`RestorePlan`]. Every command and route resolves moments here.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use archive::{
+    catalogue::Committed,
+    layout::ArchivePath,
+    log,
+    timeline::{self, Choice, Moment, Refusal, Snapshot, Timeline},
+};
+use jiff::Timestamp;
+
+use crate::backup::{Backup, State};
+use crate::catalog::{Catalog, one_cluster};
+use crate::error::{Error, Result};
+use crate::inexact;
+use crate::input::now;
+use crate::plan::{RestorePlan, Target, missing_after, seconds};
+use crate::reader::{Reader, passed_over};
+use crate::source::Row;
+
+/// Revisions in this range are probably Unix times: they span the years 2020 to 2033.
+const UNIX_TIMES: std::ops::Range<u64> = 1_577_836_800..2_000_000_000;
+
+/// The backups that a plan may start from.
+struct Candidates {
+    catalog: Catalog,
+    /// The archives whose change logs are read.
+    archives: BTreeSet<ArchivePath>,
+    /// The backup that is used even if it is known to be damaged, and its manifest.
+    forced: Option<(Arc<Backup>, Committed)>,
+    rows: Vec<Row>,
+}
+
+impl Reader {
+    /// Finds the backup and the log pieces for a target. Reads no data of a backup. See [`RestorePlan::inexact`].
+    pub async fn plan(&self, target: Target) -> Result<RestorePlan> {
+        let candidates = self.candidates(target).await?;
+        let mut plan = match (&candidates.forced, target.moment) {
+            (Some((backup, committed)), None) if target.backup.is_some() => {
+                RestorePlan::alone(target, backup.archive.clone(), committed.clone())
+            }
+            (_, moment) => {
+                self.follow(target, moment.unwrap_or(Moment::Latest), &candidates).await?
+            }
+        };
+        let others = candidates.rows.iter().filter(|row| *row.archive() != plan.archive);
+        let newest = |row: &Row| (row.archive().uid().to_owned(), (row.id(), row.stored_size()));
+        // Oldest first, so that the newest of each UID stays.
+        plan.namesakes = others.rev().map(newest).collect::<BTreeMap<_, _>>();
+        Ok(plan)
+    }
+
+    async fn candidates(&self, target: Target) -> Result<Candidates> {
+        if let (Some(id), Some(archive)) = (target.backup, self.source.only_archive()) {
+            let committed = self.source.manifest(&archive, id).await?;
+            let uid = &committed.manifest.cluster.uid;
+            let archive = ArchivePath::new(archive.namespace(), archive.cluster(), uid)?;
+            let backup = Arc::new(Backup::new(self.source.url(), &archive, &committed));
+            let (catalog, forced) =
+                (Catalog { backups: vec![backup.clone()] }, (backup, committed));
+            let (archives, forced) = ([archive].into(), Some(forced));
+            return Ok(Candidates { catalog, archives, forced, rows: Vec::new() });
+        }
+        let rows = self.rows().await?;
+        let mut archives: BTreeSet<_> = rows.iter().map(|row| row.archive().clone()).collect();
+        if target.backup.is_none() && !target.is_latest() {
+            one_cluster(&archives)?;
+            let catalog = self.describe_all(rows.clone()).await?;
+            return Ok(Candidates { catalog, archives, forced: None, rows });
+        }
+        let (catalog, backup) = self.find(rows.clone(), target.backup).await?;
+        if target.backup.is_some() {
+            archives = [backup.archive.clone()].into();
+        }
+        let committed = self.source.manifest(&backup.archive, backup.id).await?;
+        let is_namesake = |row: &Row| one_cluster([row.archive(), &backup.archive]).is_ok();
+        let rows = rows.into_iter().filter(is_namesake).collect();
+        Ok(Candidates { catalog, archives, forced: Some((backup, committed)), rows })
+    }
+
+    async fn follow(
+        &self,
+        target: Target,
+        moment: Moment,
+        all: &Candidates,
+    ) -> Result<RestorePlan> {
+        let mut unread = None;
+        let mut timeline = match self.timeline(&all.catalog, &all.archives, moment).await {
+            Err(error @ archive::Error::Damaged { .. }) if moment == Moment::Latest => {
+                unread = Some(format!("the change log cannot be read: {error}"));
+                self.timeline(&all.catalog, &BTreeSet::new(), moment).await?
+            }
+            timeline => timeline?,
+        };
+        let (backup, committed) = match &all.forced {
+            Some(forced) => forced.clone(),
+            None => self.chosen(&timeline, target, moment, &all.catalog).await?,
+        };
+        // Only the manifest names the backup's place in the log; a sidecar's list does not.
+        let complete = Snapshot::from(&committed.manifest);
+        for one in &mut timeline.snapshots {
+            if (one.id, &*one.uid) == (backup.id, backup.archive.uid()) {
+                *one = complete.clone();
+            }
+        }
+        let alone = Timeline { snapshots: vec![complete], logs: timeline.logs.clone() };
+        let (choice, used, why) =
+            choose(&alone, target, moment).map_err(|refusal| self.refused(&refusal))?;
+        let mut plan = RestorePlan::alone(target, backup.archive.clone(), committed);
+        (plan.revision, plan.joint) = (choice.revision, choice.joint);
+        plan.pieces.clone_from(&choice.pieces);
+        let inexact = self.date(&mut plan, &timeline, &choice, used).await;
+        plan.is_marked =
+            timeline.logs.iter().any(|log| log.uid == backup.archive.uid() && log.mark.is_some());
+        plan.inexact = why.or(unread.map(|why| missing_after(plan.revision, &why))).or(inexact);
+        if target.is_latest() {
+            note_skipped(&mut plan, &all.catalog, &backup);
+        }
+        Ok(plan)
+    }
+
+    /// The backup for a revision or a time. Fails if a newer backup has a newer format, because it may be the one.
+    async fn chosen(
+        &self,
+        timeline: &Timeline,
+        target: Target,
+        moment: Moment,
+        catalog: &Catalog,
+    ) -> Result<(Arc<Backup>, Committed)> {
+        let choice = choose(timeline, target, moment).map(|(choice, ..)| choice.snapshot);
+        let is_chosen = |one: &Backup| {
+            choice.as_ref().is_ok_and(|it| (it.id, &*it.uid) == (one.id, one.archive.uid()))
+        };
+        let mut backups = catalog.backups.iter();
+        match backups.find(|one| is_chosen(one) || one.state() == State::NewerFormat) {
+            Some(one) => Ok((one.clone(), self.source.manifest(&one.archive, one.id).await?)),
+            None => Err(self.refused(&choice.err().unwrap_or(Refusal::Nothing))),
+        }
+    }
+
+    /// Sets the time of the plan. Returns why the plan is not exactly `moment`.
+    async fn date(
+        &self,
+        plan: &mut RestorePlan,
+        timeline: &Timeline,
+        choice: &Choice<'_>,
+        moment: Moment,
+    ) -> Option<String> {
+        match moment {
+            Moment::Latest => {
+                plan.since_backup = timeline.since(choice.snapshot);
+                let time = inexact::end_time(choice, &plan.since_backup);
+                plan.time = Some(time);
+                inexact::latest(timeline, choice, time)
+            }
+            Moment::Time(wanted) => {
+                let (seen, is_exact) = inexact::time(timeline, choice, wanted);
+                plan.time = Some(seen);
+                (!is_exact).then(|| inexact::uncovered(wanted, seen))
+            }
+            Moment::Revision(revision) => {
+                if revision != plan.manifest.revision {
+                    plan.time = self.time_of(&plan.archive, timeline, choice).await;
+                }
+                inexact::revision(timeline, choice).filter(|_| plan.target.backup.is_none())
+            }
+        }
+    }
+
+    /// `None` without a readable piece. Reading the data reports any damage that matters.
+    async fn time_of(
+        &self,
+        archive: &ArchivePath,
+        timeline: &Timeline,
+        choice: &Choice<'_>,
+    ) -> Option<Timestamp> {
+        let revision = choice.revision;
+        let step = choice.pieces.last().copied().or_else(|| {
+            let runs = timeline.runs(choice.snapshot);
+            log::path(&runs, revision.saturating_sub(1), revision).ok()?.pop()
+        })?;
+        timeline::time_of(&*self.source.log(archive), step, revision).await.ok()
+    }
+
+    fn refused(&self, refusal: &Refusal) -> Error {
+        let hint = match refusal {
+            Refusal::Revision { wanted, after: None, .. } if UNIX_TIMES.contains(wanted) => {
+                format!(" (for a Unix time, write @{wanted})")
+            }
+            _ => String::new(),
+        };
+        Error::NoBackup(format!("{}{hint}: {refusal}", self.source.name()))
+    }
+}
+
+/// Returns the choice, the moment that it stands for, and why that is not `moment`.
+fn choose(
+    timeline: &Timeline,
+    target: Target,
+    moment: Moment,
+) -> Result<(Choice<'_>, Moment, Option<String>), Refusal> {
+    let choice = timeline.choose(moment);
+    let (instead, why) = match (moment, &choice) {
+        // The writer's clock may be ahead of this one, so a time that the log covers is never in the future.
+        (Moment::Time(time), _)
+            if time > now()
+                && !choice.as_ref().is_ok_and(|it| inexact::time(timeline, it, time).1) =>
+        {
+            let (time, now) = (seconds(time), seconds(now()));
+            (Moment::Latest, format!("{time} is in the future; it is {now} now"))
+        }
+        (_, Err(Refusal::Revision { wanted, before: Some(before), .. })) if target.or_earlier => {
+            let why = format!("no backup or change log has revision {wanted}");
+            (Moment::Revision(*before), missing_after(*before, &why))
+        }
+        (_, Err(Refusal::NoMark { wanted, last })) if target.or_earlier => {
+            (Moment::Time(*last), inexact::uncovered(*wanted, *last))
+        }
+        _ => return Ok((choice?, moment, None)),
+    };
+    Ok((timeline.choose(instead)?, instead, Some(why)))
+}
+
+/// A damaged backup that is newer than the chosen one makes the plan inexact, unless the change log has all of it.
+fn note_skipped(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
+    for newer in catalog.backups.iter().take_while(|one| !Arc::ptr_eq(one, chosen)) {
+        let is_covered = newer.archive == plan.archive && newer.id.revision() <= plan.revision;
+        if is_covered || plan.inexact.is_some() {
+            plan.warnings.push(passed_over(newer));
+        } else {
+            plan.inexact = Some(missing_after(plan.revision, &passed_over(newer)));
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Where stored bytes come from.
+
+pub(crate) mod sidecar;
+pub(crate) mod store;
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use archive::{
+    Result,
+    catalogue::{Committed, Listed},
+    download::Origin,
+    layout::{ArchivePath, BackupId},
+    log::Step,
+    manifest::Manifest,
+    timeline,
+};
+use async_trait::async_trait;
+use jiff::Timestamp;
+
+use crate::backup::Backup;
+
+pub(crate) type OnProgress<'a> = &'a (dyn Fn(u64, u64) + Sync);
+
+/// A backup in a source's list.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Row {
+    /// Only its objects are known. The reader reads the manifest if it needs more.
+    Listed(Listed),
+    /// The source has read the manifest.
+    Described(Arc<Backup>),
+}
+
+impl Row {
+    pub(crate) fn archive(&self) -> &ArchivePath {
+        match self {
+            Self::Listed(listed) => &listed.archive,
+            Self::Described(backup) => &backup.archive,
+        }
+    }
+
+    pub(crate) fn id(&self) -> BackupId {
+        match self {
+            Self::Listed(listed) => listed.id,
+            Self::Described(backup) => backup.id,
+        }
+    }
+
+    pub(crate) fn stored_size(&self) -> u64 {
+        match self {
+            Self::Listed(listed) => listed.stored_size.unwrap_or_default(),
+            Self::Described(backup) => backup.stored.stored_size,
+        }
+    }
+}
+
+/// The stored bytes of the archives in one scope. A source never decodes data.
+#[async_trait]
+pub trait ArchiveSource: Debug + Send + Sync {
+    /// For messages, such as `the bucket backups`.
+    fn name(&self) -> String;
+
+    /// The URL of the store or the sidecar.
+    fn url(&self) -> &str;
+
+    /// The archive, if the scope has only one. A backup of it can be read without permission to list.
+    fn only_archive(&self) -> Option<ArchivePath>;
+
+    /// All backups, newest first.
+    async fn list(&self) -> Result<Vec<Row>>;
+
+    /// What to tell users if the list is empty.
+    async fn why_empty(&self) -> String;
+
+    /// The manifest of a backup.
+    async fn manifest(&self, archive: &ArchivePath, id: BackupId) -> Result<Committed>;
+
+    /// Keeps retention away from a backup for a day.
+    async fn pin(&self, archive: &ArchivePath, id: BackupId) -> Result<()>;
+
+    /// The data of a backup.
+    fn data(&self, archive: &ArchivePath, manifest: &Manifest) -> Result<Arc<dyn Origin>>;
+
+    /// When the data was written, by the clock of the store, if that is known.
+    async fn written(&self, archive: &ArchivePath, manifest: &Manifest) -> Option<Timestamp>;
+
+    /// The change log of an archive.
+    fn log(&self, archive: &ArchivePath) -> Arc<dyn timeline::Source>;
+
+    /// The pieces that a verification has found damaged, if the source knows them.
+    async fn damaged_pieces(&self, _archive: &ArchivePath) -> Result<BTreeSet<Step>> {
+        Ok(BTreeSet::new())
+    }
+}

@@ -1,0 +1,154 @@
+//! Reads archives from their store.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use archive::{
+    Result,
+    catalogue::{self, Committed},
+    download::{self, Origin},
+    key::Key,
+    layout::{ArchivePath, BackupId, VERSION},
+    log::{self, Step},
+    manifest::Manifest,
+    store::Store,
+    timeline::{self, StoredLog},
+};
+use async_trait::async_trait;
+use jiff::Timestamp;
+
+use super::{ArchiveSource, Row};
+use crate::{catalog::one_cluster, input::now};
+
+/// Selects archives. `None` matches every value.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Scope {
+    /// The Kubernetes namespace.
+    pub namespace: Option<String>,
+    /// The cluster's name.
+    pub cluster: Option<String>,
+    /// The cluster's UID.
+    pub uid: Option<String>,
+}
+
+impl Scope {
+    /// A scope of these values.
+    pub fn new(namespace: Option<&str>, cluster: Option<&str>, uid: Option<&str>) -> Self {
+        let [namespace, cluster, uid] = [namespace, cluster, uid].map(|it| it.map(str::to_owned));
+        Self { namespace, cluster, uid }
+    }
+
+    fn contains(&self, archive: &ArchivePath) -> bool {
+        let matches =
+            |wanted: &Option<String>, value: &str| wanted.as_deref().is_none_or(|it| it == value);
+        matches(&self.namespace, archive.namespace())
+            && matches(&self.cluster, archive.cluster())
+            && matches(&self.uid, archive.uid())
+    }
+
+    /// The smallest folder that has all selected archives.
+    pub fn folder(&self) -> Result<Key> {
+        match (&self.namespace, &self.cluster, &self.uid) {
+            (Some(namespace), Some(cluster), Some(uid)) => {
+                ArchivePath::new(namespace, cluster, uid)?.folder()
+            }
+            (Some(namespace), Some(cluster), None) => {
+                ArchivePath::folder_of_name(namespace, cluster)
+            }
+            _ => VERSION.parse(),
+        }
+    }
+}
+
+/// The selected archives of a store.
+#[derive(Clone, Debug)]
+pub struct StoreSource {
+    store: Arc<dyn Store>,
+    url: String,
+    scope: Scope,
+}
+
+impl StoreSource {
+    /// `url` is the URL of `store`.
+    pub fn new(store: Arc<dyn Store>, url: &str, scope: Scope) -> Self {
+        Self { store, url: url.to_owned(), scope }
+    }
+
+    /// The folder of the one selected cluster, or of its UID if the scope has one. It may contain only abandoned
+    /// uploads. `None` if the store has nothing of it.
+    pub async fn cluster_folder(&self) -> crate::error::Result<Option<Key>> {
+        let mut archives = catalogue::archives(&*self.store, Some(&self.scope.folder()?)).await?;
+        archives.retain(|archive| self.scope.contains(archive));
+        one_cluster(&archives)?;
+        let scope = |one: &ArchivePath| {
+            Scope::new(Some(one.namespace()), Some(one.cluster()), self.scope.uid.as_deref())
+        };
+        Ok(archives.first().map(|one| scope(one).folder()).transpose()?)
+    }
+}
+
+#[async_trait]
+impl ArchiveSource for StoreSource {
+    fn name(&self) -> String {
+        self.store.name().to_string()
+    }
+
+    fn url(&self) -> &str {
+        &self.url
+    }
+
+    fn only_archive(&self) -> Option<ArchivePath> {
+        let Scope { namespace, cluster, uid } = &self.scope;
+        ArchivePath::new(namespace.as_ref()?, cluster.as_ref()?, uid.as_ref()?).ok()
+    }
+
+    async fn list(&self) -> Result<Vec<Row>> {
+        let found = match (&self.scope.namespace, &self.scope.cluster) {
+            (Some(namespace), Some(cluster)) => {
+                catalogue::list_of_name(&*self.store, namespace, cluster).await
+            }
+            _ => catalogue::list_of_all(&*self.store).await,
+        }?;
+        let selected = found.into_iter().filter(|listed| self.scope.contains(&listed.archive));
+        Ok(selected.map(Row::Listed).collect())
+    }
+
+    async fn why_empty(&self) -> String {
+        let Scope { namespace, cluster, uid } = &self.scope;
+        let of = match (namespace, cluster) {
+            (Some(namespace), Some(cluster)) => format!(" of {namespace}/{cluster}"),
+            (None, Some(cluster)) => format!(" of {cluster}"),
+            (Some(namespace), None) => format!(" from the namespace {namespace}"),
+            (None, None) => String::new(),
+        };
+        let uid = uid.as_ref().map(|uid| format!(" with the UID {uid}")).unwrap_or_default();
+        let advice = "check the store's URL, --namespace, --cluster and --uid".to_owned();
+        format!("{} holds no backup{of}{uid}; {advice}", self.name())
+    }
+
+    async fn manifest(&self, archive: &ArchivePath, id: BackupId) -> Result<Committed> {
+        catalogue::read(&*self.store, archive, id).await
+    }
+
+    async fn pin(&self, archive: &ArchivePath, id: BackupId) -> Result<()> {
+        catalogue::want(&*self.store, archive, id, now()).await
+    }
+
+    fn data(&self, archive: &ArchivePath, manifest: &Manifest) -> Result<Arc<dyn Origin>> {
+        download::object(self.store.clone(), archive, manifest)
+    }
+
+    async fn written(&self, archive: &ArchivePath, manifest: &Manifest) -> Option<Timestamp> {
+        let key = archive.object(manifest.id, &manifest.stored.object).ok()?;
+        self.store.head(&key).await.ok().map(|entry| entry.modified)
+    }
+
+    fn log(&self, archive: &ArchivePath) -> Arc<dyn timeline::Source> {
+        Arc::new(StoredLog { store: self.store.clone(), archive: archive.clone() })
+    }
+
+    async fn damaged_pieces(&self, archive: &ArchivePath) -> Result<BTreeSet<Step>> {
+        log::damage::list(&*self.store, archive).await
+    }
+}

@@ -1,0 +1,39 @@
+//! How the bytes of a snapshot or of a log piece are stored.
+
+use crate::{
+    error::{Error, Result},
+    gzip::{BLOCK, Compressor},
+    manifest::GZIP,
+};
+
+/// The stages between raw bytes and stored bytes. So far there is only gzip.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Encoding {}
+
+impl Encoding {
+    /// The encoding that a manifest names. Fails if this version does not know it.
+    pub(crate) fn of(what: &str, names: &[String]) -> Result<Self> {
+        if names == [GZIP] {
+            return Ok(Self {});
+        }
+        Err(Error::Unsupported(format!(
+            "the encodings {names:?} of {what} in this version, which knows gzip alone; use a newer one"
+        )))
+    }
+
+    /// The names for a manifest, in the order in which the stages are applied.
+    pub fn names(self) -> Vec<String> {
+        vec![GZIP.to_owned()]
+    }
+
+    /// The encoder copies nothing if it gets raw bytes in blocks of this size.
+    pub fn block_size(self) -> usize {
+        BLOCK
+    }
+
+    /// An encoder for one snapshot.
+    pub fn encoder(self) -> Compressor {
+        Compressor::default()
+    }
+}

@@ -1,0 +1,44 @@
+//! Records which pieces a verification has found damaged, so that a listing can leave them out.
+//!
+//! Each record is an object `<uid>/damaged-pieces/<run>/<piece>`. Restores do not depend on the records: they
+//! check every piece that they read.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use futures::TryStreamExt;
+
+use super::path::Step;
+use crate::{error::Result, key::Key, layout::ArchivePath, store::Store};
+
+fn folder(archive: &ArchivePath) -> Result<Key> {
+    archive.folder()?.join("damaged-pieces")
+}
+
+fn key(archive: &ArchivePath, step: &Step) -> Result<Key> {
+    folder(archive)?.join(&step.run.to_string())?.join(&step.piece.to_string())
+}
+
+/// The pieces that are recorded as damaged.
+pub async fn list(store: &dyn Store, archive: &ArchivePath) -> Result<BTreeSet<Step>> {
+    let (folder, mut found) = (folder(archive)?, BTreeSet::new());
+    let step = |key: &Key| {
+        let mut names = key.below(&folder)?;
+        Some(Step { run: names.next()?.parse().ok()?, piece: names.next()?.parse().ok()? })
+    };
+    let mut entries = store.list(&folder);
+    while let Some(entry) = entries.try_next().await? {
+        found.extend(step(&entry.key));
+    }
+    Ok(found)
+}
+
+/// Records that a piece is damaged.
+pub async fn record(store: &dyn Store, archive: &ArchivePath, step: &Step) -> Result<()> {
+    store.put_if_absent(&key(archive, step)?, Bytes::from_static(b"{}\n"), None).await.map(drop)
+}
+
+/// Removes the record of a piece that was repaired.
+pub async fn forget(store: &dyn Store, archive: &ArchivePath, step: &Step) -> Result<()> {
+    store.delete(&key(archive, step)?).await
+}

@@ -1,0 +1,151 @@
+//! Reads the keys with a prefix, page by page.
+//!
+//! etcd counts all keys in the requested range, whatever the limit. Pages that always reach to the end of the prefix
+//! would take quadratic time. So the range is narrowed to what the keys of the last page have in common, and widened
+//! again when it is exhausted.
+
+use etcd_client::GetOptions;
+
+use crate::kv::{MAX_ANSWER_SIZE, take_keys};
+use crate::{Error, KeyValue, MemberClient};
+
+/// Keys in the first page. Their size is unknown then.
+const FIRST_LIMIT: i64 = 64;
+const MAX_LIMIT: i64 = 1000;
+/// The limit grows while pages are smaller than this, and shrinks if they are twice as large.
+const PAGE_SIZE: usize = 2 << 20;
+/// A larger page is dropped unread, and asked for again with fewer keys.
+const MAX_PAGE_SIZE: usize = 16 << 20;
+
+/// The keys with a prefix, in order and at one revision.
+pub struct Pages<'a> {
+    member: &'a MemberClient,
+    prefix_length: usize,
+    /// The range ends after the keys that begin with this.
+    bound: Vec<u8>,
+    /// The next key to read; `None` after the last page.
+    from: Option<Vec<u8>>,
+    revision: i64,
+    limit: i64,
+}
+
+impl MemberClient {
+    /// Reads the keys that begin with `prefix`, at a revision that is not compacted. 0 means the current revision.
+    pub fn pages(&self, prefix: &[u8], revision: i64) -> Pages<'_> {
+        // etcd refuses an empty key; a single zero byte is the first possible key.
+        let from = Some(if prefix.is_empty() { vec![0] } else { prefix.to_vec() });
+        let (prefix_length, bound) = (prefix.len(), prefix.to_vec());
+        Pages { member: self, prefix_length, bound, from, revision, limit: FIRST_LIMIT }
+    }
+
+    /// Reads all keys that begin with `prefix` into memory, in order, at one revision, and in pages.
+    pub async fn get_prefix(&self, prefix: &[u8]) -> Result<Vec<KeyValue>, Error> {
+        self.get_prefix_at(prefix, 0).await
+    }
+
+    /// Like [`Self::get_prefix`], at an earlier revision that is not compacted. 0 means the current revision.
+    pub async fn get_prefix_at(
+        &self,
+        prefix: &[u8],
+        revision: i64,
+    ) -> Result<Vec<KeyValue>, Error> {
+        let mut all = Vec::new();
+        self.visit_prefix_at(prefix, revision, |key| all.push(key)).await?;
+        Ok(all)
+    }
+
+    /// Like [`Self::get_prefix_at`], but calls `visit` for each key and keeps at most one page in memory.
+    pub async fn visit_prefix_at(
+        &self,
+        prefix: &[u8],
+        revision: i64,
+        mut visit: impl FnMut(KeyValue),
+    ) -> Result<(), Error> {
+        let mut pages = self.pages(prefix, revision);
+        while let Some(page) = pages.next().await? {
+            page.into_iter().for_each(&mut visit);
+        }
+        Ok(())
+    }
+}
+
+impl Pages<'_> {
+    /// The next keys, at least one; `None` after the last.
+    pub async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
+        let mut widening = 1;
+        while let Some(from) = &self.from {
+            let end = end_of_prefix(&self.bound);
+            let options = GetOptions::new().with_range(end.clone()).with_revision(self.revision);
+            let largest = if self.limit > 1 { MAX_PAGE_SIZE } else { MAX_ANSWER_SIZE };
+            let mut answer =
+                match self.member.read_keys(from, options.with_limit(self.limit), largest).await {
+                    Err(Error::Other { code, .. }) if code == "OutOfRange" && self.limit > 1 => {
+                        self.limit = (self.limit / 8).max(1);
+                        continue;
+                    }
+                    answer => answer?,
+                };
+            if self.revision == 0 {
+                self.revision = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
+            }
+            let keys = take_keys(&mut answer);
+            match keys.first().zip(keys.last()).filter(|_| answer.more()) {
+                Some((first, last)) => {
+                    self.from = Some([&last.key[..], &[0]].concat());
+                    if answer.count() > 8 * self.limit {
+                        let common = first.key.iter().zip(&last.key).take_while(|(a, b)| a == b);
+                        self.bound = common.map(|(byte, _)| *byte).collect();
+                    }
+                    self.adapt_limit(&keys);
+                }
+                None if self.bound.len() <= self.prefix_length || end == [0] => self.from = None,
+                None => {
+                    self.from = Some(end);
+                    self.bound.truncate(
+                        self.bound.len().saturating_sub(widening).max(self.prefix_length),
+                    );
+                    // Keys may have thousands of bytes in common.
+                    widening = widening.saturating_mul(2);
+                }
+            }
+            if !keys.is_empty() {
+                return Ok(Some(keys));
+            }
+        }
+        Ok(None)
+    }
+
+    fn adapt_limit(&mut self, page: &[KeyValue]) {
+        let size: usize = page.iter().map(|it| it.key.len() + it.value.len()).sum();
+        if size < PAGE_SIZE {
+            self.limit = (self.limit * 2).min(MAX_LIMIT);
+        } else if size > 2 * PAGE_SIZE {
+            self.limit = (self.limit / 2).max(1);
+        }
+    }
+}
+
+/// The first key after all that begin with `prefix`; a zero byte means "no end" to etcd.
+fn end_of_prefix(prefix: &[u8]) -> Vec<u8> {
+    let mut end = prefix.to_vec();
+    while let Some(last) = end.pop() {
+        if last < u8::MAX {
+            end.push(last + 1);
+            return end;
+        }
+    }
+    vec![0]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_ends_before_the_next_key_that_does_not_have_it() {
+        assert_eq!(end_of_prefix(b"/a"), b"/b");
+        assert_eq!(end_of_prefix(b"a\xff\xff"), b"b");
+        assert_eq!(end_of_prefix(b"\xff"), [0]);
+        assert_eq!(end_of_prefix(b""), [0]);
+    }
+}

@@ -1,0 +1,198 @@
+//! One method for each route.
+
+use std::time::Duration;
+
+use api::sidecar::{
+    BackupList, BackupOrder, BackupRequest, RestorePoint, SidecarStatus, StoredBackup,
+};
+use reqwest::{Method, StatusCode};
+use serde::de::DeserializeOwned;
+
+use crate::connection::{Body, SidecarClient};
+use crate::error::SidecarError;
+
+/// For an answer that the sidecar has at once.
+const ANSWER: Duration = Duration::from_secs(10);
+/// How long the sidecar may wait for a new status.
+const WAIT: Duration = Duration::from_secs(30);
+/// How much longer than that a call may take.
+const SLACK: Duration = Duration::from_secs(10);
+/// A store that works takes a few MiB within this time. A restore does not wait longer for one that does not.
+const FLUSH: Duration = Duration::from_secs(15);
+/// The sidecar deletes many objects.
+const REMOVAL: Duration = Duration::from_secs(30);
+/// Backups in one answer: some 3 MB.
+const PAGE: usize = 4000;
+/// The sidecar lists thousands of pieces.
+const LOG: Duration = Duration::from_secs(90);
+
+impl SidecarClient {
+    /// The status: at once, or as soon as its number is no longer `after`.
+    pub async fn status(&self, after: Option<u64>) -> Result<SidecarStatus, SidecarError> {
+        match after {
+            None => self.read(Method::GET, "/v1/status", None, ANSWER).await,
+            Some(number) => {
+                let path = format!("/v1/status?after={number}&wait={}s", WAIT.as_secs());
+                self.read(Method::GET, &path, None, WAIT + SLACK).await
+            }
+        }
+    }
+
+    /// The stored backups of this cluster, newest first.
+    pub async fn backups(&self) -> Result<Vec<StoredBackup>, SidecarError> {
+        self.list().await.map(|list| list.backups)
+    }
+
+    /// The same, with the URL of the store.
+    pub async fn list(&self) -> Result<BackupList, SidecarError> {
+        self.pages("").await
+    }
+
+    /// The same for all clusters that have had this name.
+    pub async fn all_backups(&self) -> Result<BackupList, SidecarError> {
+        self.pages("&all=true").await
+    }
+
+    /// A whole list. With a backup each minute it has tens of thousands of entries after a month. A sidecar of an earlier
+    /// release ignores the limit and sends everything at once.
+    async fn pages(&self, which: &str) -> Result<BackupList, SidecarError> {
+        let page = async |which: &str| {
+            let path = format!("/v1/backups?limit={PAGE}{which}");
+            self.read::<BackupList>(Method::GET, &path, None, ANSWER + SLACK).await
+        };
+        let mut list = page(which).await?;
+        while let Some(mark) = list.next.take() {
+            let more = page(&format!("&page={mark}")).await?;
+            list.backups.extend(more.backups);
+            list.next = more.next;
+        }
+        Ok(list)
+    }
+
+    /// The manifest of a stored backup of the cluster with this UID, byte for byte. After this call the backup is not
+    /// pruned for a day.
+    pub async fn manifest(&self, id: &str, uid: Option<&str>) -> Result<Vec<u8>, SidecarError> {
+        let query = query(uid);
+        self.call(Method::GET, &format!("/v1/backups/{id}/manifest{query}"), None, ANSWER + SLACK)
+            .await
+    }
+
+    /// The stored bytes of a backup, from this offset on.
+    pub async fn data(&self, id: &str, uid: Option<&str>, from: u64) -> Result<Body, SidecarError> {
+        self.open(Method::GET, &format!("/v1/backups/{id}/data{}", query(uid)), Some(from)).await
+    }
+
+    /// The headers of [`Self::data`] alone.
+    pub async fn data_headers(&self, id: &str, uid: Option<&str>) -> Result<Body, SidecarError> {
+        self.open(Method::HEAD, &format!("/v1/backups/{id}/data{}", query(uid)), None).await
+    }
+
+    /// The runs of the change log. The caller names their type, which belongs to the stored format. `None` from a
+    /// sidecar of the first release.
+    pub async fn log<T: DeserializeOwned>(
+        &self,
+        uid: Option<&str>,
+    ) -> Result<Option<T>, SidecarError> {
+        match self.read(Method::GET, &format!("/v1/log{}", query(uid)), None, LOG).await {
+            Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    /// The stored bytes of a piece of the change log.
+    pub async fn piece(
+        &self,
+        run: &str,
+        piece: &str,
+        uid: Option<&str>,
+    ) -> Result<Body, SidecarError> {
+        self.open(Method::GET, &format!("/v1/log/{run}/{piece}{}", query(uid)), None).await
+    }
+
+    /// Orders a backup under this ID, and waits up to `wait` for its end. A second call with the same ID returns the state
+    /// of the same order.
+    pub async fn order(
+        &self,
+        id: &str,
+        order: &BackupOrder,
+        wait: Duration,
+    ) -> Result<BackupRequest, SidecarError> {
+        let body = serde_json::to_vec(order)
+            .map_err(|error| SidecarError::Unreadable(error.to_string()))?;
+        let path = match wait.as_secs() {
+            0 => format!("/v1/requests/{id}"),
+            seconds => format!("/v1/requests/{id}?wait={seconds}s"),
+        };
+        self.read(Method::PUT, &path, Some(body), ANSWER + wait).await
+    }
+
+    /// The state of an order; `None` if the sidecar does not know it. A sidecar forgets an order if it ends before it has
+    /// begun the backup.
+    pub async fn request(&self, id: &str) -> Result<Option<BackupRequest>, SidecarError> {
+        match self.read(Method::GET, &format!("/v1/requests/{id}"), None, ANSWER).await {
+            Ok(request) => Ok(Some(request)),
+            Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The backup that leads exactly to a revision or a time. `None` if there is none, or the sidecar is of an earlier release.
+    pub async fn restore_point(
+        &self,
+        to: &str,
+        uid: &str,
+    ) -> Result<Option<RestorePoint>, SidecarError> {
+        let path = format!("/v1/moments/{to}?uid={uid}");
+        match self.read(Method::GET, &path, None, ANSWER + SLACK).await {
+            Ok(point) => Ok(Some(point)),
+            Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, message, .. }) => {
+                tracing::info!(to, message, "that moment cannot be restored exactly");
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Stores the changes of etcd that the sidecar has received. Succeeds if it writes no change log.
+    pub async fn flush_log(&self) -> Result<(), SidecarError> {
+        let none = [StatusCode::NOT_FOUND, StatusCode::CONFLICT];
+        match self.call(Method::POST, "/v1/log/flush", None, FLUSH).await {
+            Err(SidecarError::Refused { status, .. }) if none.contains(&status) => Ok(()),
+            answer => answer.map(drop),
+        }
+    }
+
+    /// Removes one stored backup, if it exists.
+    pub async fn remove(&self, id: &str) -> Result<(), SidecarError> {
+        self.delete(&format!("/v1/backups/{id}"), ANSWER).await
+    }
+
+    /// Keeps a stored backup of the cluster with this UID for good, or leaves it to retention again.
+    pub async fn set_kept(
+        &self,
+        id: &str,
+        uid: Option<&str>,
+        is_kept: bool,
+    ) -> Result<(), SidecarError> {
+        let method = if is_kept { Method::PUT } else { Method::DELETE };
+        let query = query(uid);
+        let path = format!("/v1/backups/{id}/keep{query}");
+        self.call(method, &path, None, ANSWER).await.map(drop)
+    }
+
+    /// Removes all stored backups of this cluster.
+    pub async fn remove_archive(&self) -> Result<(), SidecarError> {
+        self.delete("/v1/archive", REMOVAL).await
+    }
+
+    async fn delete(&self, path: &str, limit: Duration) -> Result<(), SidecarError> {
+        match self.call(Method::DELETE, path, None, limit).await {
+            Ok(_) | Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn query(uid: Option<&str>) -> String {
+    uid.map(|uid| format!("?uid={uid}")).unwrap_or_default()
+}
