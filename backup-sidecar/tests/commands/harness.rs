@@ -204,7 +204,7 @@ impl Run {
     pub fn fails(&self, code: i32) -> &str {
         assert_eq!(self.code, Some(code), "{self:?}");
         // Before it, a command may say which data it reads.
-        let notes = ["using revision ", "reading revisions ", "warning: "];
+        let notes = ["using revision ", "reading revisions ", "making only ", "warning: "];
         let is_progress = |line: &&str| notes.iter().any(|note| line.starts_with(note));
         let said = self.stderr.lines().skip_while(is_progress).collect::<Vec<_>>().join("\n");
         let start = self.stderr.find(&said).unwrap();

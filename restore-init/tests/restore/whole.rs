@@ -94,6 +94,7 @@ async fn what_it_does_is_printed_on_standard_output_and_standard_error_is_for_wh
     for words in ["(the newest) of orchard/quince", "download: 100 %", "Restored: backup 0"] {
         assert!(printed.contains(words), "{words}: {printed}");
     }
+    assert!(printed.contains("using revision ") && !printed.contains("etcdutl: "), "{printed}");
     assert_eq!(wrong, "");
 }
 

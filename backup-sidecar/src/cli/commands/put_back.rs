@@ -211,6 +211,9 @@ async fn compared_revision(
     let Some(Token { at, live, .. }) = token else {
         return Ok(client.moment(READ_TIMEOUT).await?.revision);
     };
+    output::note(format!(
+        "making only the changes of the preview, which saw etcd at revision {live}; run it without --yes for a new one"
+    ));
     ensure!(
         at == plan.revision,
         "the preview was for revision {at}, and --at now means revision {}; pass --at {at}, or run it without --yes \
