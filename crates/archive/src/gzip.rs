@@ -15,8 +15,9 @@ mod packer;
 mod unpacker;
 mod workers;
 
-pub use compressor::{BLOCK, Compressor};
+pub use compressor::Compressor;
 pub use decoder::{CHUNK, Decoder};
+pub use packer::BLOCK;
 pub use unpacker::Unpacker;
 
 #[cfg(test)]

@@ -16,7 +16,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -35,6 +35,9 @@ const SNAPSHOTS: &str = "snapshots";
 pub const DATA: &str = "data.db.gz";
 /// Users may write this instead of an ID: the newest backup that is not known to be damaged.
 pub const LATEST: &str = "latest";
+/// How long a backup is kept after a client has read it. A restore over a slow line may take long, and its
+/// container may be restarted many times.
+pub const PIN: SignedDuration = SignedDuration::from_hours(24);
 /// The time in the name of the marker that keeps a backup indefinitely, see [`crate::keep`].
 pub(crate) const FOR_GOOD: Timestamp = Timestamp::constant(253_370_764_800, 0);
 /// Times from here to [`FOR_GOOD`], the year 9998, name the markers for earlier releases.

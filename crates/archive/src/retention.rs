@@ -20,9 +20,8 @@ use crate::{
     layout::BackupId,
 };
 
-/// How long a backup is kept after a client has read it. A restore over a slow line may take long, and its
-/// container may be restarted many times.
-pub const PIN: SignedDuration = SignedDuration::from_hours(24);
+pub use crate::layout::PIN;
+
 /// The clocks of computers differ by this much at most.
 const SKEW: SignedDuration = SignedDuration::from_mins(5);
 /// The number of backups that are kept without a policy.

@@ -8,14 +8,11 @@ use bytes::Bytes;
 use tokio::sync::oneshot::{Receiver, error::TryRecvError};
 
 use super::{
-    packer::{Levels, failed},
+    packer::{BLOCK, Levels, failed},
     workers::Workers,
 };
 use crate::error::Result;
 
-/// The raw bytes of one member. Members are compressed independently of each other; with 1 MiB that costs less than one
-/// percent of the size.
-pub const BLOCK: usize = 1 << 20;
 /// One etcd does not send fast enough to keep more blocks busy. Each block needs about 3 MiB of memory.
 const MAX_IN_FLIGHT: usize = 4;
 

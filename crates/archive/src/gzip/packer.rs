@@ -22,12 +22,12 @@ use bytes::Bytes;
 use flate2::Crc;
 use libdeflater::{CompressionLvl, Compressor};
 
-use super::{
-    compressor::BLOCK,
-    header::{self, HEADER, TRAILER},
-};
+use super::header::{self, HEADER, TRAILER};
 use crate::error::{Error, Result};
 
+/// The raw bytes of one member. Members are compressed independently of each other; with 1 MiB that costs less than one
+/// percent of the size.
+pub const BLOCK: usize = 1 << 20;
 /// Measured with the database of a control plane: 354 MB/s, 24.8 % of the size, where zlib-rs at 6 has
 /// 181 MB/s and 24.5 %, and `gzip -6` 24.7 %.
 const QUICK: i32 = 1;

@@ -1,6 +1,5 @@
 //! Makes the client of the SDK, with our timeouts.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use aws_config::{
@@ -23,14 +22,15 @@ use credentials::Unusable;
 use tokio::task::spawn_blocking;
 
 use super::{
-    Encryption, Lock, S3, credentials_provider,
-    endpoint::{self, DEFAULT_REGION, Endpoint},
-    features::Features,
+    call::Call,
+    credentials_provider,
+    endpoint::{self, DEFAULT_REGION, Endpoint, region_in},
+    error::translate,
+    settings::Settings,
 };
 use crate::{
     error::{Error, Result},
-    key::Key,
-    store::{Timeouts, ca_bundle::CaBundle, environment::Profile, limits::with_timeout},
+    store::{Timeouts, ca_bundle::CaBundle, environment::Profile},
 };
 
 const CONNECT: Duration = Duration::from_secs(5);
@@ -42,52 +42,7 @@ const ATTEMPTS_WITH_A_BODY: u32 = 8;
 /// minutes" (AWS, `CompleteMultipartUpload`).
 const COMPLETION_FACTOR: u32 = 10;
 
-/// A bucket and how to use it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// The bucket.
-    pub bucket: String,
-    /// The folder in the bucket for all objects.
-    pub prefix: Option<Key>,
-    /// The URL of the store, if it is not Amazon S3.
-    pub endpoint: Option<String>,
-    /// Absent: the region in the environment, or that of the bucket.
-    pub region: Option<String>,
-    /// Whether URLs have the bucket in the path and not in the host name. Absent: if there is an `endpoint`.
-    pub path_style: Option<bool>,
-    /// Absent: the default of the bucket.
-    pub encryption: Option<Encryption>,
-    /// The object lock mode.
-    pub lock: Option<Lock>,
-    /// Whether uploads have checksums (`x-amz-checksum-sha256`). Absent: if the store supports them.
-    pub checksums: Option<bool>,
-    /// Whether uploads use `If-None-Match`. Absent: if the store supports it.
-    pub conditional_writes: Option<bool>,
-}
-
-impl S3 {
-    /// Reads the same variables and files as the tools of AWS. If they are wrong, every later call fails.
-    pub async fn open(settings: &Settings, timeouts: Timeouts) -> Self {
-        let what = || format!("opening the bucket {}", settings.bucket);
-        let opened = with_timeout(timeouts.call, what, Box::pin(connect(settings, timeouts))).await;
-        let (client, endpoint) = match opened {
-            Ok((client, endpoint)) => (Ok(client), endpoint),
-            Err(error) => (Err(error), Endpoint::default()),
-        };
-        Self {
-            client,
-            endpoint: Arc::new(endpoint),
-            bucket: settings.bucket.as_str().into(),
-            prefix: settings.prefix.clone(),
-            encryption: settings.encryption.clone(),
-            lock: settings.lock,
-            features: Arc::new(Features::new(settings.checksums, settings.conditional_writes)),
-            timeouts,
-        }
-    }
-}
-
-async fn connect(settings: &Settings, timeouts: Timeouts) -> Result<(Client, Endpoint)> {
+pub(super) async fn connect(settings: &Settings, timeouts: Timeouts) -> Result<(Client, Endpoint)> {
     check_sdk_variables()?;
     let keys = credentials_provider::from_env().map_err(unusable)?;
     let (profile, ca_bundle) = read_profile(keys.is_some()).await?;
@@ -140,11 +95,28 @@ async fn connect(settings: &Settings, timeouts: Timeouts) -> Result<(Client, End
                 None => None,
             };
             let near = config.clone().region(near.or_else(|| shared.region().cloned()));
-            endpoint::region_of(&Client::from_conf(near.build()), &settings.bucket).await?
+            region_of(&Client::from_conf(near.build()), &settings.bucket).await?
         }
     };
     let endpoint = Endpoint::new(&settings.bucket, endpoint, &region);
     Ok((Client::from_conf(config.region(Region::new(region)).build()), endpoint))
+}
+
+/// The region of a bucket at Amazon. Every region answers this, even without permission to read the bucket.
+async fn region_of(client: &Client, bucket: &str) -> Result<String> {
+    let region = match client.head_bucket().bucket(bucket).send().await {
+        Ok(answer) => answer.bucket_region().map(str::to_owned),
+        Err(error) => {
+            let Some(answer) = error.raw_response() else {
+                // Without an answer the region stays unknown, as when a node starts before its network.
+                let endpoint = Endpoint::new(bucket, None, DEFAULT_REGION);
+                let name = format!("the bucket {bucket}");
+                return Err(translate(&name, &endpoint, Call::HEAD, bucket, &error).error);
+            };
+            region_in(answer).map(str::to_owned)
+        }
+    };
+    Ok(region.unwrap_or_else(|| DEFAULT_REGION.to_owned()))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "as map_err gives it")]

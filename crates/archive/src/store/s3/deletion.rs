@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 
 use aws_sdk_s3::types::{Delete, ObjectIdentifier};
 
-use super::{S3, Store, error, error::Call};
+use super::{bucket::S3, call::Call, error};
 use crate::{
     error::{Error, Result},
     key::Key,
-    store::one_by_one,
+    store::{Store, one_by_one},
 };
 
 /// An object has one version, or two after a put whose answer was lost.

@@ -1,15 +1,12 @@
 //! The endpoint and the region of a bucket.
 
 use aws_config::SdkConfig;
-use aws_sdk_s3::{Client, config::http::HttpResponse};
+use aws_sdk_s3::config::http::HttpResponse;
 use aws_types::service_config::ServiceConfigKey;
 use credentials::Unusable;
 use url::Url;
 
-use super::{
-    Settings,
-    error::{Call, translate},
-};
+use super::settings::Settings;
 use crate::{
     error::{Error, Result},
     store::environment::{Profile, word},
@@ -57,23 +54,6 @@ pub(super) fn region(settings: &Settings, profile: &Profile) -> Result<Option<St
         Some(region) => Ok(Some(region.clone())),
         None => find().map_err(|error: Unusable| Error::BadInput(error.to_string())),
     }
-}
-
-/// The region of a bucket at Amazon. Every region answers this, even without permission to read the bucket.
-pub(super) async fn region_of(client: &Client, bucket: &str) -> Result<String> {
-    let region = match client.head_bucket().bucket(bucket).send().await {
-        Ok(answer) => answer.bucket_region().map(str::to_owned),
-        Err(error) => {
-            let Some(answer) = error.raw_response() else {
-                // Without an answer the region stays unknown, as when a node starts before its network.
-                let endpoint = Endpoint::new(bucket, None, DEFAULT_REGION);
-                let name = format!("the bucket {bucket}");
-                return Err(translate(&name, &endpoint, Call::HEAD, bucket, &error).error);
-            };
-            region_in(answer).map(str::to_owned)
-        }
-    };
-    Ok(region.unwrap_or_else(|| DEFAULT_REGION.to_owned()))
 }
 
 /// The region that an answer contains.

@@ -4,75 +4,15 @@ use std::error::Error as StdError;
 
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 
-use super::{endpoint::Endpoint, response::Response};
+use super::{
+    call::{Call, Failed},
+    endpoint::Endpoint,
+    response::Response,
+};
 use crate::{
     error::{Error, chain},
     store::ca_bundle,
 };
-
-/// A kind of call, for error messages.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Call {
-    /// Such as `reading`; the name of the object follows.
-    doing: &'static str,
-    /// The permissions that the call needs.
-    pub(super) rights: &'static str,
-    /// Whether the answer 404 can mean that the object is missing.
-    pub(super) may_miss: bool,
-    pub(super) is_list: bool,
-}
-
-impl Call {
-    pub(super) const HEAD: Self = Self::new("looking at", "s3:GetObject and s3:ListBucket");
-    pub(super) const READ: Self = Self::new("reading", "s3:GetObject and s3:ListBucket");
-    pub(super) const DELETE: Self = Self::new("deleting", "s3:DeleteObject");
-    pub(super) const DELETE_VERSION: Self = Self::new("deleting", "s3:DeleteObjectVersion");
-    pub(super) const ABORT: Self = Self::new("aborting the upload of", "s3:AbortMultipartUpload");
-    pub(super) const LIST: Self = Self::list("listing", "s3:ListBucket");
-    pub(super) const LIST_UPLOADS: Self =
-        Self::list("listing the uploads below", "s3:ListBucketMultipartUploads");
-    pub(super) const WRITE: Self = Self::write("writing", "s3:PutObject");
-    pub(super) const UPLOAD: Self = Self::write("uploading", "s3:PutObject");
-    pub(super) const FINISH: Self = Self::new("finishing the upload of", "s3:PutObject");
-
-    const fn new(doing: &'static str, rights: &'static str) -> Self {
-        Self { doing, rights, may_miss: true, is_list: false }
-    }
-
-    const fn write(doing: &'static str, rights: &'static str) -> Self {
-        Self { doing, rights, may_miss: false, is_list: false }
-    }
-
-    const fn list(doing: &'static str, rights: &'static str) -> Self {
-        Self { doing, rights, may_miss: false, is_list: true }
-    }
-
-    fn is_write(self) -> bool {
-        !self.may_miss && !self.is_list
-    }
-
-    /// The same call with an object lock.
-    pub(super) fn locking(self, locks: bool) -> Self {
-        if locks { Self { rights: "s3:PutObject and s3:PutObjectRetention", ..self } } else { self }
-    }
-
-    pub(super) fn on(self, key: &str) -> String {
-        format!("{} {key}", self.doing)
-    }
-}
-
-/// A failed call, and whether the cause may be a feature that the store lacks.
-#[derive(Debug)]
-pub(super) struct Failed {
-    pub(super) error: Error,
-    pub(super) may_lack_feature: bool,
-}
-
-impl From<Error> for Failed {
-    fn from(error: Error) -> Self {
-        Self { error, may_lack_feature: false }
-    }
-}
 
 /// `store` is the name of the store, `key` the object.
 pub(super) fn translate<E>(

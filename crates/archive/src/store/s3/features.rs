@@ -6,7 +6,7 @@
 
 use std::sync::OnceLock;
 
-use super::error::Failed;
+use super::call::Failed;
 use crate::error::{Error, Result};
 
 /// Whether the store has a feature. Unknown until a call reveals it or the configuration sets it.

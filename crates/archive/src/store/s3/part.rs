@@ -5,10 +5,10 @@ use bytes::Bytes;
 use tokio::task::{JoinError, spawn_blocking};
 
 use super::{
-    S3,
     body::Sent,
+    bucket::S3,
+    call::{Call, Failed},
     client::without_timeouts,
-    error::{Call, Failed},
     put::{checksum, md5},
 };
 use crate::{

@@ -8,22 +8,29 @@ use jiff::Timestamp;
 use md5::{Digest as _, Md5};
 
 use super::{
-    S3,
     body::Sent,
+    bucket::S3,
+    call::{Call, Failed},
     client::without_timeouts,
-    error::{Call, Failed},
     features::{Features, OptionalHeaders, with_fallbacks},
-    upload::S3Upload,
 };
 use crate::{
     digest::Digest,
     error::{Error, Result},
     key::Key,
-    store::limits::retry_throttled,
+    store::{Moved, limits::retry_throttled},
 };
 
 /// The metadata key that distinguishes uploads of the same object.
 pub(super) const TOKEN: &str = "etcd-backup-upload";
+
+/// What identifies an upload and measures its progress.
+pub(super) struct Tracking {
+    /// Shows after a lost answer whether the object is from this upload.
+    pub(super) token: String,
+    /// Counts the sent bytes of all parts.
+    pub(super) moved: Moved,
+}
 
 impl S3 {
     /// Puts a small object if it does not exist, and returns its `ETag`. A store without conditional writes replaces an
@@ -33,7 +40,7 @@ impl S3 {
         key: &Key,
         bytes: &Bytes,
         lock_until: Option<Timestamp>,
-        upload: Option<&S3Upload>,
+        upload: Option<&Tracking>,
     ) -> Result<Option<String>> {
         let put = || {
             let Features { checksums, conditions, .. } = &*self.features;
@@ -66,7 +73,7 @@ impl S3 {
         key: &Key,
         bytes: &Bytes,
         lock_until: Option<Timestamp>,
-        upload: Option<&S3Upload>,
+        upload: Option<&Tracking>,
         headers: OptionalHeaders,
     ) -> Result<Option<String>, Failed> {
         let (encryption, kms_key) = self.encryption();

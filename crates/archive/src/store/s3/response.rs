@@ -3,8 +3,8 @@
 use aws_sdk_s3::config::http::HttpResponse;
 
 use super::{
+    call::Call,
     endpoint::{Endpoint, region_in},
-    error::Call,
 };
 use crate::error::Error;
 

@@ -9,13 +9,13 @@ use jiff::Timestamp;
 use tokio::task::JoinSet;
 
 use super::{
-    S3,
     body::Sent,
+    bucket::S3,
+    call::{Call, Failed},
     client::for_completion,
-    error::{Call, Failed},
     features::with_fallbacks,
     part::{FailedPart, Part},
-    put::TOKEN,
+    put::{TOKEN, Tracking},
 };
 use crate::{
     error::{Error, Result},
@@ -33,10 +33,7 @@ pub(super) struct S3Upload {
     store: S3,
     key: Key,
     lock_until: Option<Timestamp>,
-    /// Shows after a lost answer whether the object is from this upload.
-    pub(super) token: String,
-    /// Counts the sent bytes of all parts.
-    pub(super) moved: Moved,
+    tracking: Tracking,
     parts: Parts,
     /// The upload ID, from the first full part until the end of the upload.
     id: Option<String>,
@@ -55,8 +52,10 @@ impl S3Upload {
             store: store.clone(),
             key: key.clone(),
             lock_until,
-            token: format!("{:016x}", fastrand::u64(..)),
-            moved: Moved::default(),
+            tracking: Tracking {
+                token: format!("{:016x}", fastrand::u64(..)),
+                moved: Moved::default(),
+            },
             parts: Parts::default(),
             id: None,
             has_checksums: false,
@@ -93,7 +92,7 @@ impl S3Upload {
             .set_ssekms_key_id(kms_key)
             .set_object_lock_mode(mode)
             .set_object_lock_retain_until_date(until)
-            .metadata(TOKEN, &self.token)
+            .metadata(TOKEN, &self.tracking.token)
             .send()
             .await;
         let call = Call::UPLOAD.locking(self.lock_until.is_some());
@@ -121,7 +120,7 @@ impl S3Upload {
             upload: self.id.clone().unwrap_or_default(),
             number: self.sent,
             bytes: part,
-            sent: Sent::with_total(&self.moved),
+            sent: Sent::with_total(&self.tracking.moved),
             has_checksum: self.has_checksums,
         };
         self.in_flight.spawn(part.send());
@@ -184,7 +183,7 @@ impl S3Upload {
     async fn commit(&mut self) -> Result<Option<String>> {
         let rest = self.parts.rest();
         if self.id.is_none() {
-            let put = || self.store.put(&self.key, &rest, self.lock_until, Some(self));
+            let put = || self.store.put(&self.key, &rest, self.lock_until, Some(&self.tracking));
             return self.commit_with_retries(put).await;
         }
         if !rest.is_empty() {
@@ -225,7 +224,7 @@ impl S3Upload {
         loop {
             match tokio::time::timeout(self.store.timeouts.idle / 4, call.as_mut()).await {
                 Ok(answer) => return answer,
-                Err(_) => self.moved.add(1),
+                Err(_) => self.tracking.moved.add(1),
             }
         }
     }
@@ -256,7 +255,7 @@ impl S3Upload {
         }
         let Ok(head) = self.store.head_object(&self.key).await else { return Err(error) };
         let token = head.metadata().and_then(|metadata| metadata.get(TOKEN));
-        if token == Some(&self.token) { Ok(head.e_tag) } else { Err(error) }
+        if token == Some(&self.tracking.token) { Ok(head.e_tag) } else { Err(error) }
     }
 
     /// Checks the size of the object: proxies and full stores were seen to report success for an incomplete object.
@@ -284,7 +283,7 @@ impl Upload for S3Upload {
     }
 
     fn moved(&self) -> Moved {
-        self.moved.clone()
+        self.tracking.moved.clone()
     }
 
     async fn finish(mut self: Box<Self>) -> Result<Uploaded> {
