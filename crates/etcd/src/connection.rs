@@ -11,6 +11,7 @@ use crate::{Endpoint, Error, Timeouts, Tls, error::unreachable};
 /// How long sent bytes may stay unacknowledged before the kernel closes the connection. Without this limit all calls
 /// would use the dead connection to a deleted pod for a quarter of an hour. The limit does not detect a stopped
 /// process, because its kernel still acknowledges the bytes.
+#[cfg(target_os = "linux")]
 const UNACKNOWLEDGED: Duration = Duration::from_secs(5);
 
 /// The HTTP/2 flow-control window: how many bytes a member sends before they are read.
@@ -89,6 +90,8 @@ fn connector(limit: Duration) -> HttpConnector {
     http.enforce_http(false);
     http.set_connect_timeout(Some(limit));
     http.set_nodelay(true);
+    // macOS and Windows do not have this socket option.
+    #[cfg(target_os = "linux")]
     http.set_tcp_user_timeout(Some(UNACKNOWLEDGED));
     http
 }

@@ -55,9 +55,12 @@ impl Workers {
 }
 
 fn work(waiting: &Mutex<mpsc::Receiver<Job>>, mut packer: Packer) {
-    // Errors are ignored. A higher nice value is kept, because as root this call could otherwise lower it.
-    let nice = getpriority_process(None).map_or(NICE, |now| now.max(NICE));
-    let _as_it_is = setpriority_process(None, nice);
+    // Only Linux has a nice value for each thread. Elsewhere this would slow down the whole process.
+    if cfg!(target_os = "linux") {
+        // Errors are ignored. A higher nice value is kept, because as root this call could otherwise lower it.
+        let nice = getpriority_process(None).map_or(NICE, |now| now.max(NICE));
+        let _as_it_is = setpriority_process(None, nice);
+    }
     loop {
         let job = waiting.lock().unwrap_or_else(PoisonError::into_inner).recv();
         let Ok((raw, done)) = job else { return };
