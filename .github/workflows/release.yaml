@@ -23,8 +23,8 @@ jobs:
       packages: write # image and charts
       id-token: write # signatures
     steps:
-      - uses: actions/checkout@v4
-      - uses: docker/setup-buildx-action@v3
+      - uses: actions/checkout@v6
+      - uses: docker/setup-buildx-action@v4
       - uses: sigstore/cosign-installer@v3
       - uses: anchore/sbom-action/download-syft@v0
 
@@ -37,6 +37,8 @@ jobs:
           fi
           # Names of images have no capital letters.
           { echo "VERSION=$version"; echo "IMAGE=${REGISTRY,,}/etcd-operator"; echo "CHARTS=${REGISTRY,,}/charts"; } >>"$GITHUB_ENV"
+          # The image is compiled by the same Rust as the tests.
+          echo "BASE=rust:$(sed --quiet 's/^channel = "\(.*\)"$/\1/p' rust-toolchain.toml)-trixie" >>"$GITHUB_ENV"
           mkdir dist
 
       - name: Sign in to the registry
@@ -49,13 +51,14 @@ jobs:
 
       - name: Build and push the image
         run: |
-          docker buildx build --file Containerfile --platform linux/amd64,linux/arm64 --provenance=mode=max \
+          docker buildx build --file Containerfile --build-arg "BASE=$BASE" --platform linux/amd64,linux/arm64 --provenance=mode=max \
             --tag "$IMAGE:$VERSION" --metadata-file "$RUNNER_TEMP/image.json" --push .
           echo "DIGEST=$(jq --raw-output '."containerimage.digest"' "$RUNNER_TEMP/image.json")" >>"$GITHUB_ENV"
 
       - name: Take the programs out of it
         run: |
-          docker buildx build --file Containerfile --platform linux/amd64,linux/arm64 --target programs --output "type=local,dest=$RUNNER_TEMP/programs" .
+          docker buildx build --file Containerfile --build-arg "BASE=$BASE" --platform linux/amd64,linux/arm64 --target programs \
+            --output "type=local,dest=$RUNNER_TEMP/programs" .
           for arch in amd64 arm64; do
             tar --create --gzip --file "dist/etcd-operator-$VERSION-linux-$arch.tar.gz" \
               --directory "$RUNNER_TEMP/programs/linux_$arch/usr/local/bin" etcd-operator etcd-backup-sidecar etcd-restore-init

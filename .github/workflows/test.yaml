@@ -23,19 +23,19 @@ jobs:
       # Their files need a volume: an overlay cannot be mounted on that of this container.
       options: --privileged --cgroupns=host --volume /var/lib/etcd-operator-kube --volume /var/lib/containers
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # some tests use earlier releases
       # The checkout belongs to the runner's user, and git runs as root here.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
           cache: false
-      # Kubernetes and etcd as built from their modules: a quarter of an hour.
-      - uses: actions/cache@v4
+      # Kubernetes, etcd and MinIO as built from their modules: twenty minutes.
+      - uses: actions/cache@v5
         with:
           path: ~/.cache/etcd-operator/programs
-          key: programs-${{ hashFiles('tests/programs/**', 'tests/src/localkube/programs.rs') }}
+          key: programs-${{ hashFiles('tests/programs/**', 'tests/src/localkube/programs.rs', 'crates/testbed/src/minio.rs') }}
       # A hosted runner has 14 GB of disk; docs/development.md has the figures.
       - run: .ci/run ${{ inputs.all && '--all --free-disk' || '' }}
