@@ -1,4 +1,4 @@
-//! Real servers for tests. etcd and the S3 server are child processes, on loopback by default, and are killed by their
+//! Real servers for tests. etcd and the stores are child processes, on loopback by default, and are killed by their
 //! process IDs.
 //!
 //! Each etcd member gets its own loopback address, made of the test process's ID and a counter. The member's ports are
@@ -17,14 +17,17 @@
 )]
 
 mod alone;
+pub mod azurite;
 pub mod canned;
 pub mod cluster;
 mod deprecated;
 mod endless;
 pub mod kubeadm;
 pub mod member;
+pub mod minio;
 pub mod programs;
 pub mod s3;
+mod store_process;
 pub mod tls;
 
 use std::time::{Duration, Instant};

@@ -33,6 +33,12 @@ pub(super) const HELM: Prebuilt =
     Prebuilt { name: "helm", version: "4.2.0", packages: &["kubernetes-helm"], others: &[] };
 pub(super) const ACTIONLINT: Prebuilt =
     Prebuilt { name: "actionlint", version: "1.7.12", packages: &["actionlint"], others: &[] };
+pub(super) const MINIO: Prebuilt = Prebuilt {
+    name: "minio",
+    version: testbed::minio::VERSION,
+    packages: &["minio-server"],
+    others: &[],
+};
 
 impl Prebuilt {
     /// How long [`Self::installed`] takes. `None` if the programs are missing and micromamba is not on PATH.

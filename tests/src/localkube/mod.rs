@@ -29,6 +29,7 @@ pub mod programs;
 pub mod provisioner;
 mod state;
 pub mod status;
+pub mod stores;
 mod teardown;
 mod up;
 

@@ -4,6 +4,8 @@
 pub(super) const FAST: &str = "not (kind(test) and package(/^(archive|etcd|etcd-backup-sidecar|etcd-restore-init|snapshot|testbed|tests)$/)) and not test(/_on_real_etcd$/)";
 /// The tests that run the programs of the first release.
 pub(super) const WITH_FIRST_RELEASE: &str = "test(/(^|::)released::/)";
+/// The tests with the emulator of Azure Blob Storage, which is slow to install and to run.
+pub(super) const WITH_AZURITE: &str = "package(archive) and test(/^azurite::/)";
 /// The scenarios, and the tests of what the API server admits.
 pub(super) const ON_KUBERNETES: &str = "package(tests) and kind(test)";
 /// The scenarios that also run on a Kubernetes with IPv6 alone: members, services, TLS, backups and restores.

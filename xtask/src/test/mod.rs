@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use ::tests::command::{self, command};
 use ::tests::localkube::programs::{self, Etcd};
-use ::tests::localkube::{self, LocalKube, workspace};
+use ::tests::localkube::{self, LocalKube, stores, workspace};
 use ::tests::progress::Progress;
 use anyhow::Result;
 use tokio::process::Command;
@@ -69,7 +69,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode> {
     let scenarios = selection.on_kubernetes().filter(|_| !options.fast);
     let own_stages = match &scenarios {
         _ if options.fast => 1,
-        _ if options.all => 11,
+        _ if options.all => 13,
         Some(_) => 6,
         None => 3,
     };
@@ -164,6 +164,12 @@ impl Run {
 
     async fn all_tests(&mut self, scenarios: &str) -> Result<()> {
         self.without_kubernetes().await?;
+        let installing = async { Ok(stores::azurite(&self.progress).await?) };
+        self.stages.work("Azurite", "cargo xtask test --all", installing).await?;
+        let mut azurite = self.nextest(DEFAULT, filters::WITH_AZURITE);
+        self.stages
+            .tests("tests with Azurite", DEFAULT, azurite.args(["--run-ignored", "all"]))
+            .await?;
         let building = first_release::build(&self.progress);
         self.stages.work("the first release", "cargo xtask test --all", building).await?;
         let mut released = self.with_etcd(DEFAULT, filters::WITH_FIRST_RELEASE).await?;
@@ -233,6 +239,7 @@ impl Run {
 /// Builds or installs the programs that the tests need and that are missing.
 async fn build_programs(has_scenarios: bool, all: bool, progress: &Progress) -> Result<()> {
     programs::etcd_versions(progress).await?;
+    stores::minio(progress).await?;
     if all {
         programs::newest_kubernetes(progress).await?;
     }

@@ -1,0 +1,68 @@
+//! Installs `MinIO` and Azurite. `testbed` finds each by a link in the cache folder.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use testbed::minio::TAG;
+
+use super::error::Error;
+use super::{cache, conda, files, lock, packages, workspace};
+use crate::command::{command, on_path, run};
+use crate::progress::Progress;
+
+const LIMIT: Duration = Duration::from_hours(1);
+
+/// Installs `MinIO` from conda-forge. Without micromamba, compiles the same release.
+pub async fn minio(progress: &Progress) -> Result<(), Error> {
+    // Held until the link is set, because `cargo xtask test` calls this twice at the same time.
+    let _alone = lock::acquire(&cache::folder()?.join("programs/minio.lock"), LIMIT).await?;
+    let folder = if conda::MINIO.expected()?.is_some() {
+        conda::MINIO.installed(progress).await?.dir
+    } else {
+        let folder = cache::folder()?.join(format!("programs/minio-{TAG}"));
+        if !folder.is_dir() {
+            let building = cache::folder_made_once(folder.clone(), compile_minio);
+            let what = "build MinIO (with micromamba on PATH it is installed in seconds)";
+            progress.step(what, Duration::from_mins(5), building).await?;
+        }
+        folder
+    };
+    cache::point_to(&cache::folder()?.join("minio"), &folder)
+}
+
+async fn compile_minio(folder: PathBuf) -> Result<(), Error> {
+    // The build has the lowest priority, because `cargo xtask test` runs at the same time.
+    let mut go = command("nice");
+    go.args(["-n", "19", "go", "install", "-ldflags=-s -w", "-gcflags=all=-dwarf=false -l"]);
+    go.arg(format!("github.com/minio/minio@{TAG}")).env("GOBIN", folder).env("CGO_ENABLED", "0");
+    run(&mut go, LIMIT).await?;
+    Ok(())
+}
+
+/// Installs Azurite with npm, as `tests/programs/azurite` pins it. Installs Debian's Node.js if there is none.
+pub async fn azurite(progress: &Progress) -> Result<(), Error> {
+    if on_path("npm").and(on_path("node")).is_none() {
+        packages::install(&["nodejs", "npm"], progress).await?;
+    }
+    let source = workspace().join("tests/programs/azurite");
+    let names = ["package.json", "package-lock.json"];
+    let texts = names.map(|name| files::read(source.join(name)));
+    let texts = texts.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let hash: String =
+        cache::fingerprint(texts.iter().map(String::as_bytes)).chars().take(12).collect();
+    let folder = cache::folder()?.join(format!("tools/azurite-{hash}"));
+    if !folder.is_dir() {
+        let install = async |draft: PathBuf| {
+            for (name, text) in names.iter().zip(&texts) {
+                files::write(draft.join(name), text)?;
+            }
+            let mut npm = command("npm");
+            npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"]);
+            run(npm.current_dir(draft), LIMIT).await?;
+            Ok(())
+        };
+        let installing = Box::pin(cache::folder_made_once(folder.clone(), install));
+        progress.step("install Azurite", Duration::from_secs(90), installing).await?;
+    }
+    cache::point_to(&cache::folder()?.join("azurite"), &folder)
+}
