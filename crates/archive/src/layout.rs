@@ -164,9 +164,21 @@ impl ArchivePath {
         self.folder()?.join("concurrent.json")
     }
 
+    /// The archive that contains this object.
+    pub(crate) fn of(key: &Key) -> Option<Self> {
+        let mut segments = key.as_str().split('/');
+        (segments.next()? == VERSION).then_some(())?;
+        Self::new(segments.next()?, segments.next()?, segments.next()?).ok()
+    }
+
+    /// The folder of all backups.
+    pub(crate) fn snapshots(&self) -> Result<Key> {
+        self.folder()?.join(SNAPSHOTS)
+    }
+
     /// The folder of the backup that was begun in this second.
     pub fn backup(&self, start: Timestamp) -> Result<Key> {
-        self.folder()?.join(SNAPSHOTS)?.join(&time::print(start))
+        self.snapshots()?.join(&time::print(start))
     }
 
     /// The key of an object of a backup.
@@ -240,10 +252,9 @@ pub(crate) enum Kind {
 impl ObjectPath {
     /// `None` for an object that belongs to no backup.
     pub(crate) fn parse(key: &Key) -> Option<Self> {
-        let mut segments = key.as_str().split('/');
+        let archive = ArchivePath::of(key)?;
+        let mut segments = key.as_str().split('/').skip(4);
         let mut next = || segments.next();
-        (next()? == VERSION).then_some(())?;
-        let archive = ArchivePath::new(next()?, next()?, next()?).ok()?;
         (next()? == SNAPSHOTS).then_some(())?;
         let start = time::parse(next()?)?;
         let kind = Kind::of(next()?);

@@ -23,6 +23,7 @@ pub mod digest;
 pub mod download;
 pub mod error;
 pub mod gzip;
+pub mod hidden;
 pub mod keep;
 pub mod key;
 pub mod layout;

@@ -42,7 +42,7 @@ pub struct Pruned {
 }
 
 /// The pinned backups, see [`retention::pinned`]. Uses the store's clock, because the local clock may be a day ahead.
-/// Writes an object into the store to read that clock, and renews the markers of backups that are kept indefinitely.
+/// May write an object into the store to read that clock. Renews the markers of backups that are kept indefinitely.
 pub async fn pinned(
     store: &dyn Store,
     backups: &[Listed],

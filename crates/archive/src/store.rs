@@ -125,6 +125,16 @@ pub struct Unfinished {
     pub modified: Timestamp,
 }
 
+/// An object that a plain deletion has hidden in a bucket with versioning. Its bytes are still stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Hidden {
+    /// Its key.
+    pub key: Key,
+    /// The version IDs of its delete markers.
+    pub markers: Vec<String>,
+}
+
 /// An object store.
 #[async_trait]
 pub trait Store: fmt::Debug + Send + Sync {
@@ -174,6 +184,27 @@ pub trait Store: fmt::Debug + Send + Sync {
 
     /// Removes an unfinished upload. Succeeds if it does not exist.
     async fn remove_unfinished(&self, upload: &Unfinished) -> Result<()>;
+
+    /// Reads the store's clock without writing, by asking for a key that does not exist. `None` if the store does not
+    /// report its time.
+    async fn now(&self, _absent: &Key) -> Result<Option<Timestamp>> {
+        Ok(None)
+    }
+
+    /// Locks an existing object until at least this time. Never shortens a lock.
+    async fn lock(&self, _key: &Key, _until: Timestamp) -> Result<()> {
+        Err(no_locks())
+    }
+
+    /// Lists the hidden objects below a folder, in the order of their keys. Skips the keys up to `after`.
+    fn hidden(&self, _folder: &Key, _after: Option<&Key>) -> BoxStream<'static, Result<Hidden>> {
+        stream::iter([Err(no_markers())]).boxed()
+    }
+
+    /// Removes the delete markers of a hidden object. The object is visible when this returns.
+    async fn undelete(&self, _hidden: &Hidden) -> Result<()> {
+        Err(no_markers())
+    }
 }
 
 /// A running upload. Dropping it tries to remove what was stored so far; [`Store::unfinished`] finds the rest.
@@ -221,6 +252,19 @@ impl Default for Timeouts {
         let [call, idle, attempt] = [60, 60, 25].map(Duration::from_secs);
         Self { call, idle, attempt }
     }
+}
+
+fn no_locks() -> Error {
+    Error::Unsupported("locks on objects; only S3 does".to_owned())
+}
+
+fn no_markers() -> Error {
+    Error::Unsupported("delete markers; only S3 does".to_owned())
+}
+
+/// Parses the HTTP header `Date`.
+fn http_date(text: &str) -> Option<Timestamp> {
+    jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text).ok()
 }
 
 /// Deletes many objects with one call for each.

@@ -1,9 +1,9 @@
 //! Google Cloud Storage and Azure Blob Storage, by `object_store`.
 //!
-//! **Not tested against the real services yet**, nor against an emulator: the tests cover only the code that is
-//! shared with the other stores. Small objects are written with a condition; a larger upload checks just before its
-//! end that the key is free. This crate cannot list unfinished uploads there: Azure removes them after a week, for
-//! GCS set a lifecycle rule `AbortIncompleteMultipartUpload`.
+//! **Not tested against the real services yet.** Azure is tested with the emulator Azurite, and GCS only with prepared
+//! answers. Small objects are written with a condition; a larger upload checks just before its end that the key is
+//! free. This crate cannot list unfinished uploads there: Azure removes them after a week, for GCS set a lifecycle rule
+//! `AbortIncompleteMultipartUpload`.
 
 use std::path::Path;
 use std::str::FromStr;
@@ -23,14 +23,18 @@ use object_store::{
 
 use super::{
     PART, Timeouts,
-    environment::Profile,
+    environment::{self, Profile},
+    http_date,
     limits::ThrottleBackoff,
-    objects::{Commit, Objects, error::translate},
+    objects::{Commit, LastDate, Objects, error::translate},
 };
 use crate::{
     error::{Error, Result},
     key::Key,
 };
+
+/// The most deletions that Azure accepts in one batch.
+const AZURE_BATCH: usize = 256;
 
 /// A bucket of Google Cloud Storage. Without a key file the credentials come from `GOOGLE_…` variables or from the
 /// identity of the pod.
@@ -41,17 +45,20 @@ pub fn gcs(
     timeouts: Timeouts,
 ) -> Result<Objects> {
     let name = format!("the bucket {bucket}");
-    let from_env = GoogleCloudStorageBuilder::from_env();
-    let mut builder = cleaned(from_env, "GOOGLE_", GoogleCloudStorageBuilder::with_config)?
+    let connector = Connector::new(timeouts);
+    let mut builder = GoogleCloudStorageBuilder::new().with_client_options(client(timeouts)?);
+    if let Some(file) = variable("SERVICE_ACCOUNT")? {
+        builder = builder.with_service_account_path(file);
+    }
+    builder = with_variables(builder, "GOOGLE_", GoogleCloudStorageBuilder::with_config)?
         .with_bucket_name(bucket)
         .with_retry(retries(timeouts))
-        .with_http_connector(Connector(timeouts.throttled()))
-        .with_client_options(client(timeouts)?);
-    if let Some(file) = key_file {
+        .with_http_connector(connector.clone());
+    if let Some(file) = key_file.filter(is_named) {
         builder = builder.with_service_account_path(utf8(file)?);
     }
     let built = builder.build().map_err(|error| translate(&name, "opening", error))?;
-    Ok(objects(name, prefix, Arc::new(built), timeouts))
+    Ok(objects(name, prefix, Arc::new(built), connector.date, timeouts))
 }
 
 /// A container of Azure Blob Storage. Without a key file the credentials come from `AZURE_…` variables or from the
@@ -64,16 +71,19 @@ pub fn azure(
     timeouts: Timeouts,
 ) -> Result<Objects> {
     let name = format!("the container {container}");
-    let from_env = MicrosoftAzureBuilder::from_env();
-    let mut builder = cleaned(from_env, "AZURE_", MicrosoftAzureBuilder::with_config)?
+    let connector = Connector::new(timeouts);
+    let mut builder = MicrosoftAzureBuilder::new().with_client_options(client(timeouts)?);
+    builder = with_variables(builder, "AZURE_", MicrosoftAzureBuilder::with_config)?
         .with_container_name(container)
         .with_retry(retries(timeouts))
-        .with_http_connector(Connector(timeouts.throttled()))
-        .with_client_options(client(timeouts)?);
+        .with_http_connector(connector.clone());
+    if let Some(endpoint) = variable("IDENTITY_ENDPOINT")? {
+        builder = builder.with_msi_endpoint(endpoint);
+    }
     if let Some(account) = account {
         builder = builder.with_account(account);
     }
-    if let Some(file) = key_file {
+    if let Some(file) = key_file.filter(is_named) {
         let shown = file.display().to_string();
         let unusable = |problem: String| Error::NoCredentials(format!("{shown}: {problem}"));
         let key = std::fs::read(file).map_err(|error| unusable(error.to_string()))?;
@@ -81,36 +91,61 @@ pub fn azure(
         builder = builder.with_access_key(key.map_err(|error| unusable(error.to_string()))?);
     }
     let built = builder.build().map_err(|error| translate(&name, "opening", error))?;
-    Ok(objects(name, prefix, Arc::new(built), timeouts))
+    let objects = objects(name, prefix, Arc::new(built), connector.date, timeouts);
+    Ok(Objects { batch: Some(AZURE_BATCH), ..objects })
 }
 
-/// Reads the options in variables again and trims their values: a line end in a token causes a panic in the client of
-/// `object_store`.
-fn cleaned<B, K: FromStr>(mut builder: B, prefix: &str, set: fn(B, K, String) -> B) -> Result<B> {
+/// Applies the options in the variables with this prefix. Unlike `from_env` of `object_store`, it skips empty values
+/// and trims the others: a line end in a token causes a panic in the client.
+fn with_variables<B, K: FromStr>(
+    mut builder: B,
+    prefix: &str,
+    set: fn(B, K, String) -> B,
+) -> Result<B> {
     for (name, value) in std::env::vars_os() {
         let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
         let key = Some(name.to_ascii_lowercase()).filter(|_| name.starts_with(prefix));
         let Some(key) = key.and_then(|key| key.parse().ok()) else { continue };
-        // A JSON key may span several lines.
-        if !value.trim_start().starts_with('{') {
-            let value = credentials::line(&name, &value);
-            let value = value.map_err(|error| Error::NoCredentials(error.to_string()))?;
+        // A JSON key or a PEM certificate spans several lines.
+        if value.trim_start().starts_with('{') || value.trim_start().starts_with("-----BEGIN") {
+            builder = set(builder, key, value.into_owned());
+        } else if let Some(value) = variable(&name)? {
             builder = set(builder, key, value);
         }
     }
     Ok(builder)
 }
 
+fn variable(name: &str) -> Result<Option<String>> {
+    environment::line(name).map_err(|error| Error::NoCredentials(error.to_string()))
+}
+
+/// The path of a key file comes from a variable, which may be empty.
+fn is_named(file: &&Path) -> bool {
+    !file.to_string_lossy().trim().is_empty()
+}
+
 fn objects(
     name: String,
     prefix: Option<Key>,
     inner: Arc<dyn ObjectStore>,
+    date: Arc<LastDate>,
     timeouts: Timeouts,
 ) -> Objects {
     // Within a call the client waits while the store is throttling, see `RetryThrottled`.
     let [call, idle] = [timeouts.call, timeouts.idle].map(|limit| limit + timeouts.throttled());
     let timeouts = Timeouts { call, idle, ..timeouts };
-    Objects { inner, name, prefix, commit: Commit::Check, part: PART, piece: None, timeouts }
+    Objects {
+        inner,
+        name,
+        prefix,
+        commit: Commit::Check,
+        part: PART,
+        piece: None,
+        timeouts,
+        batch: None,
+        date: Some(date),
+    }
 }
 
 fn retries(timeouts: Timeouts) -> RetryConfig {
@@ -133,14 +168,23 @@ fn client(timeouts: Timeouts) -> Result<ClientOptions> {
     Ok(options)
 }
 
-/// Makes the default client, which then waits while the store is throttling, for this time at most.
-#[derive(Debug)]
-struct Connector(Duration);
+/// Makes the default client, which then waits while the store is throttling, for `limit` at most.
+#[derive(Clone, Debug)]
+struct Connector {
+    limit: Duration,
+    date: Arc<LastDate>,
+}
+
+impl Connector {
+    fn new(timeouts: Timeouts) -> Self {
+        Self { limit: timeouts.throttled(), date: Arc::default() }
+    }
+}
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let client = ReqwestConnector::default().connect(options)?;
-        Ok(HttpClient::new(RetryThrottled { client, limit: self.0 }))
+        Ok(HttpClient::new(RetryThrottled { client, limit: self.limit, date: self.date.clone() }))
     }
 }
 
@@ -148,6 +192,7 @@ impl HttpConnector for Connector {
 struct RetryThrottled {
     client: HttpClient,
     limit: Duration,
+    date: Arc<LastDate>,
 }
 
 #[async_trait]
@@ -156,6 +201,11 @@ impl HttpService for RetryThrottled {
         let mut backoff = ThrottleBackoff::new(self.limit);
         loop {
             let answer = self.client.execute(request.clone()).await?;
+            // Requests for tokens use this client too, but go to other servers. None of them is a HEAD.
+            if request.method() == "HEAD" {
+                let date = answer.headers().get("date").and_then(|date| date.to_str().ok());
+                self.date.set(date.and_then(http_date));
+            }
             let is_busy = matches!(answer.status().as_u16(), 429 | 503);
             if !is_busy || !backoff.wait().await {
                 return Ok(answer);

@@ -127,7 +127,7 @@ fn open(variable: &str, name: &str) -> Result<AwsFile, Unusable> {
 
 /// Replaces `~` at the start of a path, as a shell does.
 fn at_home(path: &str) -> PathBuf {
-    let home = std::env::var_os("HOME").map(PathBuf::from);
+    let home = std::env::var_os("HOME").filter(|home| !home.is_empty()).map(PathBuf::from);
     match (path.strip_prefix("~/"), home) {
         (Some(rest), Some(home)) => home.join(rest),
         _ => path.into(),

@@ -61,6 +61,8 @@ impl Files {
             part: PIECE,
             piece: u64::try_from(PIECE).ok(),
             timeouts,
+            batch: None,
+            date: None,
         };
         Ok(Self { root, access, objects })
     }

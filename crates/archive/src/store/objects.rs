@@ -6,7 +6,7 @@
 //! before the end ([`Commit::Check`]), which two writers may pass together. Then the manifest decides between them,
 //! because all stores can write it only if absent.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use object_store::{
 
 use super::{
     Entry, Put, Reading, Span, Store, Timeouts, Unfinished, Upload, compare, limits::with_timeout,
+    no_locks, one_by_one, retry,
 };
 use crate::{
     error::{Error, Result},
@@ -50,6 +51,24 @@ pub struct Objects {
     /// The size of the pieces for reading, if those of `object_store` are too small.
     pub(super) piece: Option<u64>,
     pub(super) timeouts: Timeouts,
+    /// The most objects that one request deletes. `None` if the store has no batches.
+    pub(super) batch: Option<usize>,
+    /// `None` if the store is not reached by HTTP.
+    pub(super) date: Option<Arc<LastDate>>,
+}
+
+/// The header `Date` of the store's last answer to a HEAD request.
+#[derive(Debug, Default)]
+pub(super) struct LastDate(Mutex<Option<Timestamp>>);
+
+impl LastDate {
+    pub(super) fn set(&self, date: Option<Timestamp>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = date;
+    }
+
+    fn get(&self) -> Option<Timestamp> {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Objects {
@@ -63,6 +82,8 @@ impl Objects {
             part: 1 << 20,
             piece: None,
             timeouts: Timeouts::default(),
+            batch: None,
+            date: None,
         }
     }
 
@@ -117,6 +138,42 @@ impl Objects {
         };
         let modified = Timestamp::from_millisecond(meta.last_modified.timestamp_millis()).ok()?;
         Some(Entry { key: key.parse().ok()?, size: meta.size, modified })
+    }
+
+    /// Deletes objects in one request. `object_store` does not retry that, because it is a POST.
+    async fn delete_batch(&self, keys: &[Key]) -> Vec<Result<()>> {
+        let attempt = || async {
+            let paths: Vec<_> = keys.iter().map(|key| Ok(self.path(key))).collect();
+            let answers = self.inner.delete_stream(stream::iter(paths).boxed());
+            let answers = async { Ok(answers.collect::<Vec<_>>().await) };
+            let what = || format!("deleting {} objects", keys.len());
+            let answers = with_timeout(self.timeouts.call, what, answers).await?;
+            // If the whole request fails, its error is the only answer.
+            let is_complete = answers.len() == keys.len();
+            let mut outcomes = Vec::new();
+            for (key, answer) in keys.iter().zip(answers) {
+                match self.deleted(key, answer.map(drop)) {
+                    Err(error) if error.is_retryable() || !is_complete => return Err(error),
+                    outcome => outcomes.push(outcome),
+                }
+            }
+            if !is_complete {
+                return Err(Error::Unavailable(format!("{}: the answer is incomplete", what())));
+            }
+            Ok(outcomes)
+        };
+        retry(attempt).await.unwrap_or_else(|error| vec![Err(error); keys.len()])
+    }
+
+    fn deleted(&self, key: &Key, answer: object_store::Result<()>) -> Result<()> {
+        match answer {
+            Ok(()) => Ok(()),
+            Err(error) if error::is_about_lock(&error) => Err(Error::Locked(key.to_string())),
+            Err(error) => match self.translate(&format!("deleting {key}"), error) {
+                Error::NotFound(_) => Ok(()),
+                error => Err(error),
+            },
+        }
     }
 
     async fn get_by_pieces(&self, key: &Key, span: Span, piece: u64) -> Result<Reading> {
@@ -207,10 +264,20 @@ impl Store for Objects {
     }
 
     async fn delete(&self, key: &Key) -> Result<()> {
-        match self.call("deleting", key, self.inner.delete(&self.path(key))).await {
-            Err(Error::NotFound(_)) => Ok(()),
-            other => other,
+        if self.batch.is_some() {
+            return self.delete_batch(std::slice::from_ref(key)).await.into_iter().collect();
         }
+        let deleting = async { self.deleted(key, self.inner.delete(&self.path(key)).await) };
+        with_timeout(self.timeouts.call, || format!("deleting {key}"), deleting).await
+    }
+
+    async fn delete_many(&self, keys: &[Key]) -> Vec<Result<()>> {
+        let Some(batch) = self.batch else { return one_by_one(self, keys).await };
+        let mut outcomes = Vec::with_capacity(keys.len());
+        for some in keys.chunks(batch) {
+            outcomes.extend(self.delete_batch(some).await);
+        }
+        outcomes
     }
 
     async fn unfinished(&self, folder: &Key) -> Result<Vec<Unfinished>> {
@@ -227,11 +294,19 @@ impl Store for Objects {
     async fn remove_unfinished(&self, upload: &Unfinished) -> Result<()> {
         self.delete(&upload.upload.parse()?).await
     }
+
+    async fn now(&self, absent: &Key) -> Result<Option<Timestamp>> {
+        let Some(date) = &self.date else { return Ok(None) };
+        match self.head(absent).await {
+            Ok(_) | Err(Error::NotFound(_)) => Ok(date.get()),
+            Err(error) => Err(error),
+        }
+    }
 }
 
 fn refuse_lock(lock_until: Option<Timestamp>) -> Result<()> {
     match lock_until {
-        Some(_) => Err(Error::Unsupported("locks on objects; only S3 does".to_owned())),
+        Some(_) => Err(no_locks()),
         None => Ok(()),
     }
 }

@@ -12,10 +12,10 @@
 //! backups, but never one that was committed before.
 //!
 //! Permissions: `s3:ListBucket` and `s3:ListBucketMultipartUploads` on the bucket; `s3:GetObject`, `s3:PutObject`,
-//! `s3:DeleteObject`, `s3:AbortMultipartUpload` on the prefix; with object lock also `s3:PutObjectRetention`,
-//! `s3:GetObjectRetention`, `s3:DeleteObjectVersion` and `s3:GetObjectVersion`. With `s3:GetBucketVersioning` on
-//! the bucket thousands of old backups are deleted faster. A lifecycle rule `AbortIncompleteMultipartUpload` is
-//! useful too: incomplete uploads cost money until they are removed.
+//! `s3:DeleteObject`, `s3:AbortMultipartUpload` on the prefix; with versioning also `s3:DeleteObjectVersion` and
+//! `s3:ListBucketVersions`; with object lock also `s3:PutObjectRetention`, `s3:GetObjectRetention` and
+//! `s3:GetObjectVersion`. With `s3:GetBucketVersioning` on the bucket thousands of old backups are deleted faster. A
+//! lifecycle rule `AbortIncompleteMultipartUpload` is useful too: incomplete uploads cost money until they are removed.
 
 mod body;
 mod bucket;
@@ -26,6 +26,8 @@ mod deletion;
 mod endpoint;
 mod error;
 mod features;
+mod lock;
+mod markers;
 mod operations;
 mod part;
 mod put;

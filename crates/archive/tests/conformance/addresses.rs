@@ -131,3 +131,42 @@ async fn an_endpoint_from_the_environment_has_the_bucket_in_its_path() {
         assert!(server.heads()[0].starts_with("head /plums/p/x "), "{:?}", server.heads());
     }
 }
+
+/// The proxy keeps a wrong result from sending a request to Amazon.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_empty_variable_does_not_hide_the_endpoint() {
+    if child::inside().is_some() {
+        let store = open("s3://plums?region=us-east-1", archive::store::Timeouts::default()).await;
+        return assert_eq!(store.list(&key("v1")).try_collect::<Vec<_>>().await, Ok(Vec::new()));
+    }
+    let server = Server::start(|_| answer(200, "", "<ListBucketResult></ListBucketResult>")).await;
+    let proxy = Server::start(|_| answer(403, "", "")).await;
+    let config = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&config, format!("[default]\nendpoint_url = {}\n", server.endpoint)).unwrap();
+    let always = [
+        ("AWS_ACCESS_KEY_ID", "quince"),
+        ("AWS_SECRET_ACCESS_KEY", "quince"),
+        ("AWS_EC2_METADATA_DISABLED", "true"),
+        ("HTTPS_PROXY", &proxy.endpoint),
+    ];
+    for variables in [
+        [("AWS_ENDPOINT_URL_S3", ""), ("AWS_ENDPOINT_URL", &server.endpoint)],
+        [("AWS_ENDPOINT_URL", ""), ("AWS_CONFIG_FILE", config.path().to_str().unwrap())],
+    ] {
+        let test = "addresses::an_empty_variable_does_not_hide_the_endpoint";
+        child::run(test, "", &[&always[..], &variables].concat());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_answer_that_cannot_be_parsed_is_reported_with_the_reason() {
+    if !is_inside("addresses::an_answer_that_cannot_be_parsed_is_reported_with_the_reason") {
+        return;
+    }
+    let server = Server::start(|_| answer(200, "", "<Plums></Plums>")).await;
+    let error = bucket(&server, "").await.unfinished(&key("v1")).await.unwrap_err().to_string();
+    assert!(
+        error.contains("status 200: ") && error.contains("ListMultipartUploadsResult"),
+        "{error}"
+    );
+}

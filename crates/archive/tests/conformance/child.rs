@@ -16,13 +16,13 @@ pub fn inside() -> Option<String> {
 pub fn run(test: &str, value: &str, variables: &[(&str, &str)]) {
     let mut child = Command::new(std::env::current_exe().unwrap());
     for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("AWS_") {
+        if ["AWS_", "AZURE_", "GOOGLE_"].iter().any(|it| name.to_string_lossy().starts_with(it)) {
             child.env_remove(name);
         }
     }
     // The files in the home directory must have no effect.
     child.env_remove("HOME");
-    child.args(["--exact", test, "--nocapture"]).env(INSIDE, value);
+    child.args(["--exact", test, "--nocapture", "--include-ignored"]).env(INSIDE, value);
     let done = child.envs(variables.iter().copied()).output().unwrap();
     let said = String::from_utf8_lossy(&done.stdout);
     assert!(

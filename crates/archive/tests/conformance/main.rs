@@ -1,5 +1,5 @@
-//! Checks the contract in `store.rs` with every store: memory, files and a real S3 server, and with servers and
-//! connections that fail.
+//! Checks the contract in `store.rs` with every store: memory, files, two real S3 servers and Azurite, and with
+//! servers and connections that fail.
 
 #![allow(
     clippy::unwrap_used,
@@ -12,17 +12,21 @@
 
 mod addresses;
 mod authority;
+mod azurite;
 mod batches;
 mod child;
+mod cloud;
 mod credentials;
 mod disk;
 mod faults;
 mod hung;
 mod leftovers;
+mod minio;
 mod odd;
 mod s3;
 mod suite;
 mod throttling;
+mod undeletion;
 
 use std::sync::Arc;
 

@@ -24,6 +24,7 @@ pub async fn open(url: &str, timeouts: Timeouts) -> Arc<dyn Store> {
 async fn a_real_server_keeps_every_promise() {
     if let Some(url) = child::inside() {
         let store = open(&url, Timeouts::default()).await;
+        suite::the_clock_is_read_without_a_write(&store).await;
         return suite::all(&store, Crash::LeavesParts).await;
     }
     let server = Server::start().await;
@@ -89,11 +90,12 @@ async fn a_locked_object_is_not_deleted_before_its_time() {
     child::run(test, &server.endpoint(), &server.environment());
 }
 
-async fn locked_objects_stay(endpoint: &str) {
+pub async fn locked_objects_stay(endpoint: &str) {
     create_locking_bucket(endpoint, "vault").await;
     let url = format!("s3://vault/p?endpoint={endpoint}&lock=compliance&lockDays=1");
     let store = open(&url, Timeouts::default()).await;
-    let until = Some(Timestamp::UNIX_EPOCH + SignedDuration::from_hours(24 * 365 * 200));
+    let end = Timestamp::UNIX_EPOCH + SignedDuration::from_hours(24 * 365 * 200);
+    let until = Some(end);
     let manifest = key("locked/manifest");
     let put = store.put_if_absent(&manifest, Bytes::from_static(b"m"), until).await;
     assert_eq!(put.unwrap(), Put::Created);
@@ -118,6 +120,10 @@ async fn locked_objects_stay(endpoint: &str) {
     for refused in [put.unwrap_err(), uploaded.unwrap_err()] {
         assert!(refused.to_string().contains("with object lock on"), "{refused}");
     }
+    let late = key("late/x");
+    store.put_if_absent(&late, Bytes::from_static(b"l"), None).await.unwrap();
+    store.lock(&late, end).await.unwrap();
+    assert_eq!(store.delete(&late).await.unwrap_err().reason(), "Locked");
     let free = key("free/x");
     store.put_if_absent(&free, Bytes::from_static(b"f"), None).await.unwrap();
     store.delete(&free).await.unwrap();
@@ -132,6 +138,12 @@ async fn locked_objects_stay(endpoint: &str) {
     assert_eq!(said, [Err("Locked"), Ok(&()), Err("Locked"), Err("Locked")]);
     assert_eq!(store.head(&free).await.unwrap_err().reason(), "NotFound");
     names.remove(1);
+    // A plain deletion hides a locked object, which can be brought back.
+    let hide = client(endpoint).await.delete_object().bucket("vault").key("p/locked/manifest");
+    hide.send().await.unwrap();
+    let hidden: Vec<_> = store.hidden(&key("locked"), None).try_collect().await.unwrap();
+    assert!(matches!(&hidden[..], [one] if one.key == names[0]), "{hidden:?}");
+    store.undelete(&hidden[0]).await.unwrap();
     for name in &names {
         assert!(!read(&store, name).await.is_empty());
     }

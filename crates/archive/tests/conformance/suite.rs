@@ -15,7 +15,7 @@ use testbed::until;
 /// What is left of an upload after a crash.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Crash {
-    /// The data was only in memory.
+    /// Nothing that `unfinished` finds: the data was only in memory, or the store removes it by itself.
     LeavesNothing,
     /// Parts are left, which `unfinished` finds.
     LeavesParts,
@@ -34,6 +34,18 @@ pub async fn all(store: &Arc<dyn Store>, crash: Crash) {
     an_upload_replaces_nothing(store).await;
     an_upload_given_up_leaves_nothing(store).await;
     an_upload_whose_process_died_is_found_and_removed(store, crash).await;
+}
+
+/// Only for buckets.
+pub async fn the_clock_is_read_without_a_write(store: &Arc<dyn Store>) {
+    let written = async |name: &str| {
+        store.put_if_absent(&key(name), Bytes::from_static(b"x"), None).await.unwrap();
+        store.head(&key(name)).await.unwrap().modified
+    };
+    let before = written("time/before").await;
+    let now = store.now(&key("time/clock")).await.unwrap().unwrap();
+    assert!((before..=written("time/after").await).contains(&now), "{before} {now}");
+    assert_eq!(list(store, "time").await.len(), 2);
 }
 
 pub fn key(text: &str) -> Key {

@@ -16,7 +16,7 @@ use crate::{
 /// `store` is the store's name, `what` the call and its object.
 #[expect(clippy::needless_pass_by_value, reason = "as map_err gives it")]
 pub(in crate::store) fn translate(store: &str, what: &str, error: Foreign) -> Error {
-    let detail = || chain(&error);
+    let detail = || without_xml(&chain(&error));
     if let Some(error) = ca_bundle::refused("the store", &detail()) {
         return error;
     }
@@ -30,6 +30,7 @@ pub(in crate::store) fn translate(store: &str, what: &str, error: Foreign) -> Er
         Foreign::AlreadyExists { path, .. } | Foreign::Precondition { path, .. } => {
             Error::AlreadyExists(path.clone())
         }
+        _ if is_about_key(&detail()) => Error::Credentials(detail()),
         Foreign::PermissionDenied { .. } => {
             Error::Denied { what: what.to_owned(), detail: detail() }
         }
@@ -86,11 +87,44 @@ fn is_about_bucket(text: &str) -> bool {
         .any(|hit| text.contains(hit))
 }
 
+/// Azure refuses a wrong key with 403, like a missing permission.
+fn is_about_key(text: &str) -> bool {
+    ["AuthenticationFailed", "failed to authenticate"].iter().any(|hit| text.contains(hit))
+}
+
+/// Whether a retention policy or a hold has refused a deletion. GCS answers 403 with a code. An answer in a batch of
+/// Azure has only 409 and `… the blob is immutable due to a policy`.
+pub(super) fn is_about_lock(error: &Foreign) -> bool {
+    let text = chain(error);
+    ["RetentionPolicyNotMet", "ObjectUnderActiveHold", "retention policy", "immutable due to"]
+        .iter()
+        .any(|hit| text.contains(hit))
+}
+
+/// Replaces the XML body of an answer with its code and message.
+fn without_xml(text: &str) -> String {
+    let element = |name: &str| {
+        let (_, rest) = text.split_once(&format!("<{name}>"))?;
+        Some(rest.split_once('<').map_or(rest, |(content, _)| content).trim())
+    };
+    let before = text.split_once("<?xml").or_else(|| text.split_once("<Error>"));
+    match (before, element("Code"), element("Message")) {
+        (Some((before, _)), Some(code), Some(message)) => {
+            format!("{}{code}: {message}", before.trim_end_matches('\u{feff}'))
+        }
+        _ => text.to_owned(),
+    }
+}
+
 /// Answers of servers, and errors of the connection.
 fn from_text(store: &str, what: &str, detail: String) -> Error {
     let says = |hits: &[&str]| hits.iter().any(|hit| detail.contains(hit));
     if is_about_bucket(&detail) {
         Error::NoBucket(store.to_owned())
+    } else if says(&["401 Unauthorized"]) {
+        Error::Credentials(detail)
+    } else if says(&["403 Forbidden", "(code: 403)"]) {
+        Error::Denied { what: what.to_owned(), detail }
     } else if says(&["429 Too Many Requests", "503 Service", "SlowDown", "ServerBusy"]) {
         Error::Throttled(detail)
     } else if says(&["error sending request", "500 Internal", "502 Bad", "504 Gateway"]) {
@@ -146,7 +180,20 @@ mod tests {
         assert_eq!(reason(answered("429 Too Many Requests", "")), "Throttled");
         let body = "<Error><Code>NoSuchBucket</Code><Message>The specified bucket does not exist.";
         assert_eq!(reason(answered("404 Not Found", body)), "NoBucket");
+        assert_eq!(reason(answered("401 Unauthorized", "")), "Credentials");
+        assert_eq!(reason(answered("403 Forbidden", "")), "Denied");
         assert_eq!(reason(answered("418 I'm a teapot", "")), "Other");
+    }
+
+    #[test]
+    fn a_wrong_key_of_azure_is_reported_without_xml() {
+        let body = "\u{feff}<?xml version=\"1.0\"?><Error><Code>AuthenticationFailed</Code><Message>Server failed to \
+                    authenticate the request.</Message></Error>";
+        let error = translate("the container b", "listing x", answered("403 Forbidden", body));
+        assert_eq!(error.reason(), "Credentials");
+        let words =
+            "403 Forbidden: AuthenticationFailed: Server failed to authenticate the request.)";
+        assert!(error.to_string().contains(words), "{error}");
     }
 
     #[test]

@@ -12,13 +12,18 @@ pub(super) struct Call {
     /// Whether the answer 404 can mean that the object is missing.
     pub(super) may_miss: bool,
     pub(super) is_list: bool,
+    pub(super) is_deletion: bool,
 }
 
 impl Call {
     pub(super) const HEAD: Self = Self::new("looking at", "s3:GetObject and s3:ListBucket");
     pub(super) const READ: Self = Self::new("reading", "s3:GetObject and s3:ListBucket");
-    pub(super) const DELETE: Self = Self::new("deleting", "s3:DeleteObject");
-    pub(super) const DELETE_VERSION: Self = Self::new("deleting", "s3:DeleteObjectVersion");
+    pub(super) const DELETE: Self = Self::deletion("s3:DeleteObject");
+    pub(super) const DELETE_VERSION: Self = Self::deletion("s3:DeleteObjectVersion");
+    pub(super) const UNDELETE: Self = Self::new("undeleting", "s3:DeleteObjectVersion");
+    pub(super) const LOCK: Self = Self::new("locking", "s3:PutObjectRetention");
+    pub(super) const LIST_VERSIONS: Self =
+        Self::list("listing the versions below", "s3:ListBucketVersions");
     pub(super) const ABORT: Self = Self::new("aborting the upload of", "s3:AbortMultipartUpload");
     pub(super) const LIST: Self = Self::list("listing", "s3:ListBucket");
     pub(super) const LIST_UPLOADS: Self =
@@ -28,15 +33,19 @@ impl Call {
     pub(super) const FINISH: Self = Self::new("finishing the upload of", "s3:PutObject");
 
     const fn new(doing: &'static str, rights: &'static str) -> Self {
-        Self { doing, rights, may_miss: true, is_list: false }
+        Self { doing, rights, may_miss: true, is_list: false, is_deletion: false }
+    }
+
+    const fn deletion(rights: &'static str) -> Self {
+        Self { is_deletion: true, ..Self::new("deleting", rights) }
     }
 
     const fn write(doing: &'static str, rights: &'static str) -> Self {
-        Self { doing, rights, may_miss: false, is_list: false }
+        Self { may_miss: false, ..Self::new(doing, rights) }
     }
 
     const fn list(doing: &'static str, rights: &'static str) -> Self {
-        Self { doing, rights, may_miss: false, is_list: true }
+        Self { may_miss: false, is_list: true, ..Self::new(doing, rights) }
     }
 
     pub(super) fn is_write(self) -> bool {

@@ -34,11 +34,14 @@ impl S3 {
                 head.object_lock_retain_until_date().is_some() || self.lock.is_some();
             match self.delete_one(key, version).await {
                 Err(Error::Denied { .. }) if may_be_locked => {
+                    self.check_permission(key).await?;
                     return Err(Error::Locked(key.to_string()));
                 }
                 // Without the permission to delete versions the object is only hidden.
                 Err(Error::Denied { .. }) if has_version => {
-                    return self.delete_one(key, None).await;
+                    self.delete_one(key, None).await?;
+                    self.warn_of_kept_versions();
+                    return Ok(());
                 }
                 Ok(()) if has_version => {}
                 done => return done,
@@ -46,6 +49,31 @@ impl S3 {
         }
         let what = format!("deleting {key}");
         Err(Error::Other { what, detail: format!("it has more than {MOST_VERSIONS} versions") })
+    }
+
+    /// Some stores refuse a locked object and a missing permission with the same words. A key that does not exist has
+    /// no lock, so its deletion tells them apart.
+    async fn check_permission(&self, beside: &Key) -> Result<()> {
+        let permission = &self.features.deletion_of_versions;
+        if permission.is_supported().is_none() {
+            let absent = format!("{beside}.absent").parse()?;
+            match self.delete_one(&absent, Some("null".to_owned())).await {
+                Err(Error::Denied { .. }) => self.warn_of_kept_versions(),
+                Err(error) if error.is_retryable() => {}
+                _ => _ = permission.record(true),
+            }
+        }
+        Ok(())
+    }
+
+    fn warn_of_kept_versions(&self) {
+        if self.features.deletion_of_versions.is_newly_missing() {
+            tracing::warn!(
+                "nothing is really deleted from {}: it keeps old versions, and these credentials may not delete \
+                 them; allow s3:DeleteObjectVersion",
+                self.name()
+            );
+        }
     }
 
     /// Deletes one version permanently. Without a version, does a plain deletion.

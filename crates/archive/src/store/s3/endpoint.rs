@@ -63,19 +63,23 @@ pub(super) fn region_in(answer: &HttpResponse) -> Option<&str> {
     answer.headers().get(REGION_HEADER).or_else(in_body)
 }
 
-/// The endpoint from `AWS_ENDPOINT_URL`, `AWS_ENDPOINT_URL_S3` or a profile.
+/// The endpoint from `AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL` or a profile.
 pub(super) fn configured_endpoint(shared: &SdkConfig) -> Result<Option<String>> {
-    let key = ServiceConfigKey::builder().service_id("S3").env("AWS_ENDPOINT_URL");
-    let key = key.profile("endpoint_url").build();
-    let of_service =
-        shared.service_config().zip(key.ok()).and_then(|(all, key)| all.load_config(key));
-    let Some(url) = of_service.or_else(|| shared.endpoint_url().map(str::to_owned)) else {
-        return Ok(None);
+    let load = |variable: &'static str| {
+        let key = ServiceConfigKey::builder().service_id("S3").env(variable);
+        shared.service_config()?.load_config(key.profile("endpoint_url").build().ok()?)
     };
-    Some(url)
-        .filter(|url| !url.trim().is_empty())
-        .map(|url| check_url("AWS_ENDPOINT_URL", &url))
-        .transpose()
+    let is_set = |url: &String| !url.trim().is_empty();
+    let url = match load("AWS_ENDPOINT_URL").or_else(|| shared.endpoint_url().map(str::to_owned)) {
+        // The SDK stops at an empty variable. Without the later sources, requests would go to Amazon.
+        Some(empty) if !is_set(&empty) => {
+            let bad = |error: Unusable| Error::BadInput(error.to_string());
+            // No variable has `=` in its name, so `load` reads only the profile.
+            word("AWS_ENDPOINT_URL").map_err(bad)?.or_else(|| load("="))
+        }
+        url => url,
+    };
+    url.filter(is_set).map(|url| check_url("AWS_ENDPOINT_URL", &url)).transpose()
 }
 
 /// Checks the URL of an endpoint; `name` is the option or variable that contains it.

@@ -33,7 +33,11 @@ where
     match error {
         SdkError::TimeoutError(_) => Error::Timeout(what).into(),
         SdkError::ServiceError(answer) => {
-            let (code, message) = (answer.err().code(), answer.err().message());
+            // The SDK reports a success that it cannot parse as an error of the service, without a message.
+            let is_unparsable = answer.raw().status().is_success() && answer.err().code().is_none();
+            let reason = is_unparsable.then(|| chain(answer.err()));
+            let (code, message) =
+                (answer.err().code(), answer.err().message().or(reason.as_deref()));
             translated(&Response::of(
                 answer.raw(),
                 code.unwrap_or_default(),

@@ -27,6 +27,11 @@ impl Feature {
     pub(super) fn record(&self, is_supported: bool) -> bool {
         *self.0.get_or_init(|| is_supported)
     }
+
+    /// Records that the feature is missing. True for the first call only.
+    pub(super) fn is_newly_missing(&self) -> bool {
+        self.0.set(false).is_ok()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -37,6 +42,8 @@ pub(super) struct Features {
     pub(super) conditions: Feature,
     /// `If-None-Match` for `CompleteMultipartUpload`.
     pub(super) conditions_of_uploads: Feature,
+    /// The permission `s3:DeleteObjectVersion`.
+    pub(super) deletion_of_versions: Feature,
 }
 
 impl Features {
@@ -45,6 +52,7 @@ impl Features {
             checksums: Feature::new(checksums),
             conditions: Feature::new(conditions),
             conditions_of_uploads: Feature::new(conditions),
+            deletion_of_versions: Feature::default(),
         }
     }
 }

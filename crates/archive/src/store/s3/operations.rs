@@ -15,7 +15,7 @@ use super::{
 use crate::{
     error::{Error, Result},
     key::Key,
-    store::{Entry, Put, Reading, Span, Store, Unfinished, Upload, compare},
+    store::{Entry, Hidden, Put, Reading, Span, Store, Unfinished, Upload, compare, http_date},
 };
 
 /// The time allowed for the put of another writer that checked for the object before this writer's put.
@@ -83,7 +83,7 @@ impl Store for S3 {
             return compare(self, key, &bytes).await;
         }
         match self.put(key, &bytes, lock_until, None).await {
-            Ok(_) if !self.has_conditional_writes(key, &bytes).await => {
+            Ok(_) if !self.has_conditional_writes(key, &bytes, lock_until).await => {
                 tokio::time::sleep(SETTLE_TIME).await;
             }
             Ok(_) | Err(Error::AlreadyExists(_)) => {}
@@ -188,5 +188,31 @@ impl Store for S3 {
             Err(Error::NotFound(_)) => Ok(()),
             other => other,
         }
+    }
+
+    async fn now(&self, absent: &Key) -> Result<Option<Timestamp>> {
+        let head = self.client()?.head_object().bucket(&*self.bucket).key(self.path(absent));
+        let date = || async {
+            let Err(error) = head.clone().send().await else { return Ok(None) };
+            match error.raw_response() {
+                Some(answer) if answer.status().as_u16() == 404 => {
+                    Ok(answer.headers().get("date").and_then(http_date))
+                }
+                _ => Err(error),
+            }
+        };
+        self.call(Call::HEAD, absent, date).await
+    }
+
+    async fn lock(&self, key: &Key, until: Timestamp) -> Result<()> {
+        self.extend_lock(key, until).await
+    }
+
+    fn hidden(&self, folder: &Key, after: Option<&Key>) -> BoxStream<'static, Result<Hidden>> {
+        self.list_hidden(folder, after)
+    }
+
+    async fn undelete(&self, hidden: &Hidden) -> Result<()> {
+        self.remove_markers(hidden).await
     }
 }

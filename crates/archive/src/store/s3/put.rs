@@ -54,14 +54,20 @@ impl S3 {
 
     /// Whether the store supports conditional writes. Tested once, by putting a new object a second time with the same
     /// bytes. False while the test fails for another reason.
-    pub(super) async fn has_conditional_writes(&self, key: &Key, bytes: &Bytes) -> bool {
+    pub(super) async fn has_conditional_writes(
+        &self,
+        key: &Key,
+        bytes: &Bytes,
+        lock_until: Option<Timestamp>,
+    ) -> bool {
         let Features { checksums, conditions, .. } = &*self.features;
         if let Some(known) = conditions.is_supported() {
             return known;
         }
         let checksum = checksums.is_supported() != Some(false);
         let headers = OptionalHeaders { checksum, condition: true, is_trial: true };
-        match self.put_once(key, bytes, None, None, headers).await {
+        // A store that ignores the condition makes a new version, which needs the lock too.
+        match self.put_once(key, bytes, lock_until, None, headers).await {
             Err(Failed { error: Error::AlreadyExists(_), .. }) => conditions.record(true),
             Ok(_) | Err(Failed { may_lack_feature: true, .. }) => conditions.record(false),
             Err(_) => false,

@@ -125,7 +125,8 @@ impl<'a> Response<'a> {
             | "InvalidSecurity"
             | "RequestTimeTooSkewed" => Error::Credentials(self.words()),
             "ObjectLocked" => Error::Locked(key.to_owned()),
-            "AccessDenied" if is_about_lock(self.message) => Error::Locked(key.to_owned()),
+            // AWS sends 403 `AccessDenied`, and MinIO 400 `InvalidRequest`.
+            _ if call.is_deletion && is_about_lock(self.message) => Error::Locked(key.to_owned()),
             "SlowDown"
             | "Throttling"
             | "ThrottlingException"
@@ -197,10 +198,13 @@ pub(super) fn web_page_message(address: &str) -> String {
     )
 }
 
-/// AWS: `Access Denied because object protected by object lock.`; `MinIO`: `Object is WORM protected`.
+/// AWS: `Access Denied because object protected by object lock.`; `MinIO`: `Object is WORM protected`. Each phrase has a
+/// space, so that it matches no bucket, key or permission that a message names.
 fn is_about_lock(message: &str) -> bool {
     let message = message.to_lowercase();
-    ["object lock", "worm", "retention", "legal hold"].iter().any(|hit| message.contains(hit))
+    ["object lock", "worm protected", " retention", "legal hold"]
+        .iter()
+        .any(|hit| message.contains(hit))
 }
 
 fn says_full(message: &str) -> bool {

@@ -52,8 +52,31 @@ fn answers_without_a_code_are_read_by_their_status() {
 #[test]
 fn a_lock_is_distinguished_from_a_missing_permission() {
     let lock = "Access Denied because object protected by object lock.";
-    assert_eq!(reason(403, "AccessDenied", lock), "Locked");
-    assert_eq!(reason(403, "AccessDenied", "Access Denied"), "Denied");
+    let worm = "Object is WORM protected and cannot be overwritten";
+    let arn = "not authorized to perform: s3:DeleteObjectVersion on resource: arn:aws:s3:::worm-retention/x";
+    for (call, status, code, message, expected) in [
+        (Call::DELETE_VERSION, 403, "AccessDenied", lock, "Locked"),
+        (Call::DELETE_VERSION, 400, "InvalidRequest", worm, "Locked"),
+        (Call::DELETE_VERSION, 403, "AccessDenied", "Access Denied", "Denied"),
+        (Call::DELETE_VERSION, 403, "AccessDenied", arn, "Denied"),
+        (
+            Call::WRITE,
+            403,
+            "AccessDenied",
+            "not authorized to perform: s3:PutObjectRetention",
+            "Denied",
+        ),
+        (
+            Call::WRITE,
+            400,
+            "InvalidRequest",
+            "Bucket is missing Object Lock Configuration",
+            "Other",
+        ),
+    ] {
+        let said = Response { status, code, message, ..Response::default() };
+        assert_eq!(to_error(&said, call).reason(), expected, "{message}");
+    }
 }
 
 #[test]
