@@ -1,4 +1,4 @@
-//! Merges small pieces, deletes old ones, and computes since when every revision is restorable.
+//! Merges small pieces, locks the others, deletes old ones, and computes since when every revision is restorable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use archive::{
     catalogue::{self, Listed},
     keep,
     layout::{ArchivePath, BackupId},
-    log::{self, Base, LONGEST, Run},
+    log::{self, Base, Expired, LONGEST, Run, Step},
     store::Store,
 };
 use futures::StreamExt;
@@ -18,6 +18,9 @@ use tokio::time::{sleep, timeout};
 
 use super::{merge, snapshots::Snapshots, state::State};
 use crate::clock::now;
+use locks::Locks;
+
+mod locks;
 
 /// How often maintenance runs.
 const INTERVAL: Duration = Duration::from_mins(10);
@@ -40,7 +43,7 @@ pub(super) struct Maintenance {
     pub(super) state: State,
     pub(super) snapshots: Snapshots,
     pub(super) keep: SignedDuration,
-    /// For how long the store locks merged pieces.
+    /// For how long the store locks pieces.
     pub(super) lock: Option<SignedDuration>,
     /// A cache of the backups' manifests. Manifests never change.
     pub(super) manifests: BTreeMap<BackupId, Base>,
@@ -48,8 +51,9 @@ pub(super) struct Maintenance {
 
 impl Maintenance {
     pub(super) async fn run(mut self) {
+        let mut locks = Locks::default();
         loop {
-            let done = timeout(TIMEOUT, self.maintain()).await;
+            let done = timeout(TIMEOUT, self.maintain(&mut locks)).await;
             let done =
                 done.unwrap_or_else(|_| Err(Error::Timeout("maintaining the log".into()).into()));
             if let Err(error) = &done {
@@ -69,11 +73,11 @@ impl Maintenance {
         }
     }
 
-    async fn maintain(&mut self) -> log::Result<()> {
+    async fn maintain(&mut self, locks: &mut Locks) -> log::Result<()> {
         let listed = self.backups().await?;
         let runs = log::list(&*self.store, &self.archive).await?;
         let before = now();
-        // Reading the store's clock needs a write. If the write fails, still report the restorable revisions.
+        // Reading the store's clock may need a write. If that fails, still report the restorable revisions.
         let present = log::now(&*self.store, &self.archive, before).await;
         let base = |one| self.base(one, present.clone().unwrap_or(before));
         let bases: Vec<_> = listed.iter().map(base).collect();
@@ -84,13 +88,30 @@ impl Maintenance {
         self.state.set_clock_ahead(before.duration_since(present));
         let expired = log::expired(&runs, &bases, present, self.keep);
         expired.delete(&*self.store, &self.archive).await?;
-        let runs = if expired.pieces.is_empty() {
+        let mut runs = if expired.pieces.is_empty() {
             runs
         } else {
             log::list(&*self.store, &self.archive).await?
         };
         self.hold(&listed, log::staying(&runs, &bases, present, self.keep), present).await?;
-        self.merge(&runs, present).await
+        // Expired pieces that are still locked are not merged, which would start their retention again.
+        let expired: BTreeSet<_> = expired.pieces.into_iter().collect();
+        for Run { id, pieces, .. } in &mut runs {
+            pieces.retain(|it| !expired.contains(&Step { piece: it.name, run: *id }));
+        }
+        let (runs, unneeded) = self.merge(runs, present).await?;
+        if let Some(lock) = self.lock {
+            // A missing permission must not stop the deletions.
+            if let Err(error) =
+                locks.extend(&*self.store, &self.archive, &runs, lock, present).await
+            {
+                tracing::warn!(
+                    reason = error.reason(),
+                    "parts of the change log are not locked: {error}"
+                );
+            }
+        }
+        Ok(unneeded.delete(&*self.store, &self.archive).await?)
     }
 
     /// Reports two writers that disagree. A piece that cannot be read must not stop the rest of the work.
@@ -183,17 +204,26 @@ impl Maintenance {
         }
     }
 
-    async fn merge(&self, runs: &[Run], present: Timestamp) -> log::Result<()> {
+    /// Merges this writer's run and the runs that have ended. Returns these runs without the pieces that are no longer
+    /// needed, and those pieces.
+    async fn merge(
+        &self,
+        mut runs: Vec<Run>,
+        present: Timestamp,
+    ) -> log::Result<(Vec<Run>, Expired)> {
         let own = self.state.status().run;
         let lock_until = self.lock.and_then(|lock| present.checked_add(lock).ok());
-        for run in runs {
+        let is_foreign = |run: &Run| {
             let last = run.pieces.iter().map(|piece| piece.modified).max();
-            let has_ended = last.is_none_or(|last| present.duration_since(last) > ENDED);
-            if Some(run.id) != own && !has_ended {
-                self.warn_of_other_writer(run, runs);
-                continue;
-            }
-            let run = merge::delete_merged(&*self.store, &self.archive, run).await?;
+            Some(run.id) != own && last.is_some_and(|last| present.duration_since(last) <= ENDED)
+        };
+        for other in runs.iter().filter(|run| is_foreign(run)) {
+            self.warn_of_other_writer(other, &runs);
+        }
+        runs.retain(|run| !is_foreign(run));
+        let (mut kept, mut unneeded) = (Vec::new(), Expired::default());
+        for run in runs {
+            let (mut run, mut gone) = merge::without_merged(run);
             for group in merge::plan(&run) {
                 let merging = merge::merge(&*self.store, &self.archive, run.id, &group, lock_until);
                 // One damaged piece must not stop the other groups from merging.
@@ -201,11 +231,16 @@ impl Maintenance {
                     Err(error) if !matches!(&error, log::Error::Store(it) if it.is_retryable()) => {
                         tracing::warn!(run = %run.id, "pieces of the change log are not merged: {error}");
                     }
-                    merged => drop(merged?),
+                    merged => gone.extend(merged?),
                 }
             }
+            gone.sort_unstable();
+            let is_needed = |it: &log::Listed| gone.binary_search(&it.name).is_err();
+            run.pieces = merge::uncovered(&run).copied().filter(is_needed).collect();
+            unneeded.pieces.extend(gone.into_iter().map(|piece| Step { piece, run: run.id }));
+            kept.push(run);
         }
-        Ok(())
+        Ok((kept, unneeded))
     }
 }
 

@@ -2,15 +2,14 @@
 //!
 //! Each byte is read back once. A kill after the merged piece is written can leave the small pieces behind. That is
 //! harmless: among overlapping pieces, readers take the one that reaches furthest. The next merge deletes the small
-//! ones.
+//! ones. A bucket's default retention leaves all small pieces behind for days, so they must cost no requests later.
 
 use std::cmp::Reverse;
 
 use archive::{
     Error,
-    key::Key,
     layout::ArchivePath,
-    log::{self, Listed, PieceReader, Position, Run, RunId, Writer, compress},
+    log::{self, Listed, PieceName, PieceReader, Position, Run, RunId, Writer, compress},
     store::{Put, Span, Store},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -18,6 +17,9 @@ use jiff::{SignedDuration, Timestamp};
 /// A piece that spans this much time, or has this stored size, counts as already merged.
 const MERGED_TIME: SignedDuration = SignedDuration::from_mins(5);
 const MERGED_SIZE: u64 = 1 << 20;
+/// Pieces without changes that span this much time are a group of their own. They were thinned out in an earlier
+/// round, so only a lock leaves many of them.
+const IDLE_TIME: SignedDuration = SignedDuration::from_mins(20);
 /// A merged piece is closed at this uncompressed size, because the piece is built in memory.
 const LARGEST: usize = 16 << 20;
 /// The largest piece that is read: one revision may have 32 MiB.
@@ -26,17 +28,16 @@ const LARGEST_READ: u64 = 40 << 20;
 /// The small pieces of a run that follow each other without a gap, in groups of two or more.
 pub(super) fn plan(run: &Run) -> Vec<Vec<Listed>> {
     let (mut groups, mut group) = (Vec::new(), Vec::<Listed>::new());
-    let (mut time, mut end) = (run.id.start(), 0);
-    for listed in &run.pieces {
-        // Skip a piece that an interrupted merge has left beside the merged piece.
-        if listed.name.last < end || listed.name.last == end && !listed.name.is_empty() {
-            continue;
-        }
-        end = listed.name.last;
+    let mut time = run.id.start();
+    for listed in uncovered(run) {
         let span = listed.name.time.duration_since(time);
         let is_small = span < MERGED_TIME && listed.size < MERGED_SIZE;
         let follows = group.last().is_none_or(|last| listed.name.first == last.name.last + 1);
-        if !is_small || !follows {
+        let was_idle = group.first().zip(group.last()).is_some_and(|(first, last)| {
+            first.name.first > last.name.last
+                && last.name.time.duration_since(first.name.time) >= IDLE_TIME
+        });
+        if !is_small || !follows || was_idle {
             groups.push(std::mem::take(&mut group));
         }
         if is_small {
@@ -49,38 +50,55 @@ pub(super) fn plan(run: &Run) -> Vec<Vec<Listed>> {
     groups
 }
 
-/// Deletes the pieces that an interrupted merge has left behind. Returns the run without them.
-pub(super) async fn delete_merged(
-    store: &dyn Store,
-    archive: &ArchivePath,
-    run: &Run,
-) -> log::Result<Run> {
-    let (mut pieces, mut keys, mut end) = (run.pieces.clone(), Vec::new(), 0);
-    // A merged piece comes before its parts.
-    pieces.sort_unstable_by_key(|it| (it.name.first, Reverse((it.name.last, it.name.time))));
-    let mut left = Vec::new();
-    for piece in pieces {
-        if piece.name.last <= end && !piece.name.is_empty() {
-            keys.push(run.id.piece(archive, &piece.name)?);
-        } else {
-            end = end.max(piece.name.last);
-            left.push(piece);
-        }
-    }
-    log::delete(store, &keys).await?;
-    left.sort_unstable();
-    Ok(Run { pieces: left, ..run.clone() })
+/// The pieces of a run, except those that an earlier merge has left beside the merged piece.
+pub(super) fn uncovered(run: &Run) -> impl Iterator<Item = &Listed> {
+    let mut end = 0;
+    run.pieces.iter().filter(move |Listed { name, .. }| {
+        let is_covered = name.last < end || name.last == end && !name.is_empty();
+        end = end.max(name.last);
+        !is_covered
+    })
 }
 
-/// Merges one group. Returns the number of deleted pieces.
+/// Splits off the pieces with changes that a merged piece contains. Returns the run without them, and their names.
+pub(super) fn without_merged(mut run: Run) -> (Run, Vec<PieceName>) {
+    // A merged piece comes before its parts.
+    run.pieces.sort_unstable_by_key(|it| (it.name.first, Reverse((it.name.last, it.name.time))));
+    let (mut merged, mut end) = (Vec::new(), 0);
+    run.pieces.retain(|Listed { name, .. }| {
+        let is_merged = name.last <= end && !name.is_empty();
+        merged.extend(is_merged.then_some(*name));
+        end = end.max(name.last);
+        !is_merged
+    });
+    run.pieces.sort_unstable();
+    (run, merged)
+}
+
+/// The pieces that are no longer needed if a merge would only give `whole`, one of the parts. The other parts have no
+/// changes then. The first and the last empty piece stay: they prove that nothing changed between them.
+fn surplus(parts: &[PieceName], whole: PieceName) -> Vec<PieceName> {
+    let mut others: Vec<_> = parts.iter().copied().filter(|part| *part != whole).collect();
+    others.truncate(others.len().saturating_sub(usize::from(!whole.is_empty())));
+    others.into_iter().skip(1).collect()
+}
+
+/// Merges one group. Returns the pieces that are no longer needed, which the caller deletes.
 pub(super) async fn merge(
     store: &dyn Store,
     archive: &ArchivePath,
     run: RunId,
     group: &[Listed],
     lock_until: Option<Timestamp>,
-) -> log::Result<usize> {
-    let (mut merging, mut gone) = (None, 0);
+) -> log::Result<Vec<PieceName>> {
+    let names: Vec<_> = group.iter().map(|listed| listed.name).collect();
+    let bounds = names.first().zip(names.last()).map(|(first, last)| (first.first, last.last));
+    let latest = names.iter().map(|name| name.time).max();
+    let is_whole = |it: &&PieceName| Some((it.first, it.last)) == bounds && Some(it.time) == latest;
+    if let Some(whole) = names.iter().find(is_whole) {
+        return Ok(surplus(&names, *whole));
+    }
+    let (mut merging, mut gone) = (None, Vec::new());
     for listed in group {
         let key = run.piece(archive, &listed.name)?;
         let bytes = store.get(&key, Span::ALL).await?.bytes(LARGEST_READ).await?;
@@ -93,18 +111,19 @@ pub(super) async fn merge(
         while let Some(entry) = piece.next()? {
             merged.writer.add(&entry)?;
         }
-        merged.parts.push(key);
+        merged.parts.push(listed.name);
         if merged.writer.size() >= LARGEST {
-            gone += finish(store, archive, run, merging.take(), lock_until).await?;
+            gone.extend(finish(store, archive, run, merging.take(), lock_until).await?);
         }
     }
-    Ok(gone + finish(store, archive, run, merging, lock_until).await?)
+    gone.extend(finish(store, archive, run, merging, lock_until).await?);
+    Ok(gone)
 }
 
-/// The large piece, and the keys of the small ones.
+/// The large piece, and the names of the small ones.
 struct Merging {
     writer: Writer,
-    parts: Vec<Key>,
+    parts: Vec<PieceName>,
 }
 
 impl Merging {
@@ -122,28 +141,21 @@ async fn finish(
     run: RunId,
     merging: Option<Merging>,
     lock_until: Option<Timestamp>,
-) -> log::Result<usize> {
-    let Some(Merging { writer, mut parts }) = merging.filter(|merging| merging.parts.len() > 1)
-    else {
-        return Ok(0);
+) -> log::Result<Vec<PieceName>> {
+    let Some(Merging { writer, parts }) = merging.filter(|merging| merging.parts.len() > 1) else {
+        return Ok(Vec::new());
     };
     let piece = writer.finish()?;
+    if parts.contains(&piece.name) {
+        return Ok(surplus(&parts, piece.name));
+    }
     let key = run.piece(archive, &piece.name)?;
-    if parts.contains(&key) {
-        // The merged piece equals one part, so the other parts have no changes. Keep the first and the last empty
-        // piece: they prove that nothing changed between them.
-        parts.retain(|part| *part != key);
-        parts.truncate(parts.len().saturating_sub(usize::from(!piece.name.is_empty())));
-        parts = parts.into_iter().skip(1).collect();
-    } else {
-        let put = store.put_if_absent(&key, compress(piece.raw).await?, lock_until).await?;
-        if put == Put::AlreadyThere {
-            return Err(Error::AlreadyExists(key.to_string()).into());
-        }
+    if store.put_if_absent(&key, compress(piece.raw).await?, lock_until).await? == Put::AlreadyThere
+    {
+        return Err(Error::AlreadyExists(key.to_string()).into());
     }
     fault::point("mid-merge");
-    store.delete_many(&parts).await.into_iter().collect::<archive::Result<()>>()?;
-    Ok(parts.len())
+    Ok(parts)
 }
 
 #[cfg(test)]

@@ -16,6 +16,8 @@ use crate::change_log::merge::tests::Mortal;
 use crate::metrics::LogMetrics;
 use crate::scheduler::tests::world;
 
+mod locked;
+
 fn archive() -> ArchivePath {
     ArchivePath::new("shop", "kv", "u1").unwrap()
 }
@@ -81,7 +83,7 @@ async fn what_is_kept_is_merged_and_can_be_reached_from_a_backup() {
     back_up(&*store, 20, 20).await;
     let (mut maintenance, _orders) = maintenance(&store, SignedDuration::from_hours(1));
     maintenance.state.stored(run, 40, now(), 1);
-    maintenance.maintain().await.unwrap();
+    maintenance.maintain(&mut Locks::default()).await.unwrap();
     let runs = log::list(&*store, &archive()).await.unwrap();
     assert_eq!(runs[0].pieces.len(), 1);
     assert!(path(&runs, 0, 40).is_ok());
@@ -96,7 +98,7 @@ async fn what_no_backup_needs_goes_when_its_time_is_over() {
     back_up(&*store, 20, 19).await;
     back_up(&*store, 30, 9).await;
     let (mut maintenance, _orders) = maintenance(&store, SignedDuration::ZERO);
-    maintenance.maintain().await.unwrap();
+    maintenance.maintain(&mut Locks::default()).await.unwrap();
     let runs = log::list(&*store, &archive()).await.unwrap();
     assert!(path(&runs, 30, 40).is_ok() && path(&runs, 28, 40).is_err(), "{runs:?}");
     assert_eq!(catalogue::list(&*store, &archive()).await.unwrap().len(), 2);
@@ -115,7 +117,7 @@ async fn a_restore_keeps_the_log_after_a_kept_backup_and_keeping_alone_does_not(
         if is_read {
             catalogue::want(&*store, &archive(), id, now()).await.unwrap();
         }
-        maintenance(&store, SignedDuration::ZERO).0.maintain().await.unwrap();
+        maintenance(&store, SignedDuration::ZERO).0.maintain(&mut Locks::default()).await.unwrap();
         let runs = log::list(&*store, &archive()).await.unwrap();
         assert_eq!(path(&runs, 20, 30).is_ok(), is_read);
     }
@@ -152,7 +154,8 @@ async fn two_writers_that_are_killed_between_any_two_calls_lose_nothing_that_is_
                 let (mut maintenance, _orders) = maintenance(&store, keep);
                 maintenance.state.stored(run, 0, now(), 1);
                 store.left.store(left, Ordering::SeqCst);
-                is_killed |= maintenance.maintain().await.is_err() && left == calls;
+                is_killed |=
+                    maintenance.maintain(&mut Locks::default()).await.is_err() && left == calls;
                 assert_eq!(read(&store.store, 3, 11).await, [4, 5, 6, 7, 8, 9, 10, 11], "{calls}");
                 assert_eq!(maintenance.state.status().conflict, None);
             }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use archive::{
-    log::{Change, Entry, Mark, PieceName, Row, path},
+    log::{Change, Entry, Mark, Row, path},
     store::objects::Objects,
 };
 
@@ -64,9 +64,16 @@ async fn the_run(store: &Objects) -> Run {
 async fn merge_all(store: &Objects) -> usize {
     let (run, mut gone) = (the_run(store).await, 0);
     for group in plan(&run) {
-        gone += merge(store, &archive(), run.id, &group, None).await.unwrap();
+        gone += merge_and_delete(store, run.id, &group).await.unwrap();
     }
     gone
+}
+
+async fn merge_and_delete(store: &dyn Store, run: RunId, group: &[Listed]) -> log::Result<usize> {
+    let gone = merge(store, &archive(), run, group, None).await?;
+    let keys: Vec<_> = gone.iter().map(|name| run.piece(&archive(), name).unwrap()).collect();
+    log::delete(store, &keys).await?;
+    Ok(keys.len())
 }
 
 async fn changes(store: &Objects) -> Vec<u64> {
@@ -178,7 +185,7 @@ async fn killed_between_any_two_calls_a_merge_loses_nothing_and_the_next_one_end
         let before = changes(&store.store).await;
         store.left.store(calls, Ordering::SeqCst);
         for group in plan(&the_run(&store.store).await) {
-            let merged = merge(&store, &archive(), run, &group, None).await;
+            let merged = merge_and_delete(&store, run, &group).await;
             assert_eq!(merged.is_ok(), calls == 13, "{calls}: {merged:?}");
         }
         assert_eq!(changes(&store.store).await, before, "after {calls} calls");
