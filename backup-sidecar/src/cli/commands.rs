@@ -16,6 +16,7 @@ mod reach;
 mod serve;
 mod show;
 mod state;
+mod undelete;
 mod verify;
 
 use clap::{Parser, Subcommand};
@@ -92,6 +93,8 @@ pub(crate) enum Command {
     PutBack(put_back::PutBackArgs),
     /// Writes every change of an etcd into the store, until it is stopped
     Follow(follow::FollowArgs),
+    /// Brings back deleted backups and change logs that a bucket with versioning or object lock still holds
+    Undelete(undelete::UndeleteArgs),
 }
 
 /// The error is a [`crate::error::Usage`] if the command line is wrong.
@@ -109,5 +112,6 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
         Command::Diff(args) => diff::run(args).await,
         Command::PutBack(args) => put_back::run(args).await,
         Command::Follow(args) => follow::run(args).await,
+        Command::Undelete(args) => undelete::run(args).await,
     }
 }

@@ -20,6 +20,7 @@ mod pruning;
 mod reading;
 mod rivals;
 mod slow;
+mod versions;
 mod writing;
 
 #[path = "../commands/harness.rs"]
