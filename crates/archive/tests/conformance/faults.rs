@@ -418,6 +418,11 @@ async fn no_older_version_comes_to_light_when_the_newest_is_deleted() {
 
     // With object lock, the lock may be the cause of a refusal that gives no reason.
     let (server, store) = versions(1, true, "&lock=governance&lockDays=3").await;
-    assert_eq!(store.delete(&key("x")).await.unwrap_err().reason(), "Locked");
-    assert_eq!(deletes(&server).len(), 1);
+    for _ in 0..2 {
+        assert_eq!(store.delete(&key("x")).await.unwrap_err().reason(), "Locked");
+    }
+    // The permission is checked once, with a key that does not exist. The object is not hidden.
+    let asked = deletes(&server);
+    assert!(asked.len() == 3 && asked[1].contains("/x.absent?"), "{asked:?}");
+    assert!(asked.iter().all(|head| head.contains("versionid=")), "{asked:?}");
 }
