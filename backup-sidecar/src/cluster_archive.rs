@@ -75,7 +75,12 @@ impl ClusterArchive {
     /// Lists the backups of this cluster and of earlier clusters with the same name.
     pub(crate) async fn list(&self) -> Result<Listing> {
         let all = self.catalog().await?.backups.into_iter();
-        let (own, earlier) = all.partition(|backup| backup.archive == self.path);
+        let (own, earlier): (Vec<_>, _) = all.partition(|backup| backup.archive == self.path);
+        if own.is_empty()
+            && let Some(hidden) = archive::hidden::hint(&*self.store, &self.path.folder()?).await
+        {
+            tracing::warn!("{hidden}");
+        }
         Ok(Listing { own, earlier })
     }
 

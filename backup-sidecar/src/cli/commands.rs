@@ -16,6 +16,7 @@ mod put_back;
 mod selection;
 mod serve;
 mod show;
+mod undelete;
 mod verify;
 
 use clap::{CommandFactory, Parser, Subcommand};
@@ -133,6 +134,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
             let state = "what was put back until now stays so, and another run does the rest";
             until_interrupted(put_back::run(args), state).await
         }
+        Command::Undelete(args) => undelete::run(args).await,
         Command::Follow(args) => follow::run(args).await,
         Command::Completions(args) => completions::run(&args, Args::command()),
     }

@@ -76,8 +76,9 @@ pub(crate) fn merged(mut one: Value, other: Value) -> Value {
 }
 
 /// `1 key`, `2 keys`.
-pub(crate) fn counted(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+pub(crate) fn counted(number: impl Display, noun: &str) -> String {
+    let number = number.to_string();
+    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
 }
 
 pub(crate) fn table<const N: usize>(

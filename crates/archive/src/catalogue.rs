@@ -15,9 +15,8 @@ use crate::{
     digest::Digest,
     error::{Error, Result},
     key::Key,
-    layout::{ArchivePath, BackupId, FOR_GOOD, Kind, ObjectPath, VERSION},
+    layout::{ArchivePath, BackupId, FOR_GOOD, Kind, ObjectPath, PIN, VERSION},
     manifest::Manifest,
-    retention::PIN,
     store::{Entry, Span, Store},
 };
 

@@ -16,7 +16,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -35,6 +35,9 @@ const SNAPSHOTS: &str = "snapshots";
 pub const DATA: &str = "data.db.gz";
 /// Users may write this instead of an ID: the newest backup that is not known to be damaged.
 pub const LATEST: &str = "latest";
+/// How long a backup is kept after a client has read it. A restore over a slow line may take long, and its
+/// container may be restarted many times.
+pub const PIN: SignedDuration = SignedDuration::from_hours(24);
 /// The time in the name of the marker that keeps a backup indefinitely, see [`crate::keep`].
 pub(crate) const FOR_GOOD: Timestamp = Timestamp::constant(253_370_764_800, 0);
 /// Times from here to [`FOR_GOOD`], the year 9998, name the markers for earlier releases.
@@ -161,9 +164,21 @@ impl ArchivePath {
         self.folder()?.join("concurrent.json")
     }
 
+    /// The archive that contains this object.
+    pub(crate) fn of(key: &Key) -> Option<Self> {
+        let mut segments = key.as_str().split('/');
+        (segments.next()? == VERSION).then_some(())?;
+        Self::new(segments.next()?, segments.next()?, segments.next()?).ok()
+    }
+
+    /// The folder of all backups.
+    pub(crate) fn snapshots(&self) -> Result<Key> {
+        self.folder()?.join(SNAPSHOTS)
+    }
+
     /// The folder of the backup that was begun in this second.
     pub fn backup(&self, start: Timestamp) -> Result<Key> {
-        self.folder()?.join(SNAPSHOTS)?.join(&time::print(start))
+        self.snapshots()?.join(&time::print(start))
     }
 
     /// The key of an object of a backup.
@@ -237,10 +252,9 @@ pub(crate) enum Kind {
 impl ObjectPath {
     /// `None` for an object that belongs to no backup.
     pub(crate) fn parse(key: &Key) -> Option<Self> {
-        let mut segments = key.as_str().split('/');
+        let archive = ArchivePath::of(key)?;
+        let mut segments = key.as_str().split('/').skip(4);
         let mut next = || segments.next();
-        (next()? == VERSION).then_some(())?;
-        let archive = ArchivePath::new(next()?, next()?, next()?).ok()?;
         (next()? == SNAPSHOTS).then_some(())?;
         let start = time::parse(next()?)?;
         let kind = Kind::of(next()?);

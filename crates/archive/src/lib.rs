@@ -24,6 +24,7 @@ pub mod download;
 pub mod encoding;
 pub mod error;
 pub mod gzip;
+pub mod hidden;
 pub mod keep;
 pub mod key;
 pub mod layout;

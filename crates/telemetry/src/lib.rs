@@ -8,6 +8,7 @@
 mod listen;
 mod logging;
 mod metrics;
+#[cfg(target_os = "linux")]
 mod process;
 mod provider;
 mod secret;

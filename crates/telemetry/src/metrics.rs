@@ -2,6 +2,7 @@
 
 use prometheus_client::{encoding::text::encode, metrics::info::Info, registry::Registry};
 
+#[cfg(target_os = "linux")]
 use crate::process::ProcessCollector;
 
 /// The `Content-Type` of [`Metrics::encode`]'s text.
@@ -23,6 +24,7 @@ impl Metrics {
     /// `prefix` is the name of the program, such as `etcd_operator`.
     pub fn new(prefix: &str, version: &str) -> Self {
         let mut metrics = Self { registry: Registry::default(), prefix: prefix.to_owned() };
+        #[cfg(target_os = "linux")]
         metrics.registry.register_collector(Box::new(ProcessCollector));
         let build = Info::new(vec![("version", version.to_owned())]);
         metrics.registry().register("build", "The program's version", build);

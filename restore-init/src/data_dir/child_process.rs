@@ -8,7 +8,7 @@
 use std::{ffi::OsString, os::unix::process::CommandExt, process::Command};
 
 use anyhow::{Context, bail};
-use rustix::process::{Signal, getppid, set_parent_process_death_signal};
+use rustix::process::getppid;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ChildProcessArgs {
@@ -31,7 +31,9 @@ pub(crate) fn command(program: &std::path::Path) -> std::io::Result<tokio::proce
 
 /// Replaces this process by the other program. Returns only if that fails.
 pub(crate) fn run(args: &ChildProcessArgs) -> anyhow::Result<()> {
-    set_parent_process_death_signal(Some(Signal::KILL))?;
+    // Other systems have no such request.
+    #[cfg(target_os = "linux")]
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
     // The parent may have ended before the request.
     if getppid().map(|id| id.as_raw_nonzero().get()) != Some(args.parent) {
         bail!("the program that asked for it has ended");

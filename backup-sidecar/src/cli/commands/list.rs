@@ -18,13 +18,17 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     let opened = OpenStore::new(&args.store, &args.scope).await?;
     let bar = Bar::new("listing", opened.is_quiet);
     let catalog = opened.reader.catalog().await?;
+    if catalog.backups.is_empty() {
+        let hidden = opened.source.hidden().await;
+        bar.around(|| hidden.iter().for_each(output::warn));
+    }
     if args.store.json {
         return output::json(&catalog.backups.iter().map(|it| &it.stored).collect::<Vec<_>>());
     }
     let ranges = opened.reader.ranges(&catalog).await?;
     drop(bar);
     if catalog.backups.is_empty() {
-        output::remark(opened.reader.source().why_empty().await);
+        output::remark(format!("no backups in {}", opened.store.name()));
         return Ok(());
     }
     print_ranges(&ranges)?;

@@ -15,6 +15,7 @@ use crate::cli::{config, output};
 pub(super) struct OpenStore {
     pub location: Location,
     pub store: Arc<dyn Store>,
+    pub scope: Scope,
     pub source: StoreSource,
     /// Of the selected backups.
     pub reader: Reader,
@@ -28,10 +29,11 @@ impl OpenStore {
         let store = location.open(config::store_timeouts()?).await?;
         let scope =
             Scope::new(scope.namespace.as_deref(), scope.cluster.as_deref(), scope.uid.as_deref());
-        let source = StoreSource::new(store.clone(), &location.to_string(), scope);
+        let source = StoreSource::new(store.clone(), &location.to_string(), scope.clone());
         Ok(Self {
             location,
             store,
+            scope,
             reader: Reader::new(source.clone()),
             source,
             is_quiet: args.json,

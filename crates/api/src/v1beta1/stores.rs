@@ -150,8 +150,8 @@ pub struct S3Source {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sse: Option<ServerSideEncryption>,
 
-    /// Keeps backups from being deleted or changed by anybody for a time. The bucket must have
-    /// object lock enabled.
+    /// Keeps backups from being changed or permanently deleted for a time. A plain deletion can still hide them until
+    /// you undelete them. The bucket must have object lock enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object_lock: Option<ObjectLock>,
 }

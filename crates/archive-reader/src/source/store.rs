@@ -39,7 +39,8 @@ impl Scope {
         Self { namespace, cluster, uid }
     }
 
-    fn contains(&self, archive: &ArchivePath) -> bool {
+    /// Whether the archive is selected.
+    pub fn contains(&self, archive: &ArchivePath) -> bool {
         let matches =
             |wanted: &Option<String>, value: &str| wanted.as_deref().is_none_or(|it| it == value);
         matches(&self.namespace, archive.namespace())
@@ -73,6 +74,11 @@ impl StoreSource {
     /// `url` is the URL of `store`.
     pub fn new(store: Arc<dyn Store>, url: &str, scope: Scope) -> Self {
         Self { store, url: url.to_owned(), scope }
+    }
+
+    /// A sentence about the backups that delete markers hide, if there are any.
+    pub async fn hidden(&self) -> Option<String> {
+        archive::hidden::hint(&*self.store, &self.scope.folder().ok()?).await
     }
 
     /// The folder of the one selected cluster, or of its UID if the scope has one. It may contain only abandoned
@@ -123,7 +129,8 @@ impl ArchiveSource for StoreSource {
             (None, None) => String::new(),
         };
         let uid = uid.as_ref().map(|uid| format!(" with the UID {uid}")).unwrap_or_default();
-        let advice = "check the store's URL, --namespace, --cluster and --uid".to_owned();
+        let check = || "check the store's URL, --namespace, --cluster and --uid".to_owned();
+        let advice = self.hidden().await.unwrap_or_else(check);
         format!("{} holds no backup{of}{uid}; {advice}", self.name())
     }
 

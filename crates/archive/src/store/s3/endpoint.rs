@@ -1,15 +1,12 @@
 //! The endpoint and the region of a bucket.
 
 use aws_config::SdkConfig;
-use aws_sdk_s3::{Client, config::http::HttpResponse};
+use aws_sdk_s3::config::http::HttpResponse;
 use aws_types::service_config::ServiceConfigKey;
 use credentials::Unusable;
 use url::Url;
 
-use super::{
-    Settings,
-    error::{Call, translate},
-};
+use super::settings::Settings;
 use crate::{
     error::{Error, Result},
     store::environment::{Profile, word},
@@ -59,23 +56,6 @@ pub(super) fn region(settings: &Settings, profile: &Profile) -> Result<Option<St
     }
 }
 
-/// The region of a bucket at Amazon. Every region answers this, even without permission to read the bucket.
-pub(super) async fn region_of(client: &Client, bucket: &str) -> Result<String> {
-    let region = match client.head_bucket().bucket(bucket).send().await {
-        Ok(answer) => answer.bucket_region().map(str::to_owned),
-        Err(error) => {
-            let Some(answer) = error.raw_response() else {
-                // Without an answer the region stays unknown, as when a node starts before its network.
-                let endpoint = Endpoint::new(bucket, None, DEFAULT_REGION);
-                let name = format!("the bucket {bucket}");
-                return Err(translate(&name, &endpoint, Call::HEAD, bucket, &error).error);
-            };
-            region_in(answer).map(str::to_owned)
-        }
-    };
-    Ok(region.unwrap_or_else(|| DEFAULT_REGION.to_owned()))
-}
-
 /// The region that an answer contains.
 pub(super) fn region_in(answer: &HttpResponse) -> Option<&str> {
     let body = || std::str::from_utf8(answer.body().bytes()?).ok();
@@ -83,19 +63,23 @@ pub(super) fn region_in(answer: &HttpResponse) -> Option<&str> {
     answer.headers().get(REGION_HEADER).or_else(in_body)
 }
 
-/// The endpoint from `AWS_ENDPOINT_URL`, `AWS_ENDPOINT_URL_S3` or a profile.
+/// The endpoint from `AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL` or a profile.
 pub(super) fn configured_endpoint(shared: &SdkConfig) -> Result<Option<String>> {
-    let key = ServiceConfigKey::builder().service_id("S3").env("AWS_ENDPOINT_URL");
-    let key = key.profile("endpoint_url").build();
-    let of_service =
-        shared.service_config().zip(key.ok()).and_then(|(all, key)| all.load_config(key));
-    let Some(url) = of_service.or_else(|| shared.endpoint_url().map(str::to_owned)) else {
-        return Ok(None);
+    let load = |variable: &'static str| {
+        let key = ServiceConfigKey::builder().service_id("S3").env(variable);
+        shared.service_config()?.load_config(key.profile("endpoint_url").build().ok()?)
     };
-    Some(url)
-        .filter(|url| !url.trim().is_empty())
-        .map(|url| check_url("AWS_ENDPOINT_URL", &url))
-        .transpose()
+    let is_set = |url: &String| !url.trim().is_empty();
+    let url = match load("AWS_ENDPOINT_URL").or_else(|| shared.endpoint_url().map(str::to_owned)) {
+        // The SDK stops at an empty variable. Without the later sources, requests would go to Amazon.
+        Some(empty) if !is_set(&empty) => {
+            let bad = |error: Unusable| Error::BadInput(error.to_string());
+            // No variable has `=` in its name, so `load` reads only the profile.
+            word("AWS_ENDPOINT_URL").map_err(bad)?.or_else(|| load("="))
+        }
+        url => url,
+    };
+    url.filter(is_set).map(|url| check_url("AWS_ENDPOINT_URL", &url)).transpose()
 }
 
 /// Checks the URL of an endpoint; `name` is the option or variable that contains it.

@@ -8,22 +8,29 @@ use jiff::Timestamp;
 use md5::{Digest as _, Md5};
 
 use super::{
-    S3,
     body::Sent,
+    bucket::S3,
+    call::{Call, Failed},
     client::without_timeouts,
-    error::{Call, Failed},
     features::{Features, OptionalHeaders, with_fallbacks},
-    upload::S3Upload,
 };
 use crate::{
     digest::Digest,
     error::{Error, Result},
     key::Key,
-    store::limits::retry_throttled,
+    store::{Moved, limits::retry_throttled},
 };
 
 /// The metadata key that distinguishes uploads of the same object.
 pub(super) const TOKEN: &str = "etcd-backup-upload";
+
+/// What identifies an upload and measures its progress.
+pub(super) struct Tracking {
+    /// Shows after a lost answer whether the object is from this upload.
+    pub(super) token: String,
+    /// Counts the sent bytes of all parts.
+    pub(super) moved: Moved,
+}
 
 impl S3 {
     /// Puts a small object if it does not exist, and returns its `ETag`. A store without conditional writes replaces an
@@ -33,7 +40,7 @@ impl S3 {
         key: &Key,
         bytes: &Bytes,
         lock_until: Option<Timestamp>,
-        upload: Option<&S3Upload>,
+        upload: Option<&Tracking>,
     ) -> Result<Option<String>> {
         let put = || {
             let Features { checksums, conditions, .. } = &*self.features;
@@ -47,14 +54,20 @@ impl S3 {
 
     /// Whether the store supports conditional writes. Tested once, by putting a new object a second time with the same
     /// bytes. False while the test fails for another reason.
-    pub(super) async fn has_conditional_writes(&self, key: &Key, bytes: &Bytes) -> bool {
+    pub(super) async fn has_conditional_writes(
+        &self,
+        key: &Key,
+        bytes: &Bytes,
+        lock_until: Option<Timestamp>,
+    ) -> bool {
         let Features { checksums, conditions, .. } = &*self.features;
         if let Some(known) = conditions.is_supported() {
             return known;
         }
         let checksum = checksums.is_supported() != Some(false);
         let headers = OptionalHeaders { checksum, condition: true, is_trial: true };
-        match self.put_once(key, bytes, None, None, headers).await {
+        // A store that ignores the condition makes a new version, which needs the lock too.
+        match self.put_once(key, bytes, lock_until, None, headers).await {
             Err(Failed { error: Error::AlreadyExists(_), .. }) => conditions.record(true),
             Ok(_) | Err(Failed { may_lack_feature: true, .. }) => conditions.record(false),
             Err(_) => false,
@@ -66,7 +79,7 @@ impl S3 {
         key: &Key,
         bytes: &Bytes,
         lock_until: Option<Timestamp>,
-        upload: Option<&S3Upload>,
+        upload: Option<&Tracking>,
         headers: OptionalHeaders,
     ) -> Result<Option<String>, Failed> {
         let (encryption, kms_key) = self.encryption();
