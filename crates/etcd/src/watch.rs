@@ -3,12 +3,15 @@
 //! This module calls `/etcdserverpb.Watch/Watch` without `etcd-client`, so that a `KeyValue` stays as etcd sent it.
 //! etcd stores exactly these bytes in its database (`mvcc/watchable_store_txn.go`, `mvcc/kvstore_txn.go`).
 //!
-//! The watch does not ask for fragmented responses: etcd's work to fragment a response grows with the square of the
-//! number of events.
+//! A watch that catches up gets up to 1,000 revisions in one answer, whatever their size (`watchBatchMaxRevs` in
+//! `mvcc/watcher_group.go`). After an answer that is too large, the watch asks for fragments until it has caught up. It
+//! does not always ask for them, because etcd's work for a fragment grows with the square of the number of its events.
+
+use std::fmt;
 
 use bytes::Bytes;
 use etcd_client::Channel;
-use tokio::{sync::mpsc, time::timeout};
+use tokio::{sync::mpsc, task::JoinHandle, time::timeout};
 use tonic::{
     Code, Request, Status, Streaming,
     client::Grpc,
@@ -31,8 +34,10 @@ pub use users::AuthState;
 /// revisions ten times a second, under the lock that every write needs
 /// (<https://github.com/etcd-io/etcd/issues/22264>).
 pub const MAX_BEHIND: u64 = 10_000;
-/// The largest answer. One revision can delete a million keys.
+/// The largest answer, and the largest revision. One revision can delete a million keys.
 const MAX_ANSWER_SIZE: usize = 32 << 20;
+/// With more events in a fragment, a snapshot costs etcd less than the remaining fragments.
+const MAX_FRAGMENT_EVENTS: usize = 10_000;
 /// The range of all keys: from the first possible key to etcd's marker for "no end".
 const ALL_KEYS: [&[u8]; 2] = [&[0], &[0]];
 
@@ -73,7 +78,7 @@ pub enum WatchEnd {
         /// The number of revisions that the member has not sent yet.
         behind: u64,
     },
-    /// One revision is larger than an answer may be.
+    /// One revision is larger than an answer may be, or an answer that is too large has too many events to fragment.
     #[error("a revision has more than {} MiB of changes; begin with a snapshot", MAX_ANSWER_SIZE >> 20)]
     TooLarge,
     /// etcd has skipped revisions.
@@ -103,29 +108,41 @@ impl WatchEnd {
 }
 
 /// A watch over all keys. Dropping it ends the call.
-#[derive(Debug)]
 pub struct Watch {
+    client: MemberClient,
+    connection: Connection,
+    /// The last revision of a fragment, which may continue in the next fragment.
+    partial: Option<Revision>,
+    next: u64,
+}
+
+impl fmt::Debug for Watch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Watch({}, from {})", self.client.url, self.next)
+    }
+}
+
+enum Connection {
+    Open(Box<Call>),
+    /// A task opens the call, so that it makes progress even if [`Watch::next`] is dropped often.
+    Opening(JoinHandle<Result<Call, WatchEnd>>),
+    Failed(WatchEnd),
+}
+
+/// One gRPC call.
+struct Call {
     endpoint: String,
     answers: Streaming<WatchAnswer>,
     /// Dropping this sender ends the call. A member that does not learn of the end would continue to send.
     _requests: mpsc::Sender<WatchRequest>,
-    next: u64,
+    in_fragments: bool,
 }
 
 impl MemberClient {
     /// Watches all keys from revision `first` on. The watch also ends when the member sees no leader.
     pub async fn watch(&self, first: u64) -> Result<Watch, WatchEnd> {
-        let limit = self.timeouts.read;
-        let opening = async {
-            let (requests, sent) = mpsc::channel(1);
-            let answers = open(self.channel(), first, &requests, sent).await;
-            let answers = answers.map_err(|status| translate(&self.url, &status))?;
-            let endpoint = self.url.clone();
-            let mut watch = Watch { endpoint, answers, _requests: requests, next: first };
-            watch.answer().await?;
-            Ok(watch)
-        };
-        timeout(limit, opening).await.unwrap_or_else(|_| Err(self.no_answer("watch", limit).into()))
+        let connection = Connection::Open(Box::new(Call::open(self.clone(), first, false).await?));
+        Ok(Watch { client: self.clone(), connection, partial: None, next: first })
     }
 }
 
@@ -134,9 +151,9 @@ impl Watch {
     /// the member still works. No revision is lost if the future is dropped before it completes.
     pub async fn next(&mut self) -> Result<Vec<Revision>, WatchEnd> {
         loop {
-            let answer = self.answer().await?;
+            let (answer, in_fragments) = self.answer().await?;
             let present = answer.revision();
-            let mut revisions = answer.revisions()?;
+            let mut revisions = self.whole_revisions(answer)?;
             // etcd may send earlier revisions again (issue 20286 of etcd).
             revisions.retain(|one| one.revision >= self.next);
             for one in &revisions {
@@ -148,11 +165,78 @@ impl Watch {
             if revisions.is_empty() {
                 continue;
             }
-            match present.saturating_add(1).saturating_sub(self.next) {
-                behind if behind > MAX_BEHIND => return Err(WatchEnd::Behind { behind }),
-                _ => return Ok(revisions),
+            let behind = present.saturating_add(1).saturating_sub(self.next);
+            if behind > MAX_BEHIND {
+                return Err(WatchEnd::Behind { behind });
+            }
+            if in_fragments && behind == 0 {
+                self.reopen(false);
+            }
+            return Ok(revisions);
+        }
+    }
+
+    /// The next answer, and whether its call has asked for fragments.
+    async fn answer(&mut self) -> Result<(WatchAnswer, bool), WatchEnd> {
+        loop {
+            match &mut self.connection {
+                Connection::Open(call) => match call.answer().await {
+                    Err(WatchEnd::TooLarge) if !call.in_fragments => self.reopen(true),
+                    answer => return Ok((answer?, call.in_fragments)),
+                },
+                Connection::Opening(task) => {
+                    self.connection = match task.await {
+                        Ok(Ok(call)) => Connection::Open(Box::new(call)),
+                        Ok(Err(end)) => Connection::Failed(end),
+                        Err(error) => {
+                            let message = error.to_string();
+                            Connection::Failed(
+                                Error::Other { code: "Internal".into(), message }.into(),
+                            )
+                        }
+                    };
+                }
+                Connection::Failed(end) => return Err(end.clone()),
             }
         }
+    }
+
+    fn reopen(&mut self, in_fragments: bool) {
+        let opening = Call::open(self.client.clone(), self.next, in_fragments);
+        (self.connection, self.partial) = (Connection::Opening(tokio::spawn(opening)), None);
+    }
+
+    /// The revisions that this answer completes.
+    fn whole_revisions(&mut self, answer: WatchAnswer) -> Result<Vec<Revision>, WatchEnd> {
+        let is_fragment = answer.fragment;
+        if is_fragment && answer.events.len() > MAX_FRAGMENT_EVENTS {
+            return Err(WatchEnd::TooLarge);
+        }
+        let mut revisions = answer.revisions(self.partial.take())?;
+        // Only the first revision can have parts from earlier answers.
+        let size = |one: &Revision| one.changes.iter().map(|it| it.stored.len()).sum::<usize>();
+        if revisions.first().is_some_and(|first| size(first) > MAX_ANSWER_SIZE) {
+            return Err(WatchEnd::TooLarge);
+        }
+        self.partial = revisions.pop_if(|_| is_fragment);
+        Ok(revisions)
+    }
+}
+
+impl Call {
+    async fn open(client: MemberClient, first: u64, in_fragments: bool) -> Result<Self, WatchEnd> {
+        let limit = client.timeouts.read;
+        let opening = async {
+            let (requests, sent) = mpsc::channel(1);
+            let answers = open(client.channel(), first, in_fragments, &requests, sent).await;
+            let answers = answers.map_err(|status| translate(&client.url, &status))?;
+            let endpoint = client.url.clone();
+            let mut call = Self { endpoint, answers, _requests: requests, in_fragments };
+            call.answer().await?;
+            Ok(call)
+        };
+        let opened = timeout(limit, Box::pin(opening)).await;
+        opened.unwrap_or_else(|_| Err(client.no_answer("watch", limit).into()))
     }
 
     /// The next answer of etcd. Fails if the answer ends the watch.
@@ -183,6 +267,7 @@ impl Watch {
 async fn open(
     channel: Channel,
     first: u64,
+    fragment: bool,
     requests: &mpsc::Sender<WatchRequest>,
     sent: mpsc::Receiver<WatchRequest>,
 ) -> Result<Streaming<WatchAnswer>, Status> {
@@ -190,7 +275,8 @@ async fn open(
     grpc.ready().await.map_err(Status::from_error)?;
     let [key, range_end] = ALL_KEYS.map(Bytes::from_static);
     let start_revision = i64::try_from(first).unwrap_or(i64::MAX);
-    let create = WatchRequest { create: Some(CreateRequest { key, range_end, start_revision }) };
+    let create = CreateRequest { key, range_end, start_revision, fragment };
+    let create = WatchRequest { create: Some(create) };
     requests.try_send(create).map_err(|error| Status::internal(error.to_string()))?;
     let mut request = Request::new(ReceiverStream::new(sent));
     request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));

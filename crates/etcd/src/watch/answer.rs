@@ -20,6 +20,8 @@ pub(super) struct CreateRequest {
     pub(super) range_end: Bytes,
     #[prost(int64, tag = "3")]
     pub(super) start_revision: i64,
+    #[prost(bool, tag = "8")]
+    pub(super) fragment: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -32,9 +34,12 @@ pub(super) struct WatchAnswer {
     pub(super) compact_revision: i64,
     #[prost(string, tag = "6")]
     pub(super) cancel_reason: String,
+    /// More fragments of this answer follow.
+    #[prost(bool, tag = "7")]
+    pub(super) fragment: bool,
     /// Each element is an encoded [`Event`]. One answer may have a million events, so they are decoded one at a time.
     #[prost(bytes = "bytes", repeated, tag = "11")]
-    events: Vec<Bytes>,
+    pub(super) events: Vec<Bytes>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -70,8 +75,9 @@ impl WatchAnswer {
         self.header.as_ref().map_or(0, |header| header.revision.unsigned_abs())
     }
 
-    pub(super) fn revisions(self) -> Result<Vec<Revision>, WatchEnd> {
-        let mut revisions: Vec<Revision> = Vec::new();
+    /// Groups the events by revision. `partial` is the last revision of the previous fragment.
+    pub(super) fn revisions(self, partial: Option<Revision>) -> Result<Vec<Revision>, WatchEnd> {
+        let mut revisions = Vec::from_iter(partial);
         for event in self.events {
             let (revision, change) =
                 Event::decode(event).map_err(|error| unreadable(&error))?.read()?;
@@ -124,7 +130,7 @@ mod tests {
     #[test]
     fn events_are_put_together_by_revision_and_a_deletion_keeps_its_key_alone() {
         let events = vec![event(0, "fig", 5), event(1, "plum", 5), event(0, "fig", 6)];
-        let revisions = WatchAnswer { events, ..WatchAnswer::default() }.revisions().unwrap();
+        let revisions = WatchAnswer { events, ..WatchAnswer::default() }.revisions(None).unwrap();
         assert_eq!(revisions.iter().map(|one| one.revision).collect::<Vec<_>>(), [5, 6]);
         let [written, deleted] = &revisions[0].changes[..] else { panic!("two changes") };
         assert_eq!(written, &KeyChange { deletes: false, stored: kv("fig", 5), lease: 7 });
@@ -136,7 +142,7 @@ mod tests {
         let event = Event { kind: 0, kv: Bytes::from_static(b"\xff\xff") }.encode_to_vec();
         for event in [event.into(), Bytes::from_static(b"\xff")] {
             let answer = WatchAnswer { events: vec![event], ..WatchAnswer::default() };
-            let end = answer.revisions().unwrap_err();
+            let end = answer.revisions(None).unwrap_err();
             assert!(end.to_string().contains("cannot be read"), "{end}");
         }
     }

@@ -12,6 +12,7 @@
 mod auth;
 mod certificates;
 mod damage;
+mod fragments;
 mod freeze;
 mod keys;
 mod learners;
