@@ -1,6 +1,7 @@
 //! `run.json`: the cluster and writer of a run, and the place that the run continues from.
 
 use bytes::Bytes;
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -108,11 +109,21 @@ impl RunInfo {
 
     /// Writes `run.json`. Fails if another writer has created this run.
     pub async fn write(&self, store: &dyn Store, archive: &ArchivePath) -> Result<()> {
+        self.write_locked(store, archive, None).await
+    }
+
+    /// Like [`Self::write`]. The store refuses to delete the object before `lock_until`.
+    pub async fn write_locked(
+        &self,
+        store: &dyn Store,
+        archive: &ArchivePath,
+        lock_until: Option<Timestamp>,
+    ) -> Result<()> {
         let key = self.run.info(archive)?;
         let mut bytes = serde_json::to_vec_pretty(self)
             .map_err(|error| Error::BadInput(format!("{key}: {error}")))?;
         bytes.push(b'\n');
-        match store.put_if_absent(&key, Bytes::from(bytes), None).await? {
+        match store.put_if_absent(&key, Bytes::from(bytes), lock_until).await? {
             Put::Created => Ok(()),
             Put::AlreadyThere => Err(Error::AlreadyExists(key.to_string())),
         }
