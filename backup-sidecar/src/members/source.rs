@@ -34,6 +34,9 @@ pub(crate) enum SourceError {
     /// No member answered, or all refused.
     #[error("no member of etcd can be reached: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     Unreachable(Vec<Error>),
+    /// No member answered, and one has refused the user.
+    #[error("etcd refuses the login ({0}); check the user name and the password")]
+    LoginRefused(String),
     /// The endpoints are of several clusters.
     #[error(
         "the endpoints belong to different etcd clusters ({one} and {other}); give those of one"
@@ -70,6 +73,7 @@ impl SourceError {
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Unreachable(_) => "EtcdUnreachable",
+            Self::LoginRefused(_) => "AuthRequired",
             Self::SeveralClusters { .. } => "SeveralClusters",
             Self::OtherCluster { .. } => "OtherCluster",
             Self::Unfit { .. } => "NoFitMember",
@@ -132,7 +136,10 @@ pub(crate) async fn find_members(
         }
     }
     let Some(first) = found.first() else {
-        return Err(SourceError::Unreachable(most_useful(errors)));
+        return Err(match errors.iter().find_map(refusal) {
+            Some(why) => SourceError::LoginRefused(why.to_owned()),
+            None => SourceError::Unreachable(most_useful(errors)),
+        });
     };
     if let Some(other) = found.iter().find(|one| one.status.cluster_id != first.status.cluster_id) {
         let [one, other] = [first, other].map(|found| found.status.cluster_id);
@@ -154,6 +161,20 @@ pub(crate) async fn find_members(
     found.sort_by_key(|one| one.status.member_id);
     found.dedup_by_key(|one| one.status.member_id);
     Ok(found)
+}
+
+/// Whether the token has expired, so that a new login helps.
+pub(crate) fn has_expired(error: &Error) -> bool {
+    const EXPIRED: [&str; 2] = ["invalid auth token", "revision of auth store is old"];
+    matches!(error, Error::AuthRequired(why) if EXPIRED.contains(&why.as_str()))
+}
+
+/// Why etcd has refused the user, if only another user or password can help.
+pub(crate) fn refusal(error: &Error) -> Option<&str> {
+    match error {
+        Error::AuthRequired(why) if !has_expired(error) => Some(why),
+        _ => None,
+    }
 }
 
 /// Drops the errors of unreachable endpoints if others were refused with a reason: a local etcd listens at only one of
