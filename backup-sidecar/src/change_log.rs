@@ -9,14 +9,19 @@
 //! Each stage is a task. The watch is always read to its end, so that etcd never waits for the store. `archive::log`
 //! describes what is written.
 
+mod backups;
 mod begin;
+mod destination;
 mod follow;
 mod leases;
 mod maintenance;
 pub(crate) mod members;
 mod merge;
+mod overload;
 mod pack;
 mod queue;
+mod report;
+mod run;
 mod ship;
 mod snapshots;
 mod state;
@@ -36,23 +41,28 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use crate::backup::Owner;
+use crate::clock::Clock;
 use crate::members::Members;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
 
+use follow::Output;
 use leases::Leases;
 use maintenance::Maintenance;
 use pack::{Event, Packer};
 use queue::Queue;
 use ship::Shipper;
 use users::Users;
-use watcher::Watcher;
+use watcher::{Memory, Watcher};
 
+pub(crate) use backups::Backups;
 pub(crate) use queue::Limits;
 pub(crate) use snapshots::Snapshots;
-pub(crate) use state::{LogStatus, State};
+pub(crate) use state::{LogStatus, Stage, State};
+pub(crate) use watcher::Ending;
 
-/// Capacity of the channel to the packer. One response of etcd can have 32 MiB, but that is rare.
+/// Capacity of the channel to the packer.
 const EVENTS: usize = 8;
 /// Timeout for storing the last piece when the process stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -87,7 +97,7 @@ impl ChangeLog {
         let (events, received) = mpsc::channel(EVENTS);
         let state = State::new(metrics);
         let log = Self { events, state };
-        (log.clone(), Work { log, events: received })
+        (log.clone(), Work { log, events: received, owner: None })
     }
 
     /// Stores the changes received so far. Returns the last stored revision, or `None` after `limit`.
@@ -100,15 +110,17 @@ impl ChangeLog {
         timeout(limit, flushed).await.ok().flatten()
     }
 
-    /// Stores the last changes. Call this before the process exits.
-    pub(crate) async fn stop(&self) {
+    /// Stores the last changes. Call this before the process exits. Returns whether all received changes are stored.
+    pub(crate) async fn stop(&self) -> bool {
         // The writer has already stopped, together with the archive.
         if self.events.is_closed() {
-            return;
+            return true;
         }
-        if self.flush(STOP_TIMEOUT).await.is_none() {
+        let is_stored = self.flush(STOP_TIMEOUT).await.is_some();
+        if !is_stored {
             tracing::warn!("the end of the change log is not in the store");
         }
+        is_stored
     }
 }
 
@@ -117,17 +129,23 @@ impl ChangeLog {
 pub(crate) struct Work {
     log: ChangeLog,
     events: mpsc::Receiver<Event>,
+    owner: Option<Owner>,
 }
 
 impl Work {
-    /// Runs all stages until `stop` is cancelled or a stage crashes. Nothing is written after this returns.
+    /// For a log without an operator. Only such a log ends with [`Ending::Moved`] or [`Ending::Failed`].
+    pub(crate) fn alone(self, owner: Owner) -> Self {
+        Self { owner: Some(owner), ..self }
+    }
+
+    /// Runs all stages until `stop` is cancelled or the log ends. Nothing is written after this returns.
     pub(crate) async fn run(
         self,
         settings: Settings,
         store: Arc<dyn Store>,
         snapshots: Snapshots,
         stop: CancellationToken,
-    ) {
+    ) -> Ending {
         let Settings { members, cluster_info, archive, max_loss, keep, lock, limits } = settings;
         let (events, state) = (self.log.events.clone(), self.log.state.clone());
         let folder = folder(&archive).await;
@@ -135,13 +153,14 @@ impl Work {
         let (watched, member) = watch::channel(None);
         let (leases, questions) = Leases::new(events.clone(), member.clone());
         let asked = leases.asked();
-        let packer =
-            Packer { events: self.events, queue: queue.clone(), pace: max_loss / 2, asked };
+        let (pace, is_locked) = (max_loss / 2, lock.is_some());
+        let packer = Packer { events: self.events, queue: queue.clone(), pace, asked, is_locked };
         let shipper = Shipper {
             store: store.clone(),
             archive: archive.clone(),
             queue: queue.clone(),
             state: state.clone(),
+            lock,
         };
         let maintenance = Maintenance {
             store: store.clone(),
@@ -159,20 +178,17 @@ impl Work {
             events: events.clone(),
             snapshots: snapshots.clone(),
         };
-        let main = Watcher {
+        let mut main = Watcher {
             members,
             cluster_info,
+            owner: self.owner,
             archive,
             store,
-            events,
-            leases,
+            output: Output { events, leases, state: state.clone() },
             queue,
             snapshots,
-            state,
             watched,
-            end: None,
-            run: None,
-            overload: None,
+            memory: Memory::default(),
         };
         let mut stages = JoinSet::new();
         stages.spawn(questions);
@@ -184,15 +200,23 @@ impl Work {
         });
         stages.spawn(shipper.run(items));
         stages.spawn(maintenance.run());
-        stages.spawn(main.run());
-        tokio::select! {
-            _ = stages.join_next() => {}
-            () = stop.cancelled() => {}
-        }
+        stages.spawn(report::run(state, max_loss, Clock::system()));
+        let (end, ended) = oneshot::channel();
+        stages.spawn(async move {
+            drop(end.send(main.run().await));
+            // Other stages end when the watcher is dropped, which would look like a crash.
+            std::future::pending::<()>().await;
+        });
+        let ending = tokio::select! {
+            ending = ended => ending.unwrap_or(Ending::Crashed),
+            _ = stages.join_next() => Ending::Crashed,
+            () = stop.cancelled() => Ending::Stopped,
+        };
         stages.shutdown().await;
         if let Some(folder) = folder {
             drop(tokio::fs::remove_dir_all(folder).await);
         }
+        ending
     }
 }
 

@@ -16,7 +16,7 @@ use crate::members::source::ReachableMember;
 const HASH_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The manifest of the newest good backup. Nothing if it cannot be read: then a new backup is taken.
-pub(super) async fn newest(
+pub(crate) async fn newest(
     store: &dyn Store,
     archive: &ArchivePath,
 ) -> Result<Option<Manifest>, Problem> {

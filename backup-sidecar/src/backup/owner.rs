@@ -1,6 +1,10 @@
 //! The cluster that backups belong to.
+//!
+//! Within an archive the highest revision is the newest backup. So an etcd that was restored to an earlier revision and
+//! has kept its cluster ID needs another archive. A derived UID then gets a generation: `etcd-ID`, `etcd-ID-2`, and so
+//! on. Only the change log starts a generation, and all later backups go into the latest one.
 
-use archive::layout::ArchivePath;
+use archive::{catalogue, layout::ArchivePath, store::Store};
 
 use crate::error::Usage;
 
@@ -36,11 +40,52 @@ impl Owner {
         }
     }
 
-    /// The path in the store. `id` is the ID that etcd has for the cluster.
+    /// The archive for new backups. `id` is the ID that etcd has for the cluster. `begun` is an archive that is in use,
+    /// but may have no backup yet.
+    pub async fn current_archive(
+        &self,
+        store: &dyn Store,
+        id: etcd::ClusterId,
+        begun: Option<&ArchivePath>,
+    ) -> archive::Result<ArchivePath> {
+        let first = self.archive(id)?;
+        if matches!(self, Self::Known(_)) {
+            return Ok(first);
+        }
+        let backups = catalogue::list_of_name(store, first.namespace(), first.cluster()).await?;
+        let archives = backups.iter().map(|one| &one.archive).chain(begun);
+        let latest = archives.filter_map(|one| Some((generation(&first, one)?, one))).max();
+        Ok(latest.map_or_else(|| first.clone(), |(_, one)| one.clone()))
+    }
+
+    /// The generation after `current`. `None` if the user has chosen the UID.
+    pub fn next_archive(
+        &self,
+        id: etcd::ClusterId,
+        current: &ArchivePath,
+    ) -> archive::Result<Option<ArchivePath>> {
+        if matches!(self, Self::Known(_)) {
+            return Ok(None);
+        }
+        let first = self.archive(id)?;
+        let next = generation(&first, current).unwrap_or(1).saturating_add(1);
+        let uid = format!("{}-{next}", first.uid());
+        ArchivePath::new(first.namespace(), first.cluster(), &uid).map(Some)
+    }
+
+    /// The path of the first generation.
     pub fn archive(&self, id: etcd::ClusterId) -> archive::Result<ArchivePath> {
         match self {
             Self::Known(path) => Ok(path.clone()),
             Self::ByEtcd { cluster } => ArchivePath::outside_kubernetes(cluster, id.0),
         }
+    }
+}
+
+/// `None` if `archive` is no generation of `first`.
+fn generation(first: &ArchivePath, archive: &ArchivePath) -> Option<u32> {
+    match archive.uid().strip_prefix(first.uid())? {
+        "" => Some(1),
+        suffix => suffix.strip_prefix('-')?.parse().ok(),
     }
 }

@@ -53,7 +53,7 @@ impl BackupRunner for EtcdBackup {
         progress: Arc<Progress>,
     ) -> Result<BackupOutcome, Problem> {
         let (all, mut chosen) = self.choose_member(&job, &[]).await?;
-        let archive = self.owner.archive(chosen.status.cluster_id)?;
+        let archive = self.owner.current_archive(&*store, chosen.status.cluster_id, None).await?;
         if self.is_unchanged(&*store, &archive, &job, &all).await? {
             return Ok(BackupOutcome::Unchanged);
         }

@@ -38,7 +38,7 @@ pub(super) enum RestartReason {
     TooFar,
     #[error("etcd has compacted what the log does not have")]
     Compacted,
-    #[error("a revision is too large for a watch")]
+    #[error("a revision has more than 32 MiB of changes")]
     TooLarge,
     #[error("etcd has passed over revisions")]
     Missing,
@@ -62,6 +62,11 @@ impl RestartReason {
     /// Whether etcd may be writing faster than a watch can follow. Such restarts are rate-limited.
     pub(super) fn is_overload(self) -> bool {
         matches!(self, Self::TooFar | Self::TooLarge)
+    }
+
+    /// Whether etcd has kept its cluster ID, but its revisions may mean other changes than those in the log.
+    pub(super) fn is_other_history(self) -> bool {
+        matches!(self, Self::WentBack | Self::OtherChanges)
     }
 
     /// The reason to restart after a watch has ended. `None` if a new watch can continue at the same position.

@@ -14,6 +14,7 @@ use super::{
     begin::{RestartReason, Written},
     leases::Leases,
     pack::Event,
+    state::{Stage, State},
 };
 use crate::clock::now;
 
@@ -21,10 +22,29 @@ use crate::clock::now;
 const MARK_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for the read behind a mark. After a timeout the watcher looks for another member.
 pub(super) const MARK_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long the watch may take to deliver a revision that a read has seen.
-const LATE: Duration = Duration::from_secs(5);
-/// Timeout for etcd to resend the changes that are compared.
-const COMPARE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the watch may deliver nothing although a read has seen a later revision, at first and at most.
+const FIRST_LATE: Duration = Duration::from_secs(5);
+const LONGEST_LATE: Duration = Duration::from_secs(160);
+/// Changes go to the packer in batches of about this size, so that its channel holds little memory.
+const BATCH_SIZE: usize = 1 << 20;
+
+/// How long the watch may take for a revision. A busy etcd needs minutes for the deletion of a million keys, and starts
+/// over with each new watch. So the limit doubles each time it is exceeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Late(Duration);
+
+impl Default for Late {
+    fn default() -> Self {
+        Self(FIRST_LATE)
+    }
+}
+
+impl Late {
+    fn exceeded(&mut self, what: String) -> WatchEnd {
+        self.0 = LONGEST_LATE.min(self.0 * 2);
+        Error::Timeout(what).into()
+    }
+}
 
 /// Why following a member has stopped or paused.
 #[derive(Debug)]
@@ -46,6 +66,8 @@ pub(super) struct Follower {
     pub(super) written: Written,
     /// Marks whose revisions the watch has not delivered yet, each with its arrival time.
     marks: VecDeque<(Mark, Instant)>,
+    /// When the watch last delivered changes.
+    delivered: Instant,
     /// When the member last answered.
     pub(super) answered: Instant,
     asking: Option<BoxFuture<'static, Result<Mark, Error>>>,
@@ -60,17 +82,42 @@ impl Follower {
     }
 
     /// Watches from a position before the end. If the resent changes differ from the log, etcd has another history.
+    /// `positions` are later starting points, in case etcd has compacted the first one.
     pub(super) async fn go_on(
         client: MemberClient,
         written: Written,
+        positions: &[Position],
+        late: &mut Late,
+    ) -> Result<Result<Self, RestartReason>, WatchEnd> {
+        let oldest = match Self::compare(client.clone(), written, late).await {
+            Err(WatchEnd::Compacted { oldest }) if oldest <= written.end.revision => oldest,
+            compared => return compared,
+        };
+        let before = positions.iter().find(|at| at.revision.saturating_add(1) == oldest);
+        let before = *before.ok_or(WatchEnd::Compacted { oldest })?;
+        match Self::compare(client, Written { before, ..written }, late).await {
+            // Before 3.5.18 etcd may not resend the deletions of the compacted revision.
+            Err(WatchEnd::Missing { .. } | WatchEnd::Failed(Error::Timeout(_))) => {
+                Err(WatchEnd::Compacted { oldest })
+            }
+            compared => compared,
+        }
+    }
+
+    async fn compare(
+        client: MemberClient,
+        written: Written,
+        late: &mut Late,
     ) -> Result<Result<Self, RestartReason>, WatchEnd> {
         let mut at = written.before;
         let mut watch = client.watch(at.revision.saturating_add(1)).await?;
         let mut ahead = Vec::new();
         while at.revision < written.end.revision {
-            let next = timeout(COMPARE_TIMEOUT, watch.next()).await;
-            let late = || Error::Timeout("the watch does not bring what the log has".to_owned());
-            for revision in next.map_err(|_| late())?? {
+            // etcd first has to read the changes from its database.
+            let Ok(next) = timeout(late.0 * 2, watch.next()).await else {
+                return Err(late.exceeded("etcd does not resend the end of the log".to_owned()));
+            };
+            for revision in next? {
                 if revision.revision > written.end.revision {
                     ahead.push(revision);
                     continue;
@@ -91,26 +138,32 @@ impl Follower {
         let mut interval = interval(MARK_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (marks, asking, answered) = (VecDeque::new(), None, Instant::now());
-        Self { client, watch, ahead, written, marks, answered, asking, interval }
+        Self {
+            client,
+            watch,
+            ahead,
+            written,
+            marks,
+            delivered: answered,
+            answered,
+            asking,
+            interval,
+        }
     }
 
     /// Follows until the member does not answer or the watch ends. May be called again after [`End::Unreachable`].
-    pub(super) async fn run(&mut self, events: &mpsc::Sender<Event>, leases: &mut Leases) -> End {
-        let Err(end) = self.follow(events, leases).await;
+    pub(super) async fn run(&mut self, output: &mut Output, late: &mut Late) -> End {
+        let Err(end) = self.follow(output, late).await;
         end
     }
 
-    async fn follow(
-        &mut self,
-        events: &mpsc::Sender<Event>,
-        leases: &mut Leases,
-    ) -> Result<Infallible, End> {
+    async fn follow(&mut self, output: &mut Output, late: &mut Late) -> Result<Infallible, End> {
         let ahead = std::mem::take(&mut self.ahead);
-        self.forward(ahead, events, leases).await?;
+        self.forward(ahead, output).await?;
         loop {
             tokio::select! {
                 revisions = self.watch.next() => {
-                    self.forward(revisions.map_err(End::Watch)?, events, leases).await?;
+                    self.forward(revisions.map_err(End::Watch)?, output).await?;
                 }
                 _ = self.interval.tick(), if self.asking.is_none() => {
                     self.asking = Some(mark(self.client.clone()).boxed());
@@ -122,46 +175,69 @@ impl Follower {
                     self.marks.push_back((mark, self.answered));
                 }
             }
-            self.forward_marks(events).await?;
+            self.forward_marks(output, late).await?;
         }
     }
 
-    async fn forward(
-        &mut self,
-        revisions: Vec<Revision>,
-        events: &mpsc::Sender<Event>,
-        leases: &mut Leases,
-    ) -> Result<(), End> {
-        let (mut changes, mut written) = (Vec::with_capacity(revisions.len()), self.written);
-        for revision in revisions {
-            revision.changes.iter().for_each(|change| leases.see(&self.client, change.lease));
+    async fn forward(&mut self, revisions: Vec<Revision>, output: &mut Output) -> Result<(), End> {
+        let start = Instant::now();
+        let (mut changes, mut size, mut written) = (Vec::new(), 0, self.written);
+        let (mut revisions, mut is_large) = (revisions.into_iter().peekable(), false);
+        while let Some(revision) = revisions.next() {
+            for change in &revision.changes {
+                output.leases.see(&self.client, change.lease);
+                size += change.stored.len();
+            }
             let change = change(&revision);
             written.before = written.end;
             // The watch has already checked that the revisions are consecutive.
             written.end = written.end.after(&change).unwrap_or(written.end);
             changes.push(change);
+            is_large |= size >= BATCH_SIZE;
+            if size >= BATCH_SIZE || revisions.peek().is_none() {
+                let batch = Event::Changes(std::mem::take(&mut changes));
+                output.events.send(batch).await.map_err(|_| End::Closed)?;
+                (self.written, size) = (written, 0);
+            }
         }
-        if changes.is_empty() {
-            return Ok(());
+        if is_large {
+            // A single value keeps its whole answer in memory, so the packer gets all of them before the next answer.
+            drop(output.events.reserve_many(output.events.max_capacity()).await);
         }
-        events.send(Event::Changes(changes)).await.map_err(|_| End::Closed)?;
-        self.written = written;
+        self.delivered = Instant::now();
+        // The wait for the packer does not count against the member.
+        if start.elapsed() > MARK_TIMEOUT / 2 {
+            (self.asking, self.answered) = (None, self.delivered);
+        }
         Ok(())
     }
 
     /// Forwards each mark after the changes up to its revision. If these changes do not arrive, the watch has lost
     /// them.
-    async fn forward_marks(&mut self, events: &mpsc::Sender<Event>) -> Result<(), End> {
+    async fn forward_marks(&mut self, output: &Output, late: &mut Late) -> Result<(), End> {
         while let Some((mark, came)) = self.marks.front().copied() {
             if mark.revision > self.written.end.revision {
-                let late = || Error::Timeout(format!("revision {} does not come", mark.revision));
-                return if came.elapsed() > LATE { Err(End::Watch(late().into())) } else { Ok(()) };
+                if came.max(self.delivered).elapsed() <= late.0 {
+                    return Ok(());
+                }
+                let what = format!("the watch does not deliver revision {}", mark.revision);
+                return Err(End::Watch(late.exceeded(what)));
             }
-            events.send(Event::Mark(mark)).await.map_err(|_| End::Closed)?;
+            output.events.send(Event::Mark(mark)).await.map_err(|_| End::Closed)?;
             self.marks.pop_front();
+            // An open watch proves nothing. Only now has it caught up.
+            output.state.works(Stage::Watch);
+            *late = Late::default();
         }
         Ok(())
     }
+}
+
+/// The receivers of what the watch delivers.
+pub(super) struct Output {
+    pub(super) events: mpsc::Sender<Event>,
+    pub(super) leases: Leases,
+    pub(super) state: State,
 }
 
 /// Waits for the pending request. Never returns if there is none.

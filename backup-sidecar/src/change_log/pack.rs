@@ -10,13 +10,14 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{
     leases::Asked,
-    queue::{Queue, QueuedPiece, Run},
+    queue::{Queue, QueuedPiece},
+    run::Run,
 };
 
 /// A piece is closed at this uncompressed size.
 const LARGEST: usize = 8 << 20;
 /// How often a piece is written while nothing changes.
-const IDLE: Duration = Duration::from_mins(1);
+pub(super) const IDLE: Duration = Duration::from_mins(1);
 /// How much longer a piece stays open while TTL requests for leases are pending.
 const LEASES: Duration = Duration::from_millis(100);
 
@@ -96,6 +97,8 @@ pub(super) struct Packer {
     /// How long a piece is open after its first change.
     pub(super) pace: Duration,
     pub(super) asked: Asked,
+    /// Whether the store locks the log, which limits the length of a run.
+    pub(super) is_locked: bool,
 }
 
 impl Packer {
@@ -176,7 +179,8 @@ impl Packer {
         let piece = writer.finish()?;
         // Close the next piece soon if the last change has no mark yet: a restore by time needs that mark.
         let idle = if marked == Some(piece.end.revision) { IDLE } else { IDLE.min(self.pace) };
-        *open = Some(Open::new(run.clone(), piece.end, time, idle));
+        let successor = self.is_locked.then(|| run.successor(&piece.end)).flatten().map(Arc::new);
+        *open = Some(Open::new(successor.unwrap_or_else(|| run.clone()), piece.end, time, idle));
         let bytes = compress(piece.raw).await?;
         self.queue.push(QueuedPiece { run, name: piece.name, until: time, bytes }).await;
         Ok(())

@@ -2,14 +2,13 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
-use archive::log::{PieceName, RunInfo};
+use archive::log::PieceName;
 use bytes::Bytes;
 use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::state::State;
+use super::{run::Run, state::State};
 
 /// Size limits of the queue, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -22,13 +21,6 @@ impl Default for Limits {
     fn default() -> Self {
         Self { memory: 16 << 20, disk: 1 << 30 }
     }
-}
-
-/// A run, and whether its `RunInfo` is in the store. No piece is written before the `RunInfo`.
-#[derive(Debug)]
-pub(super) struct Run {
-    pub(super) info: RunInfo,
-    pub(super) is_stored: AtomicBool,
 }
 
 /// A compressed piece.
@@ -50,6 +42,16 @@ pub(super) enum Item {
     Spilled(QueuedPiece, PathBuf),
     /// Replies with the last stored revision once all earlier items are stored.
     Flush(oneshot::Sender<u64>),
+}
+
+impl Item {
+    pub(super) fn run(&self) -> Option<&Arc<Run>> {
+        match self {
+            Self::Begin(run) => Some(run),
+            Self::Piece(piece) | Self::Spilled(piece, _) => Some(&piece.run),
+            Self::Flush(_) => None,
+        }
+    }
 }
 
 /// The number of queued bytes.

@@ -1,8 +1,7 @@
 //! Uploads pieces to the store, a few at a time, and retries each upload until it succeeds.
 
-use std::path::PathBuf;
+use std::future::pending;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use archive::{
@@ -17,19 +16,26 @@ use futures::{
     future::{Either, select, select_ok},
     stream::FuturesOrdered,
 };
-use jiff::Timestamp;
-use tokio::sync::{mpsc, oneshot};
+use jiff::{SignedDuration, Timestamp};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::sleep;
 
 use super::{
-    queue::{Item, Queue, QueuedPiece, Run, length},
-    state::State,
+    queue::{Item, Queue, QueuedPiece, length},
+    run::{CHECK_INTERVAL, Run, lock_until},
+    state::{Stage, State},
 };
 
 /// Pieces that are written concurrently.
 const PUTS: usize = 4;
+/// Of these, pieces that are read from disk. Each is in memory twice, because the store reads it back.
+const SPILLED_PUTS: usize = 2;
 /// If a request takes this long, a second one is sent in parallel.
 const HANGS: Duration = Duration::from_secs(2);
+/// An attempt that takes this long counts as a problem. The store's own timeout is a minute or more.
+const SLOW: Duration = Duration::from_secs(20);
+/// A piece of this stored size is never merged, so it gets its lock at once. Smaller pieces get theirs from the merge.
+const MERGED_SIZE: u64 = 1 << 20;
 /// The pauses between attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
@@ -41,6 +47,8 @@ pub(super) struct Shipper {
     pub(super) archive: ArchivePath,
     pub(super) queue: Queue,
     pub(super) state: State,
+    /// How long the store locks objects.
+    pub(super) lock: Option<SignedDuration>,
 }
 
 /// What was shipped.
@@ -52,38 +60,54 @@ enum Shipped {
 
 impl Shipper {
     pub(super) async fn run(self, mut items: mpsc::UnboundedReceiver<Item>) {
+        let spilled = Semaphore::new(SPILLED_PUTS);
         let (mut sending, mut revision, mut is_open) = (FuturesOrdered::new(), 0, true);
+        let mut latest_run = None;
         while is_open || !sending.is_empty() {
             tokio::select! {
                 item = items.recv(), if is_open && sending.len() < PUTS => match item {
-                    Some(item) => sending.push_back(self.clone().ship(item)),
+                    Some(item) => {
+                        latest_run = item.run().cloned().or(latest_run);
+                        sending.push_back(self.clone().ship(item, latest_run.clone(), &spilled));
+                    }
                     None => is_open = false,
                 },
-                Some(shipped) = sending.next() => match shipped {
-                    Shipped::Piece { run, revision: last, until, bytes, is_on_disk } => {
-                        fault::point("after-piece");
-                        tracing::debug!(stored = last, bytes, "a piece is in the store");
-                        revision = last;
-                        self.state.stored(run, last, until, bytes);
-                        self.queue.release(bytes, is_on_disk);
+                Some(shipped) = sending.next() => {
+                    self.state.works(Stage::Store);
+                    match shipped {
+                        Shipped::Piece { run, revision: last, until, bytes, is_on_disk } => {
+                            fault::point("after-piece");
+                            tracing::debug!(stored = last, bytes, "a piece is in the store");
+                            revision = last;
+                            self.state.stored(run, last, until, bytes);
+                            self.queue.release(bytes, is_on_disk);
+                        }
+                        Shipped::Run => {}
+                        // The caller may have ended its request.
+                        Shipped::Flush(reply) => drop(reply.send(revision)),
                     }
-                    Shipped::Run => {}
-                    // The caller may have ended its request.
-                    Shipped::Flush(reply) => drop(reply.send(revision)),
-                },
+                }
             }
         }
     }
 
-    /// Uploads one item, and retries until the store accepts it.
-    async fn ship(self, item: Item) -> Shipped {
+    /// Uploads one item, and retries until the store accepts it. `run` is the run that is being written.
+    async fn ship(self, item: Item, run: Option<Arc<Run>>, spilled: &Semaphore) -> Shipped {
+        let _permit = match item {
+            Item::Spilled(..) => spilled.acquire().await.ok(),
+            _ => None,
+        };
         let mut pause = FIRST_PAUSE;
         let bytes = loop {
-            match self.attempt(&item).await {
+            let attempt = tokio::select! {
+                attempt = self.attempt(&item, run.as_deref()) => attempt,
+                never = self.report_slow() => never,
+            };
+            match attempt {
                 Ok(bytes) => break bytes,
                 Err(error) => {
                     tracing::warn!(reason = error.reason(), "the change log waits: {error}");
-                    self.state.fails(error.to_string());
+                    self.state.fails(Stage::Store, error.to_string());
                 }
             }
             sleep(pause.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
@@ -102,52 +126,50 @@ impl Shipper {
         Shipped::Piece { run: run.info.run, revision: name.last, until, bytes, is_on_disk }
     }
 
+    /// Never returns.
+    async fn report_slow<T>(&self) -> T {
+        sleep(SLOW).await;
+        let (store, seconds) = (self.store.name(), SLOW.as_secs());
+        self.state.fails(Stage::Store, format!("{store} takes more than {seconds} s for a write"));
+        pending().await
+    }
+
     /// Sends the item, and sends it again in parallel after [`HANGS`]. A single request can hang until the store's
-    /// timeout, or be retried with growing pauses. Writing the same bytes to the same key twice is harmless.
-    async fn attempt(&self, item: &Item) -> archive::Result<u64> {
-        match select(self.send(item).boxed(), sleep(HANGS).boxed()).await {
-            Either::Left((done, _)) => done,
-            Either::Right(((), first)) => {
-                select_ok([first, self.send(item).boxed()]).await.map(|(bytes, _)| bytes)
+    /// timeout, or be retried with growing pauses. Writing the same bytes to the same key twice is harmless. Returns
+    /// the size of the piece in bytes.
+    async fn attempt(&self, item: &Item, run: Option<&Run>) -> archive::Result<u64> {
+        let bytes = match item {
+            Item::Begin(_) | Item::Flush(_) => Bytes::new(),
+            Item::Piece(piece) => piece.bytes.clone(),
+            Item::Spilled(_, file) => {
+                tokio::fs::read(file).await.map(Bytes::from).map_err(|error| {
+                    let what = format!("reading {}", file.display());
+                    Error::Other { what, detail: error.to_string() }
+                })?
             }
-        }
-    }
-
-    async fn send(&self, item: &Item) -> archive::Result<u64> {
-        match item {
-            Item::Begin(run) => self.begin(run).await.map(|()| 0),
-            Item::Flush(_) => Ok(0),
-            Item::Piece(piece) => self.put(piece, None).await,
-            Item::Spilled(piece, file) => self.put(piece, Some(file)).await,
-        }
-    }
-
-    /// Writes the `RunInfo`, unless it is already stored.
-    async fn begin(&self, run: &Run) -> archive::Result<()> {
-        if !run.is_stored.load(Ordering::Relaxed) {
-            run.info.write(&*self.store, &self.archive).await?;
-            run.is_stored.store(true, Ordering::Relaxed);
-        }
-        Ok(())
-    }
-
-    /// Uploads a piece and returns its size in bytes.
-    async fn put(&self, piece: &QueuedPiece, file: Option<&PathBuf>) -> archive::Result<u64> {
-        let QueuedPiece { run, name, bytes, .. } = piece;
-        self.begin(run).await?;
-        let bytes = match file {
-            Some(file) => tokio::fs::read(file).await.map(Bytes::from).map_err(|error| {
-                let what = format!("reading {}", file.display());
-                Error::Other { what, detail: error.to_string() }
-            })?,
-            None => bytes.clone(),
         };
-        let key = run.info.run.piece(&self.archive, name)?;
-        let length = length(&bytes);
-        if self.store.put_if_absent(&key, bytes, None).await? == Put::AlreadyThere {
+        let send = || self.send(item, run, bytes.clone()).boxed();
+        match select(send(), sleep(HANGS).boxed()).await {
+            Either::Left((done, _)) => done?,
+            Either::Right(((), first)) => drop(select_ok([first, send()]).await?),
+        }
+        Ok(length(&bytes))
+    }
+
+    /// No piece is written before its `run.json`, and a flush always checks that file.
+    async fn send(&self, item: &Item, run: Option<&Run>, bytes: Bytes) -> archive::Result<()> {
+        if let Some(run) = run {
+            let max_age =
+                if matches!(item, Item::Flush(_)) { Duration::ZERO } else { CHECK_INTERVAL };
+            run.ensure_stored(&*self.store, &self.archive, self.lock, max_age).await?;
+        }
+        let (Item::Piece(piece) | Item::Spilled(piece, _)) = item else { return Ok(()) };
+        let key = piece.run.info.run.piece(&self.archive, &piece.name)?;
+        let until = lock_until(self.lock.filter(|_| length(&bytes) >= MERGED_SIZE));
+        if self.store.put_if_absent(&key, bytes, until).await? == Put::AlreadyThere {
             // No other writer uses this run ID, so the existing piece has the same changes.
             tracing::warn!(%key, "the piece is in the store already, with other bytes");
         }
-        Ok(length)
+        Ok(())
     }
 }

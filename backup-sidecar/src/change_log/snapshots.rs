@@ -4,6 +4,7 @@ use archive::log::RunId;
 use tokio::sync::mpsc;
 
 use crate::backup::job::BackupJob;
+use crate::clock::now;
 
 /// Sends orders to the task that takes backups.
 #[derive(Clone, Debug)]
@@ -21,8 +22,18 @@ impl Snapshots {
         self.order(format!("{}{run}", BackupJob::LOG_ORDER));
     }
 
+    /// Orders a backup under a new ID that contains `cause`.
+    pub(super) fn order_now(&self, cause: &str) {
+        self.order(order_id(cause));
+    }
+
     pub(super) fn order(&self, id: String) {
         // A full channel drops the order. The eight queued orders cause a backup anyway.
         drop(self.0.try_send(id));
     }
+}
+
+/// An order ID that contains `cause` and the time.
+pub(super) fn order_id(cause: &str) -> String {
+    format!("{}{cause}-{:x}", BackupJob::LOG_ORDER, now().as_second())
 }

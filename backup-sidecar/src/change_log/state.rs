@@ -1,5 +1,6 @@
 //! The progress of the log, shared with the status, the metrics and the log's stages.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use archive::log::{Conflict, Hole, Reach, RunId};
@@ -61,10 +62,24 @@ impl From<&Hole> for HoleStatus {
     }
 }
 
+/// The source of a problem. Only a success of the same stage clears the problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stage {
+    /// Receiving changes from etcd.
+    Watch,
+    /// Writing them into the store.
+    Store,
+    /// Taking a backup that the log has ordered.
+    Backup,
+    /// No stage fails, but the log does not advance.
+    Progress,
+}
+
 /// Clones share the status.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct State {
     status: Arc<Mutex<LogStatus>>,
+    problems: Arc<Mutex<BTreeMap<Stage, String>>>,
     /// Signals a new run that does not continue an earlier run.
     restart: Arc<Notify>,
     metrics: LogMetrics,
@@ -76,7 +91,9 @@ impl State {
     }
 
     pub(crate) fn status(&self) -> LogStatus {
-        self.lock().clone()
+        let problems: Vec<_> = self.problems().values().cloned().collect();
+        let problem = (!problems.is_empty()).then(|| problems.join("; "));
+        LogStatus { problem, ..self.lock().clone() }
     }
 
     fn lock(&self) -> MutexGuard<'_, LogStatus> {
@@ -87,7 +104,6 @@ impl State {
     pub(super) fn stored(&self, run: RunId, revision: u64, until: Timestamp, bytes: u64) {
         let mut status = self.lock();
         (status.run, status.revision, status.until) = (Some(run), Some(revision), Some(until));
-        status.problem = None;
         drop(status);
         self.metrics.stored(revision, until, bytes);
     }
@@ -128,12 +144,24 @@ impl State {
         self.metrics.broke(reason);
     }
 
-    pub(super) fn fails(&self, problem: String) {
-        self.lock().problem = Some(problem);
+    pub(crate) fn fails(&self, stage: Stage, problem: String) {
+        let mut problems = self.problems();
+        problems.insert(stage, problem);
+        self.metrics.set_failing(true);
     }
 
-    /// Clears the problem when the watch works again.
-    pub(super) fn works(&self) {
-        self.lock().problem = None;
+    /// Clears the problem of this stage.
+    pub(crate) fn works(&self, stage: Stage) {
+        let mut problems = self.problems();
+        problems.remove(&stage);
+        self.metrics.set_failing(!problems.is_empty());
+    }
+
+    pub(super) fn is_failing(&self, stage: Stage) -> bool {
+        self.problems().contains_key(&stage)
+    }
+
+    fn problems(&self) -> MutexGuard<'_, BTreeMap<Stage, String>> {
+        self.problems.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -12,14 +12,29 @@ use super::begin::Written;
 
 /// The most revisions that are compared when a watch continues the log.
 const COMPARED: usize = 1000;
-/// The largest piece that is read. Unmerged pieces are far smaller.
+/// The largest piece that is read. A piece is closed at 16 MiB, and its last revision has at most 32 MiB.
 const LARGEST: u64 = 64 << 20;
 
-/// Returns the last run and the end of the log, or `None` if there is no log.
-pub(super) async fn read(
-    store: &dyn Store,
-    archive: &ArchivePath,
-) -> log::Result<Option<(RunId, Written)>> {
+/// The end of the stored log.
+pub(super) struct Tail {
+    pub(super) run: RunId,
+    pub(super) written: Written,
+    /// The positions from [`Written::before`] to the end.
+    pub(super) positions: Vec<Position>,
+}
+
+/// Returns `None` if there is no log, or if its last piece is damaged.
+pub(super) async fn read(store: &dyn Store, archive: &ArchivePath) -> log::Result<Option<Tail>> {
+    match read_last_piece(store, archive).await {
+        Err(log::Error::Damaged { piece, problem }) => {
+            tracing::warn!("the change log restarts, because {piece} is damaged: {problem}");
+            Ok(None)
+        }
+        tail => tail,
+    }
+}
+
+async fn read_last_piece(store: &dyn Store, archive: &ArchivePath) -> log::Result<Option<Tail>> {
     let runs = log::list(store, archive).await?;
     let Some(Step { run, piece }) = log::tip(&runs) else { return Ok(None) };
     let bytes = store.get(&run.piece(archive, &piece)?, Span::ALL).await?.bytes(LARGEST).await?;
@@ -38,5 +53,6 @@ pub(super) async fn read(
     let info = runs.iter().find(|one| one.id == run).and_then(|one| one.info.as_ref());
     let raft_index = info.map_or(0, |info| info.raft_index);
     let (before, end, cluster) = (*before, *end, reader.etcd_cluster());
-    Ok(Some((run, Written { before, end, cluster, raft_index })))
+    let written = Written { before, end, cluster, raft_index };
+    Ok(Some(Tail { run, written, positions: last.into() }))
 }

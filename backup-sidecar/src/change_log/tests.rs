@@ -1,10 +1,10 @@
 //! Tests the stages after the watch with handmade changes.
 
 mod fuzz_seeds;
+mod locks;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use archive::{
@@ -23,7 +23,8 @@ use super::{
     ChangeLog, Settings, Snapshots,
     leases::Asked,
     pack::{Event, Packer},
-    queue::{Limits, Queue, Run},
+    queue::{Limits, Queue},
+    run::{CHECK_INTERVAL, Run},
     ship::Shipper,
     state::State,
 };
@@ -48,14 +49,29 @@ struct Stages {
 
 impl Stages {
     async fn start(store: Arc<dyn Store>, limits: Limits, folder: Option<&Path>) -> Self {
+        Self::with_lock(store, limits, folder, None).await
+    }
+
+    async fn with_lock(
+        store: Arc<dyn Store>,
+        limits: Limits,
+        folder: Option<&Path>,
+        lock: Option<SignedDuration>,
+    ) -> Self {
         let (events, received) = mpsc::channel(8);
         let state = State::default();
         let (queue, items) = Queue::new(limits, folder.map(Path::to_owned), state.clone());
-        let asked = Asked::default();
-        let packer = Packer { events: received, queue: queue.clone(), pace: PACE, asked };
+        let (asked, is_locked) = (Asked::default(), lock.is_some());
+        let packer =
+            Packer { events: received, queue: queue.clone(), pace: PACE, asked, is_locked };
         let (queued, stored) = (queue.clone(), state.clone());
-        let shipper =
-            Shipper { store: store.clone(), archive: archive(), queue: queued, state: stored };
+        let shipper = Shipper {
+            store: store.clone(),
+            archive: archive(),
+            queue: queued,
+            state: stored,
+            lock,
+        };
         drop(tokio::spawn(async { packer.run().await.unwrap() }));
         drop(tokio::spawn(shipper.run(items)));
         let stages = Self { store, events, queue, state, revision: 0 };
@@ -99,7 +115,7 @@ impl Stages {
 fn begin() -> Event {
     let id = RunId::new("2026-11-22T16:49:06Z".parse().unwrap(), 7);
     let info = RunInfo::new(id, &archive(), EtcdId(7));
-    let run = Arc::new(Run { info, is_stored: AtomicBool::new(false) });
+    let run = Arc::new(Run::new(info));
     Event::Begin { run, at: Position::begin(id, 0) }
 }
 
@@ -137,6 +153,25 @@ async fn the_mark_of_a_last_change_is_stored_as_soon_as_a_change_is() {
     stages.change(10).await;
     stages.flush().await.await.unwrap();
     assert_eq!(stages.pieces().await, [(1, 1), (2, 1), (2, 2)]);
+}
+
+/// Moves tokio's clock without stopping it, because pieces are compressed on other threads.
+async fn skip(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+}
+
+#[tokio::test]
+async fn a_deleted_run_json_is_written_again_with_a_later_piece() {
+    let mut stages = Stages::start(Arc::new(Objects::memory()), Limits::default(), None).await;
+    stages.flush().await.await.unwrap();
+    let run = list(&*stages.store, &archive()).await.unwrap().remove(0);
+    stages.store.delete(&run.id.info(&archive()).unwrap()).await.unwrap();
+    skip(CHECK_INTERVAL).await;
+    stages.change(10).await;
+    until("the piece is stored", async || stages.state.status().revision).await;
+    assert_eq!(list(&*stages.store, &archive()).await.unwrap()[0].info, run.info);
 }
 
 #[tokio::test]

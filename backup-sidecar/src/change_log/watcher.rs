@@ -3,7 +3,6 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use archive::{
@@ -12,65 +11,85 @@ use archive::{
     manifest::EtcdId,
     store::Store,
 };
-use etcd::{Error, MemberClient, WatchEnd};
-use jiff::Timestamp;
-use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep, sleep_until};
+use etcd::{ClusterId, Error, MemberClient, WatchEnd};
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep};
 
 use super::{
     begin::{Present, RestartReason, Written, begin},
-    follow::{End, Follower, begin_at},
-    leases::Leases,
+    destination::{Destination, is_superseded},
+    follow::{End, Follower, Late, Output, begin_at},
     members::{find, first_to_answer, keep_signed_in, present},
+    overload::Overloads,
     pack::Event,
-    queue::{Queue, Run},
+    queue::Queue,
+    run::{Run, new_id},
     snapshots::Snapshots,
-    state::State,
+    state::Stage,
     tail,
 };
+use crate::backup::Owner;
 use crate::clock::now;
+use crate::error::Problem;
 use crate::members::Members;
 use crate::members::choice::{self, Purpose};
 use crate::members::cluster_info::ClusterInfoSource;
-use crate::members::source::ReachableMember;
+use crate::members::source::{self, ReachableMember, SourceError};
 
 /// The pauses between attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// After this long without an answer, the watcher discovers the members again.
 const SILENCE: Duration = Duration::from_secs(2);
-/// The shortest time between restarts when etcd writes faster than a watch can follow. Each restart costs a backup.
-const OVERLOAD_PAUSE: Duration = Duration::from_mins(10);
 
-/// Follows one cluster for as long as the process runs.
+/// Follows one cluster and writes into one archive.
 pub(super) struct Watcher {
     pub(super) members: Members,
     pub(super) cluster_info: ClusterInfoSource,
+    /// Set if there is no operator, which would choose the archive and correct the login.
+    pub(super) owner: Option<Owner>,
     pub(super) archive: ArchivePath,
     pub(super) store: Arc<dyn Store>,
-    pub(super) events: mpsc::Sender<Event>,
-    pub(super) leases: Leases,
+    pub(super) output: Output,
     pub(super) queue: Queue,
     pub(super) snapshots: Snapshots,
-    pub(super) state: State,
     /// The member that is being watched.
     pub(super) watched: watch::Sender<Option<MemberClient>>,
-    /// Where the log ends, and in which run.
-    pub(super) end: Option<(RunId, Written)>,
-    /// The run of this process, once it has one.
-    pub(super) run: Option<RunId>,
-    /// When the log last restarted because etcd was too fast.
-    pub(super) overload: Option<Instant>,
+    pub(super) memory: Memory,
 }
 
-/// The random bits among the 32 bits in a run ID. The other bits hold the millisecond.
-const RANDOM_BITS: u32 = 22;
+/// What the watcher remembers from one watch to the next.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    /// Where the log ends, and in which run.
+    end: Option<(RunId, Written)>,
+    /// The last positions of the log that an earlier process wrote.
+    positions: Vec<Position>,
+    /// The run of this process, once it has one.
+    run: Option<RunId>,
+    /// Why the last watch has ended, if another watch from the same position would end likewise.
+    broken: Option<RestartReason>,
+    overloads: Overloads,
+    late: Late,
+}
+
+/// Why the log is no longer written.
+#[derive(Debug)]
+pub(crate) enum Ending {
+    Stopped,
+    /// A stage has ended unexpectedly.
+    Crashed,
+    /// etcd was restored. It has this cluster ID and belongs into this archive now. All received changes are stored.
+    Moved(ArchivePath, ClusterId),
+    /// Only the user can solve this problem. All received changes are stored.
+    Failed(Problem),
+}
 
 /// Why there is no watch now.
 #[derive(Debug, thiserror::Error)]
 enum Interruption {
     #[error("{0}")]
-    Problem(#[from] crate::error::Problem),
+    Problem(#[from] Problem),
     #[error(transparent)]
     Etcd(#[from] Error),
     #[error(transparent)]
@@ -79,35 +98,54 @@ enum Interruption {
     Log(#[from] archive::log::Error),
     #[error("the queue for the store is full; the watch is closed until the queue is empty")]
     Full,
+    #[error("{0}")]
+    Overload(RestartReason, Duration),
+    #[error("the auth token has expired")]
+    Expired,
     #[error("the change log ends")]
-    Closed,
+    End(Ending),
+}
+
+impl Interruption {
+    /// The problem if etcd refuses the user.
+    fn refusal(&self) -> Option<Problem> {
+        match self {
+            Self::Problem(problem) => (problem.reason == "AuthRequired").then(|| problem.clone()),
+            Self::Etcd(error) | Self::Watch(WatchEnd::Failed(error)) => {
+                Some(SourceError::LoginRefused(source::refusal(error)?.to_owned()).into())
+            }
+            _ => None,
+        }
+    }
 }
 
 impl Watcher {
-    /// Returns when the packer has ended.
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(&mut self) -> Ending {
         let mut pause = FIRST_PAUSE;
         loop {
             let since = Instant::now();
             let Err(interruption) = Box::pin(self.watch()).await;
+            // A login that has worked before may work again, for instance after the user is recreated.
+            let is_first_login = self.owner.is_some() && self.memory.run.is_none();
+            if let Some(refusal) = interruption.refusal().filter(|_| is_first_login) {
+                return Ending::Failed(refusal);
+            }
             match interruption {
-                Interruption::Closed => return,
+                Interruption::End(ending) => {
+                    return self.flush().await.map_or(Ending::Crashed, |_| ending);
+                }
                 Interruption::Full => {
-                    tracing::warn!("the change log is interrupted: {interruption}");
-                    self.state.broke("StoreAway");
-                    self.state.fails(interruption.to_string());
+                    self.output.state.broke("StoreAway");
+                    self.fails(interruption.to_string());
                     self.queue.empty().await;
                 }
+                Interruption::Overload(why, pause) => self.pause(why, pause).await,
                 // A JWT expires even while it is in use. If the next login fails, that is reported.
-                Interruption::Watch(WatchEnd::Failed(Error::AuthRequired(why)))
-                    if since.elapsed() > LONGEST_PAUSE =>
-                {
-                    tracing::debug!("logging in again: {why}");
+                Interruption::Expired => {
+                    tracing::debug!("logging in again: {interruption}");
+                    pause = FIRST_PAUSE;
                 }
-                other => {
-                    tracing::warn!("the change log is not written: {other}");
-                    self.state.fails(other.to_string());
-                }
+                other => self.fails(other.to_string()),
             }
             if since.elapsed() > LONGEST_PAUSE {
                 pause = FIRST_PAUSE;
@@ -117,13 +155,39 @@ impl Watcher {
         }
     }
 
+    fn fails(&self, problem: String) {
+        tracing::warn!("the change log is not written: {problem}");
+        self.output.state.fails(Stage::Watch, problem);
+    }
+
+    /// Waits until all received changes are stored. Returns `None` if the packer has ended.
+    async fn flush(&self) -> Option<u64> {
+        let (reply, answer) = oneshot::channel();
+        self.output.events.send(Event::Flush(reply)).await.ok()?;
+        answer.await.ok()
+    }
+
+    /// Orders a backup of what the log has missed, and then leaves etcd alone.
+    async fn pause(&self, why: RestartReason, pause: Duration) {
+        self.snapshots.order_now("overload");
+        let until = now().saturating_add(pause).unwrap_or_else(|_| now());
+        self.fails(format!(
+            "{why}, for the third time or more in a row; a backup is taken now, and the change log pauses until \
+             {until:.0} to spare etcd"
+        ));
+        sleep(pause).await;
+    }
+
     async fn watch(&mut self) -> Result<Infallible, Interruption> {
-        if self.end.is_none() {
-            self.end = tail::read(&*self.store, &self.archive).await?;
+        if self.memory.end.is_none()
+            && let Some(tail) = tail::read(&*self.store, &self.archive).await?
+        {
+            self.memory.end = Some((tail.run, tail.written));
+            self.memory.positions = tail.positions;
         }
         let members = find(&self.members, &self.cluster_info).await?;
         let chosen = choice::choose(&members, Purpose::Regular, None);
-        let mut chosen = chosen.map_err(crate::error::Problem::from)?.clone();
+        let mut chosen = chosen.map_err(Problem::from)?.clone();
         loop {
             let mut follower = Box::pin(self.open(&chosen.client)).await?;
             tracing::info!(
@@ -131,13 +195,12 @@ impl Watcher {
                 after = follower.written.end.revision,
                 "following etcd's changes"
             );
-            self.state.works();
             self.watched.send_replace(Some(chosen.client.clone()));
             chosen = self.follow(&mut follower, &members, &chosen).await?;
         }
     }
 
-    /// Follows a member until the watch must move. Returns the member to watch next.
+    /// Follows a member until the watch must be opened again. Returns the member to watch next.
     async fn follow(
         &mut self,
         follower: &mut Follower,
@@ -145,23 +208,32 @@ impl Watcher {
         chosen: &ReachableMember,
     ) -> Result<ReachableMember, Interruption> {
         loop {
-            let (queue, events) = (self.queue.clone(), self.events.clone());
             let end = tokio::select! {
-                end = follower.run(&events, &mut self.leases) => Some(end),
-                () = queue.full() => None,
+                end = follower.run(&mut self.output, &mut self.memory.late) => Some(end),
+                () = self.queue.full() => None,
                 never = keep_signed_in(members) => match never {},
             };
-            if let Some((_, written)) = &mut self.end {
+            if let Some((_, written)) = &mut self.memory.end {
                 *written = Written { raft_index: written.raft_index, ..follower.written };
             }
             let (why, is_unreachable) = match end {
                 None => return Err(Interruption::Full),
-                Some(End::Closed) => return Err(Interruption::Closed),
+                Some(End::Closed) => return Err(Interruption::End(Ending::Crashed)),
                 Some(End::Unreachable(error)) => (WatchEnd::Failed(error), true),
                 Some(End::Watch(end)) => (end, false),
             };
+            if matches!(&why, WatchEnd::Failed(error) if source::has_expired(error)) {
+                return Err(Interruption::Expired);
+            }
+            // Another watch may deliver skipped revisions. If it skips them too, only a comparison notices that.
+            let is_compared = follower.written.before != follower.written.end;
+            self.memory.broken = RestartReason::after(&why)
+                .filter(|it| *it != RestartReason::Missing || !is_compared);
+            if self.memory.broken.is_some() {
+                return Ok(chosen.clone());
+            }
             if let Some(other) = first_to_answer(members, chosen).await {
-                self.state.broke(why.reason());
+                self.output.state.broke(why.reason());
                 tracing::warn!(
                     member = chosen.name(),
                     other = other.name(),
@@ -171,8 +243,8 @@ impl Watcher {
             }
             // Waiting is usually safe: etcd acknowledges no writes while no member answers. But the membership may have
             // changed.
-            let has_expired = matches!(why, WatchEnd::Failed(Error::AuthRequired(_)));
-            if !is_unreachable || has_expired || follower.answered.elapsed() > SILENCE {
+            let is_refused = matches!(why, WatchEnd::Failed(Error::AuthRequired(_)));
+            if !is_unreachable || is_refused || follower.answered.elapsed() > SILENCE {
                 return Err(why.into());
             }
         }
@@ -181,16 +253,19 @@ impl Watcher {
     /// Opens a watch that continues at the end of the log, or restarts the log.
     async fn open(&mut self, client: &MemberClient) -> Result<Follower, Interruption> {
         let present = present(client).await?;
-        let begun = begin(self.end.as_ref().map(|(_, written)| written), &present);
-        let restart = match begun {
-            Ok(written) => match Follower::go_on(client.clone(), written).await {
-                Ok(Ok(follower)) => return Box::pin(self.go_on(follower, &present)).await,
-                Ok(Err(restart)) => restart,
-                Err(end) => RestartReason::after(&end).ok_or(end)?,
-            },
+        let Memory { end, positions, broken, late, .. } = &mut self.memory;
+        let begun = begin(end.as_ref().map(|(_, written)| written), &present);
+        let restart = match begun.and_then(|written| broken.map_or(Ok(written), Err)) {
+            Ok(written) => {
+                match Box::pin(Follower::go_on(client.clone(), written, positions, late)).await {
+                    Ok(Ok(follower)) => return Box::pin(self.go_on(follower, &present)).await,
+                    Ok(Err(restart)) => restart,
+                    Err(end) => RestartReason::after(&end).ok_or(end)?,
+                }
+            }
             Err(restart) => restart,
         };
-        self.restart(client, restart).await
+        Box::pin(self.restart(client, ClusterId(present.cluster), restart)).await
     }
 
     /// Continues the log. A new process starts a new run that links to the earlier run.
@@ -200,76 +275,92 @@ impl Watcher {
         present: &Present,
     ) -> Result<Follower, Interruption> {
         let written = Written { raft_index: present.raft_index, ..follower.written };
-        let earlier = self.end.as_ref().map(|(run, _)| *run);
-        if let (None, Some(earlier)) = (self.run, earlier) {
-            let from = Place::new(earlier, &written.end);
-            self.begin_run(new_run(now()), &written, Some(from)).await?;
+        let earlier = self.memory.end.as_ref().map(|(run, _)| *run);
+        if let (None, Some(earlier)) = (self.memory.run, earlier) {
+            let needs_backup =
+                is_superseded(self.owner.as_ref(), &*self.store, &self.archive).await?;
+            let (run, continues) = (new_id(now()), Some(Place::new(earlier, &written.end)));
+            self.begin_run(RunInfo { continues, ..self.run_info(run, &written) }, written.end)
+                .await?;
+            if needs_backup {
+                self.snapshots.ask(run);
+            }
         }
-        self.end = self.end.map(|(run, _)| (self.run.unwrap_or(run), written));
+        self.memory.end = self.memory.run.map(|run| (run, written));
         Ok(follower)
     }
 
     async fn restart(
         &mut self,
         client: &MemberClient,
+        cluster: ClusterId,
         why: RestartReason,
     ) -> Result<Follower, Interruption> {
-        if why.is_overload() {
-            if let Some(last) = self.overload {
-                sleep_until(last + OVERLOAD_PAUSE).await;
-            }
-            self.overload = Some(Instant::now());
+        let (present, is_restored) = self.present_in_archive(client, cluster).await?;
+        if let Some(pause) = self.memory.overloads.pause().filter(|_| why.is_overload()) {
+            return Err(Interruption::Overload(why, pause));
         }
-        let (run, present) = (new_run(now()), present(client).await?);
+        let run = new_id(now());
         let at = Position::begin(run, present.revision);
         let written = begin_at(at, present.cluster, present.raft_index);
         let follower = Follower::begin(client.clone(), written).await?;
-        self.begin_run(run, &written, None).await?;
-        self.end = Some((run, written));
-        self.state.restart();
+        let mut info = self.run_info(run, &written);
+        let is_other_history = is_restored || why.is_other_history();
+        if is_other_history {
+            info.set_other_history();
+        }
+        self.begin_run(info, at).await?;
+        (self.memory.end, self.memory.broken) = (Some((run, written)), None);
+        if why.is_overload() {
+            self.memory.overloads.record();
+        }
+        self.output.state.restart();
         if why != RestartReason::First {
             tracing::warn!("the change log restarts, and a backup is taken: {why}");
-            self.state.broke(why.reason());
+            self.output.state.broke(why.reason());
+        }
+        if is_other_history {
+            // A manifest names the newest stored run, which must not be one of the earlier history.
+            self.flush().await;
         }
         self.snapshots.ask(run);
         Ok(follower)
     }
 
-    async fn begin_run(
-        &mut self,
-        id: RunId,
-        written: &Written,
-        continues: Option<Place>,
-    ) -> Result<(), Interruption> {
-        let info = RunInfo {
+    /// Reads etcd's state, and whether the newest backup shows that etcd was restored. Ends the log if etcd does not
+    /// belong into this archive.
+    async fn present_in_archive(
+        &self,
+        client: &MemberClient,
+        cluster: ClusterId,
+    ) -> Result<(Present, bool), Interruption> {
+        let Some(owner) = &self.owner else { return Ok((present(client).await?, false)) };
+        let destination = Destination::read(owner, &*self.store, cluster, &self.archive).await?;
+        let present = present(client).await?;
+        match destination.archive(owner, &present) {
+            Ok(archive) if archive == self.archive => {
+                Ok((present, destination.is_other_history(&present)))
+            }
+            Ok(archive) => Err(Interruption::End(Ending::Moved(archive, cluster))),
+            Err(problem) if problem.is_final => Err(Interruption::End(Ending::Failed(problem))),
+            Err(problem) => Err(problem.into()),
+        }
+    }
+
+    fn run_info(&self, id: RunId, written: &Written) -> RunInfo {
+        RunInfo {
             raft_index: written.raft_index,
             writer: std::env::var("HOSTNAME").unwrap_or_default(),
             after: Some(written.end.revision),
-            continues,
             ..RunInfo::new(id, &self.archive, EtcdId(written.cluster))
-        };
-        let run = Arc::new(Run { info, is_stored: AtomicBool::new(false) });
-        let begin = Event::Begin { run, at: written.end };
-        self.events.send(begin).await.map_err(|_| Interruption::Closed)?;
-        self.run = Some(id);
-        Ok(())
+        }
     }
-}
 
-/// Creates a run ID. IDs must sort by age, but their time has whole seconds, so the suffix starts with the millisecond.
-fn new_run(start: Timestamp) -> RunId {
-    let millisecond = start.subsec_millisecond().unsigned_abs();
-    RunId::new(start, millisecond << RANDOM_BITS | fastrand::u32(..1 << RANDOM_BITS))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn runs_of_one_second_are_listed_in_their_order() {
-        let at =
-            |millisecond: i64| new_run(Timestamp::from_millisecond(5000 + millisecond).unwrap());
-        assert!((0..=1000).map(at).is_sorted());
+    async fn begin_run(&mut self, info: RunInfo, at: Position) -> Result<(), Interruption> {
+        let id = info.run;
+        let begin = Event::Begin { run: Arc::new(Run::new(info)), at };
+        self.output.events.send(begin).await.map_err(|_| Interruption::End(Ending::Crashed))?;
+        self.memory.run = Some(id);
+        Ok(())
     }
 }

@@ -16,6 +16,7 @@ use super::values::{Reason, whole};
 pub struct LogMetrics {
     until: Arc<Mutex<Option<Timestamp>>>,
     age: Gauge<f64, AtomicU64>,
+    failing: Gauge,
     revision: Gauge,
     since: Gauge<f64, AtomicU64>,
     waiting: Gauge,
@@ -30,6 +31,8 @@ impl LogMetrics {
         let help =
             "Age of the last moment up to which all changes are in the store; +Inf: there is none";
         registry.register_with_unit("log_age", help, seconds(), self.age.clone());
+        let help = "1 while changes are not being stored, or a backup for the change log fails";
+        registry.register("log_failing", help, self.failing.clone());
         let help = "The last revision of the change log in the store";
         registry.register("log_revision", help, self.revision.clone());
         let help = "Since when every revision can be restored, in Unix time; 0: none can";
@@ -48,6 +51,10 @@ impl LogMetrics {
         *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
         self.revision.set(whole(revision));
         self.stored.inc_by(bytes);
+    }
+
+    pub fn set_failing(&self, is_failing: bool) {
+        self.failing.set(is_failing.into());
     }
 
     pub fn set_waiting(&self, bytes: u64) {

@@ -6,15 +6,17 @@
 use std::future::pending;
 use std::time::Duration;
 
-use api::sidecar::BackupOrder;
+use api::sidecar::{BackupOrder, RequestState};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
-use crate::change_log::{Settings, Snapshots, Work};
+use crate::change_log::{Settings, Snapshots, Stage, Work};
 use crate::scheduler::{Command, SharedState};
 
 /// How often to check whether the scheduler has opened the store.
 const STORE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// How often to check the backup that the log has ordered.
+const ORDER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits until the store is open, then writes the log. Returns only if the log crashes.
 pub(super) async fn run(
@@ -29,11 +31,19 @@ pub(super) async fn run(
             if let Some(archive) = shared.archive.get() {
                 break archive.store().clone();
             }
+            if let (Some(log), Some(failing)) =
+                (shared.log.writer(), shared.status.current().failing)
+            {
+                log.state.fails(Stage::Store, failing.message);
+            }
             sleep(STORE_CHECK_INTERVAL).await;
         };
+        if let Some(log) = shared.log.writer() {
+            log.state.works(Stage::Store);
+        }
         let (snapshots, orders) = Snapshots::new();
         let writing = work.run(settings, store, snapshots, stop.clone());
-        tokio::join!(writing, order(orders, commands));
+        tokio::join!(writing, order(orders, commands, &shared));
     };
     writing.await;
     if stop.is_cancelled() {
@@ -42,16 +52,52 @@ pub(super) async fn run(
     }
 }
 
-/// Orders the backups that the log asks for. The scheduler repeats those that fail.
-async fn order(mut orders: mpsc::Receiver<String>, commands: mpsc::Sender<Command>) {
-    while let Some(id) = orders.recv().await {
+/// Orders the backups that the log asks for, and reports those that fail. The scheduler retries them.
+async fn order(
+    mut orders: mpsc::Receiver<String>,
+    commands: mpsc::Sender<Command>,
+    shared: &SharedState,
+) {
+    let mut awaited: Option<String> = None;
+    loop {
+        let id = tokio::select! {
+            id = orders.recv() => id,
+            () = sleep(ORDER_CHECK_INTERVAL), if awaited.is_some() => {
+                awaited = awaited.filter(|id| report(id, shared));
+                continue;
+            }
+        };
+        let Some(id) = id else { return };
         let order = BackupOrder { reason: "on-demand".to_owned(), ..BackupOrder::default() };
         let (reply, answer) = oneshot::channel();
-        if commands.send(Command::Order { id, order, reply }).await.is_err() {
+        if commands.send(Command::Order { id: id.clone(), order, reply }).await.is_err() {
             return;
         }
-        if let Ok(Err(refusal)) = answer.await {
-            tracing::warn!("the backup that the change log needs is not taken: {refusal}");
+        match answer.await {
+            Ok(Err(refusal)) => {
+                tracing::warn!("the backup that the change log needs is not taken: {refusal}");
+            }
+            _ => awaited = Some(id),
         }
     }
+}
+
+/// Shows the failure of this order in the status of the log. Returns whether the backup is still missing.
+fn report(id: &str, shared: &SharedState) -> bool {
+    let Some(log) = shared.log.writer() else { return false };
+    let order = shared.status.order(id).filter(|order| match order.state {
+        RequestState::Stored => false,
+        // The order has expired, and the next backup of any kind replaces it.
+        RequestState::Failed => shared.status.current().failing.is_some(),
+        _ => true,
+    });
+    let Some(order) = order else {
+        log.state.works(Stage::Backup);
+        return false;
+    };
+    if let Some(why) = order.message {
+        log.state
+            .fails(Stage::Backup, format!("the backup that the change log needs fails: {why}"));
+    }
+    true
 }

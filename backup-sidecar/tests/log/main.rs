@@ -10,9 +10,14 @@
     reason = "tests fail by panicking, and their futures need not be small"
 )]
 
+mod alone;
+mod failures;
 mod following;
+mod large;
 mod members;
 mod reading;
+mod restores;
+mod scene;
 mod served;
 mod store;
 mod users;

@@ -1,20 +1,20 @@
 //! `follow`: writes the change log of any etcd.
 
-use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 
 use anyhow::{anyhow, bail};
 use api::duration::Duration;
-use archive::{layout::ArchivePath, manifest::Reason, store::Store};
+use archive::{layout::ArchivePath, store::Store};
+use etcd::ClusterId;
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::backup::job::{BackupJob, BackupRunner, Progress};
 use crate::backup::pipeline::Rate;
 use crate::backup::{EtcdBackup, Owner};
 use crate::change_log::members::find;
-use crate::change_log::{ChangeLog, Limits, Settings, Snapshots};
+use crate::change_log::{Backups, ChangeLog, Ending, Limits, Settings, Snapshots};
 use crate::cli::args::{EtcdArgs, OwnerArgs, StoreArgs};
 use crate::cli::{config, output};
 use crate::members::Members;
@@ -22,8 +22,8 @@ use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
 use crate::store_timeouts;
 
-/// The pause after a backup that failed.
-const PAUSE: std::time::Duration = std::time::Duration::from_secs(10);
+/// How long the exit waits for a backup that the log needs.
+const BACKUP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// Arguments of `follow`.
 #[derive(Debug, clap::Args)]
@@ -54,77 +54,127 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
     let members = Members::try_from(args.etcd)?;
     let location = config::location(&args.store.store)?;
     let mut signals = telemetry::StopSignals::new()?;
+    let stop = CancellationToken::new();
+    let signalled = stop.clone();
+    drop(tokio::spawn(async move {
+        signals.next().await;
+        signalled.cancel();
+    }));
     let store: Arc<dyn Store> = location.open(store_timeouts::from_env()?).await?;
-    let archive = archive_of(&owner, &members).await?;
-    let (snapshots, orders) = Snapshots::new();
-    let backup = EtcdBackup {
-        members: members.clone(),
-        owner,
-        cluster_info: ClusterInfoSource::None,
-        lock: location.lock(),
-        rate: Rate::from_megabytes(args.rate),
-        stop: CancellationToken::new(),
-    };
-    let settings = Settings {
+    let (archive, mut cluster) = first_archive(&owner, &members, &*store).await?;
+    let mut settings = Settings {
         members,
         cluster_info: ClusterInfoSource::None,
-        archive: archive.clone(),
+        archive,
         max_loss: args.max_loss.into(),
         keep: args.keep.get(),
         lock: location.lock(),
         limits: Limits::default(),
     };
-    output::remark(format!(
-        "writing the changes of {archive} into {}; Ctrl-C ends it",
-        store.name()
-    ));
-    let (log, work) = ChangeLog::new(LogMetrics::default());
-    let stop = CancellationToken::new();
-    let stopping = async {
-        signals.next().await;
-        log.stop().await;
-        stop.cancel();
-        pending().await
-    };
-    tokio::select! {
-        () = work.run(settings, store.clone(), snapshots, stop.clone()) => {
-            if stop.is_cancelled() { Ok(()) } else { Err(anyhow!("the change log broke off")) }
-        }
-        failed = take_backups(&backup, &store, orders) => Err(failed),
-        never = stopping => never,
-    }
-}
-
-/// The archive of the etcd cluster that answers.
-async fn archive_of(owner: &Owner, members: &Members) -> anyhow::Result<ArchivePath> {
-    if let Owner::Known(archive) = owner {
-        return Ok(archive.clone());
-    }
-    let found =
-        find(members, &ClusterInfoSource::None).await.map_err(|problem| anyhow!(problem))?;
-    let Some(first) = found.first() else { bail!("no member of etcd has answered") };
-    Ok(owner.archive(first.status.cluster_id)?)
-}
-
-/// Takes the backups that the log requests. Returns only after a permanent failure.
-async fn take_backups(
-    backup: &EtcdBackup,
-    store: &Arc<dyn Store>,
-    mut orders: mpsc::Receiver<String>,
-) -> anyhow::Error {
-    while let Some(id) = orders.recv().await {
-        loop {
-            let (reason, request) = (Reason::OnDemand, Some(id.clone()));
-            let job = BackupJob { reason, request, member: None, cluster: None };
-            match backup.run(store.clone(), job, Arc::new(Progress::default())).await {
-                Ok(_) => break,
-                Err(problem) if problem.is_final => return anyhow!(problem),
-                Err(problem) => {
-                    tracing::warn!("the backup that the log begins with failed: {problem}");
-                }
+    let rate = Rate::from_megabytes(args.rate);
+    loop {
+        let archive = &settings.archive;
+        output::remark(format!(
+            "writing the changes of {archive} into {}; Ctrl-C ends it",
+            store.name()
+        ));
+        match Box::pin(write(&owner, cluster, &settings, rate, &store, &stop)).await? {
+            Ending::Stopped => return Ok(()),
+            Ending::Crashed => bail!("the change log ended unexpectedly"),
+            Ending::Failed(problem) => bail!(problem),
+            Ending::Moved(next, id) => {
+                tracing::warn!(
+                    "etcd was restored or replaced, so the change log of {archive} ends"
+                );
+                (settings.archive, cluster) = (next, Some(id));
             }
-            sleep(PAUSE).await;
         }
     }
-    pending().await
+}
+
+/// The archive of the etcd cluster that answers, and the cluster ID if the UID is derived from it.
+async fn first_archive(
+    owner: &Owner,
+    members: &Members,
+    store: &dyn Store,
+) -> anyhow::Result<(ArchivePath, Option<ClusterId>)> {
+    if let Owner::Known(archive) = owner {
+        return Ok((archive.clone(), None));
+    }
+    let found = find(members, &ClusterInfoSource::None).await?;
+    let Some(first) = found.first() else { bail!("no member of etcd has answered") };
+    let id = first.status.cluster_id;
+    Ok((owner.current_archive(store, id, None).await?, Some(id)))
+}
+
+/// Writes the log and its backups into one archive.
+async fn write(
+    owner: &Owner,
+    cluster: Option<ClusterId>,
+    settings: &Settings,
+    rate: Option<Rate>,
+    store: &Arc<dyn Store>,
+    stop: &CancellationToken,
+) -> anyhow::Result<Ending> {
+    let (log, work) = ChangeLog::new(LogMetrics::default());
+    let (snapshots, orders) = Snapshots::new();
+    let backups = Backups {
+        runner: EtcdBackup {
+            members: settings.members.clone(),
+            owner: Owner::Known(settings.archive.clone()),
+            cluster_info: ClusterInfoSource::None,
+            lock: settings.lock,
+            rate,
+            stop: CancellationToken::new(),
+        },
+        cluster,
+        store: store.clone(),
+        archive: settings.archive.clone(),
+        keep: settings.keep,
+        state: log.state.clone(),
+    };
+    let (work, end) = (work.alone(owner.clone()), CancellationToken::new());
+    let mut writing = pin!(work.run(settings.clone(), store.clone(), snapshots, end.clone()));
+    let finished = tokio::select! {
+        biased;
+        ending = &mut writing => return Ok(ending),
+        finished = back_up_until(stop, &log, &backups, orders) => finished,
+    };
+    end.cancel();
+    let ending = writing.await;
+    finished.map(|()| ending)
+}
+
+/// Takes backups until `stop`. Succeeds only if all received changes and the ordered backups are stored.
+async fn back_up_until(
+    stop: &CancellationToken,
+    log: &ChangeLog,
+    backups: &Backups,
+    orders: mpsc::Receiver<String>,
+) -> anyhow::Result<()> {
+    let finish = CancellationToken::new();
+    let mut taking = pin!(backups.run(orders, &finish));
+    let flushing = async {
+        stop.cancelled().await;
+        log.stop().await
+    };
+    let is_stored = tokio::select! {
+        is_stored = flushing => is_stored,
+        failed = &mut taking => {
+            log.stop().await;
+            return Ok(failed?);
+        }
+    };
+    if !is_stored {
+        let why = log.state.status().problem;
+        bail!(
+            "the last changes were not stored: {}",
+            why.as_deref().unwrap_or("the store is too slow")
+        );
+    }
+    finish.cancel();
+    let late = anyhow!(
+        "stopped before the backup that the change log needs was stored; run `follow` again, or take one with `once`"
+    );
+    Ok(timeout(BACKUP_TIMEOUT, taking).await.map_err(|_| late)??)
 }

@@ -1,0 +1,195 @@
+//! Takes and deletes the backups of a log that runs without a scheduler.
+//!
+//! A piece expires only behind a later backup. So besides the backups that the log orders, one is taken whenever the
+//! newest is too old. These backups are deleted when the log starts from a later one.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::{
+    Error,
+    catalogue::{self, Listed},
+    layout::{ArchivePath, BackupId},
+    log,
+    manifest::Reason,
+    prune,
+    store::Store,
+};
+use etcd::ClusterId;
+use jiff::{SignedDuration, Timestamp};
+use tokio::sync::{Mutex, mpsc};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    snapshots::order_id,
+    state::{Stage, State},
+};
+use crate::backup::EtcdBackup;
+use crate::backup::job::{BackupJob, BackupRunner};
+use crate::clock::now;
+use crate::error::Problem;
+
+/// The pause after a backup that failed.
+const PAUSE: Duration = Duration::from_secs(10);
+/// How often the age of the backups is checked, at most and at least.
+const SHORTEST_CHECK: Duration = Duration::from_secs(1);
+const LONGEST_CHECK: Duration = Duration::from_mins(1);
+/// The log repeats an order until its backup exists. This many completed orders are remembered.
+const REMEMBERED: usize = 16;
+
+/// The backups of one archive.
+#[derive(Debug)]
+pub(crate) struct Backups {
+    /// Writes into `archive`.
+    pub(crate) runner: EtcdBackup,
+    /// Set if the archive is only for this etcd cluster, and the log moves to another archive after a restore.
+    pub(crate) cluster: Option<ClusterId>,
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) archive: ArchivePath,
+    /// How far back every revision stays restorable.
+    pub(crate) keep: SignedDuration,
+    pub(crate) state: State,
+}
+
+impl Backups {
+    /// Runs until a backup fails permanently. After `finish` it only tries the remaining orders.
+    pub(crate) async fn run(
+        &self,
+        orders: mpsc::Receiver<String>,
+        finish: &CancellationToken,
+    ) -> Result<(), Problem> {
+        // Held during a backup, so that only one runs at a time.
+        let turn = Mutex::new(());
+        let renewing = async {
+            finish.run_until_cancelled(self.renew(&turn)).await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            ended = self.take_ordered(orders, &turn, finish) => ended,
+            never = renewing => never,
+        }
+    }
+
+    async fn take_ordered(
+        &self,
+        mut orders: mpsc::Receiver<String>,
+        turn: &Mutex<()>,
+        finish: &CancellationToken,
+    ) -> Result<(), Problem> {
+        let mut done = VecDeque::new();
+        loop {
+            let id = tokio::select! {
+                biased;
+                Some(id) = orders.recv() => id,
+                () = finish.cancelled() => return Ok(()),
+            };
+            if done.contains(&id) {
+                continue;
+            }
+            let _turn = turn.lock().await;
+            while let Err(problem) = self.take(id.clone()).await {
+                let message = format!("the backup that the change log needs fails: {problem}");
+                if finish.is_cancelled() || problem.is_final && self.cluster.is_none() {
+                    return Err(Problem { message, ..problem });
+                }
+                tracing::warn!("{message}");
+                self.state.fails(Stage::Backup, message);
+                finish.run_until_cancelled(sleep(PAUSE)).await;
+            }
+            self.state.works(Stage::Backup);
+            done.truncate(REMEMBERED - 1);
+            done.push_front(id);
+        }
+    }
+
+    async fn take(&self, id: String) -> Result<(), Problem> {
+        let (reason, request) = (Reason::OnDemand, Some(id));
+        let job = BackupJob { reason, request, member: None, cluster: self.cluster };
+        self.runner.run(self.store.clone(), job, Arc::default()).await.map(drop)
+    }
+
+    async fn renew(&self, turn: &Mutex<()>) -> Infallible {
+        let pause = interval(self.keep).unsigned_abs().clamp(SHORTEST_CHECK, LONGEST_CHECK);
+        let mut foreign = BTreeSet::new();
+        loop {
+            sleep(pause).await;
+            let Ok(_turn) = turn.try_lock() else { continue };
+            if let Err(problem) = self.renew_once(&mut foreign).await {
+                tracing::warn!("the change log cannot be shortened: {problem}");
+            }
+        }
+    }
+
+    async fn renew_once(&self, foreign: &mut BTreeSet<BackupId>) -> Result<(), Problem> {
+        let listed = catalogue::list(&*self.store, &self.archive).await?;
+        let Some(newest) = listed.iter().find(|one| one.flaw(None).is_none()) else {
+            return Ok(());
+        };
+        let is_old = now().duration_since(newest.id.start()) >= interval(self.keep);
+        // A failed deletion must not prevent the backup, nor the reverse: the store may be full.
+        let deleted = self.delete_old(&listed, foreign).await;
+        if is_old && self.state.status().revision > Some(newest.id.revision()) {
+            self.take(order_id("renewal")).await?;
+        }
+        Ok(deleted?)
+    }
+
+    /// Deletes the log's own backups before the one that it starts from. `foreign` caches the backups of others.
+    async fn delete_old(
+        &self,
+        listed: &[Listed],
+        foreign: &mut BTreeSet<BackupId>,
+    ) -> archive::Result<()> {
+        foreign.retain(|id| listed.iter().any(|one| one.id == *id));
+        // Reading the store's clock needs a write, so the local clock decides first.
+        if self.superseded(listed, foreign, now()).await?.is_empty() {
+            return Ok(());
+        }
+        let present = log::now(&*self.store, &self.archive, now()).await?;
+        let superseded = self.superseded(listed, foreign, present).await?;
+        let pruned = prune::delete_all(&*self.store, &superseded).await;
+        pruned.failed.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+    }
+
+    async fn superseded<'a>(
+        &self,
+        listed: &'a [Listed],
+        foreign: &mut BTreeSet<BackupId>,
+        present: Timestamp,
+    ) -> archive::Result<Vec<&'a Listed>> {
+        let border = present.checked_sub(self.keep).unwrap_or(Timestamp::MIN);
+        let before: Vec<_> = listed.iter().filter(|one| one.committed <= border).cloned().collect();
+        let Some(first) = catalogue::newest_whole(&*self.store, &before).await? else {
+            return Ok(Vec::new());
+        };
+        let (first, mut superseded) = (first.listed.id, Vec::new());
+        for one in listed {
+            let is_earlier = one.id < first && one.id.start() < first.start();
+            if !is_earlier || one.is_kept || one.is_read(present) || foreign.contains(&one.id) {
+                continue;
+            }
+            let manifest = match catalogue::read(&*self.store, &self.archive, one.id).await {
+                Ok(committed) => Some(committed.manifest),
+                Err(Error::NotFound(_) | Error::Damaged { .. } | Error::UnknownFormat { .. }) => {
+                    None
+                }
+                Err(error) => return Err(error),
+            };
+            let is_own = |id: &str| id.starts_with(BackupJob::LOG_ORDER);
+            match manifest.filter(|it| it.request.as_deref().is_some_and(is_own)) {
+                Some(own) if own.locked_until > Some(present) => {}
+                Some(_) => superseded.push(one),
+                None => _ = foreign.insert(one.id),
+            }
+        }
+        Ok(superseded)
+    }
+}
+
+/// How old the newest backup may become. The log is longer than `keep` by up to this time.
+fn interval(keep: SignedDuration) -> SignedDuration {
+    (keep / 4).max(keep.min(SignedDuration::from_hours(1)))
+}

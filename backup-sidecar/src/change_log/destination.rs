@@ -1,0 +1,67 @@
+//! Chooses the archive for a new run when there is no operator. etcd may have been restored since the last run.
+
+use archive::{catalogue, layout::ArchivePath, manifest::Manifest, store::Store};
+use etcd::ClusterId;
+
+use super::begin::Present;
+use crate::backup::{Owner, compare};
+use crate::error::Problem;
+
+/// The archive that this etcd cluster has used last.
+pub(super) struct Destination {
+    cluster: ClusterId,
+    archive: ArchivePath,
+    newest: Option<Manifest>,
+}
+
+impl Destination {
+    /// Call this before reading etcd's state, so that the newest backup is older than that state.
+    pub(super) async fn read(
+        owner: &Owner,
+        store: &dyn Store,
+        cluster: ClusterId,
+        in_use: &ArchivePath,
+    ) -> Result<Self, Problem> {
+        let archive = owner.current_archive(store, cluster, Some(in_use)).await?;
+        let newest = compare::newest(store, &archive).await?;
+        Ok(Self { cluster, archive, newest })
+    }
+
+    /// The archive in which a backup of the present state is the newest one.
+    pub(super) fn archive(&self, owner: &Owner, present: &Present) -> Result<ArchivePath, Problem> {
+        if present.cluster != self.cluster.0 {
+            return Err(Problem::new("OtherCluster", "etcd's cluster ID has just changed"));
+        }
+        let Some(newest) = self.newest.as_ref().filter(|it| it.revision > present.revision) else {
+            return Ok(self.archive.clone());
+        };
+        owner.next_archive(self.cluster, &self.archive)?.ok_or_else(|| {
+            let message = format!(
+                "etcd is at revision {}, but the backup {} of {} has revision {} and would remain the latest one; if \
+                 etcd was restored, pass another --uid",
+                present.revision, newest.id, self.archive, newest.revision
+            );
+            Problem::permanent("OtherCluster", message)
+        })
+    }
+
+    /// Whether etcd was restored since the newest backup and has kept its cluster ID.
+    pub(super) fn is_other_history(&self, present: &Present) -> bool {
+        self.newest.as_ref().is_some_and(|newest| {
+            newest.cluster.etcd_cluster_id.0 == present.cluster
+                && newest.raft_applied_index > present.raft_index
+        })
+    }
+}
+
+/// Whether a restore would prefer a backup of another etcd cluster, as after a restore that was reverted. With a UID of
+/// the user's choice, the other archives belong to other clusters.
+pub(super) async fn is_superseded(
+    owner: Option<&Owner>,
+    store: &dyn Store,
+    archive: &ArchivePath,
+) -> Result<bool, Problem> {
+    let Some(Owner::ByEtcd { .. }) = owner else { return Ok(false) };
+    let backups = catalogue::list_of_name(store, archive.namespace(), archive.cluster()).await?;
+    Ok(catalogue::newest(&backups).is_some_and(|newest| newest.archive != *archive))
+}

@@ -1,0 +1,76 @@
+//! Repeats a warning for as long as the log has a problem, and detects a log that stalls without an error.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    pack::IDLE,
+    state::{Stage, State},
+};
+use crate::clock::Clock;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the warning is repeated.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+/// How much later than expected a piece may be stored.
+const TOLERANCE: Duration = Duration::from_secs(15);
+
+/// Never returns.
+pub(super) async fn run(state: State, max_loss: Duration, clock: Clock) {
+    let (mut working_since, mut warned) = (clock.now(), None::<Instant>);
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let (now, until) = (clock.now(), state.status().until);
+        if state.is_failing(Stage::Watch) || state.is_failing(Stage::Store) {
+            working_since = now;
+        }
+        // Even an idle log stores a piece with the time.
+        let age = now.duration_since(until.unwrap_or(Timestamp::MIN).max(working_since));
+        let limit = IDLE.saturating_add(max_loss).saturating_add(TOLERANCE);
+        if Duration::try_from(age).is_ok_and(|age| age > limit) {
+            let problem = "the change log does not keep up with etcd; check the CPU and the network of this process";
+            state.fails(Stage::Progress, problem.to_owned());
+        } else {
+            state.works(Stage::Progress);
+        }
+        match state.status().problem {
+            Some(problem) if warned.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) => {
+                let stored_until =
+                    until.map(|until| tracing::field::display(format!("{until:.0}")));
+                tracing::warn!(stored_until, "new changes are not protected: {problem}");
+                warned = Some(Instant::now());
+            }
+            None if warned.take().is_some() => tracing::warn!("the change log works again"),
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use archive::log::RunId;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_log_that_stalls_without_an_error_has_a_problem_until_it_advances() {
+        let (state, start) = (State::default(), Instant::now());
+        let clock = Clock::new(move || Timestamp::UNIX_EPOCH + start.elapsed());
+        drop(tokio::spawn(run(state.clone(), Duration::from_secs(2), clock.clone())));
+        let problem_after = async |seconds| {
+            sleep(Duration::from_secs(seconds)).await;
+            state.status().problem
+        };
+        assert_eq!(problem_after(71).await, None, "an idle log stores a piece once a minute");
+        assert!(problem_after(15).await.unwrap().contains("does not keep up"));
+        state.stored(RunId::new(clock.now(), 7), 5, clock.now(), 100);
+        assert_eq!(problem_after(10).await, None);
+
+        state.fails(Stage::Watch, "no leader".to_owned());
+        assert_eq!(problem_after(600).await.unwrap(), "no leader");
+        state.works(Stage::Watch);
+        assert_eq!(problem_after(60).await, None, "the next piece is not due yet");
+    }
+}

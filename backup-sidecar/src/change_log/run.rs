@@ -1,0 +1,113 @@
+//! The run that is being written, and its `run.json`.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use archive::{
+    Error,
+    layout::ArchivePath,
+    log::{Place, Position, RunId, RunInfo},
+    store::Store,
+};
+use jiff::{SignedDuration, Timestamp};
+use tokio::time::Instant;
+
+use crate::clock::now;
+
+/// With object lock a new run continues the log after this time. A lock is set only once, so the `run.json` of an
+/// endless run would lose its lock before the later pieces.
+const LONGEST_LOCKED: Duration = Duration::from_hours(24);
+/// `run.json` is locked for this much longer than a piece: the run's length, and the time to merge its last pieces.
+const LONGER_LOCK: SignedDuration = SignedDuration::from_hours(25);
+/// How often the writer checks that `run.json` still exists. A lifecycle rule deletes the oldest objects first.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// The random bits among the 32 bits in a run ID. The other bits hold the millisecond.
+const RANDOM_BITS: u32 = 22;
+
+/// A run of this process.
+#[derive(Debug)]
+pub(super) struct Run {
+    pub(super) info: RunInfo,
+    begun: Instant,
+    /// When `run.json` was last known to be in the store.
+    seen: Mutex<Option<Instant>>,
+}
+
+impl Run {
+    pub(super) fn new(info: RunInfo) -> Self {
+        Self { info, begun: Instant::now(), seen: Mutex::default() }
+    }
+
+    /// The run that continues at `end`, if this run is too old for the lock of its `run.json`.
+    pub(super) fn successor(&self, end: &Position) -> Option<Self> {
+        (self.begun.elapsed() >= LONGEST_LOCKED).then(|| {
+            Self::new(RunInfo {
+                run: new_id(now()),
+                after: Some(end.revision),
+                continues: Some(Place::new(self.info.run, end)),
+                // Only the first run of another history has that mark.
+                unknown: serde_json::Map::new(),
+                ..self.info.clone()
+            })
+        })
+    }
+
+    /// Writes `run.json`, unless it is in the store. Does not ask the store if the file was seen within `max_age`.
+    pub(super) async fn ensure_stored(
+        &self,
+        store: &dyn Store,
+        archive: &ArchivePath,
+        lock: Option<SignedDuration>,
+        max_age: Duration,
+    ) -> archive::Result<()> {
+        let (seen, key) = (*self.seen(), self.info.run.info(archive)?);
+        let is_missing = match seen {
+            None => true,
+            Some(seen) if seen.elapsed() < max_age => return Ok(()),
+            Some(_) => match store.head(&key).await {
+                Ok(_) => false,
+                Err(Error::NotFound(_)) => {
+                    tracing::warn!(
+                        "{key} was deleted and is written again; check the store's lifecycle rules, which may also \
+                         delete backups that the change log needs"
+                    );
+                    true
+                }
+                Err(error) => return Err(error),
+            },
+        };
+        if is_missing {
+            let until = lock_until(lock.map(|lock| lock.saturating_add(LONGER_LOCK)));
+            self.info.write_locked(store, archive, until).await?;
+        }
+        *self.seen() = Some(Instant::now());
+        Ok(())
+    }
+
+    fn seen(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The end of the lock of an object that is written now.
+pub(super) fn lock_until(lock: Option<SignedDuration>) -> Option<Timestamp> {
+    now().checked_add(lock?).ok()
+}
+
+/// Creates a run ID. IDs must sort by age, but their time has whole seconds, so the suffix starts with the millisecond.
+pub(super) fn new_id(start: Timestamp) -> RunId {
+    let millisecond = start.subsec_millisecond().unsigned_abs();
+    RunId::new(start, millisecond << RANDOM_BITS | fastrand::u32(..1 << RANDOM_BITS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_of_one_second_are_listed_in_their_order() {
+        let at =
+            |millisecond: i64| new_id(Timestamp::from_millisecond(5000 + millisecond).unwrap());
+        assert!((0..=1000).map(at).is_sorted());
+    }
+}

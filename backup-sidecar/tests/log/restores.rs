@@ -1,0 +1,129 @@
+//! etcd is restored while `follow` runs.
+
+use testbed::until;
+
+use crate::{
+    harness::output,
+    scene::{Follow, Scene},
+};
+
+const OTHER_ID: &str = "--initial-cluster-token=other";
+
+fn save(scene: &Scene) {
+    scene.etcdctl(&format!("snapshot save {}", scene.archive.scratch("saved.db").display()));
+}
+
+/// Restores the saved snapshot in place, and writes `puts` revisions before `follow` sees the new etcd.
+async fn restore(scene: &mut Scene, follow: &Follow, flags: &[&str], puts: usize) {
+    follow.signal("STOP");
+    let member = &mut scene.cluster.members[0];
+    member.kill();
+    let replaced = member.data_dir().with_extension("replaced");
+    drop(std::fs::remove_dir_all(&replaced));
+    std::fs::rename(member.data_dir(), replaced).unwrap();
+    let (name, peer) = (&member.place.name, &member.place.peer_url);
+    let line = format!(
+        "snapshot restore {} --data-dir={} --name={name} --initial-cluster={name}={peer} \
+         --initial-advertise-peer-urls={peer}",
+        scene.archive.scratch("saved.db").display(),
+        member.data_dir().display(),
+    );
+    let words: Vec<_> = line.split(' ').chain(flags.iter().copied()).collect();
+    output(scene.version.program("etcdutl"), &words);
+    start(scene).await;
+    for _ in 0..puts {
+        scene.put("restored").await;
+    }
+    follow.signal("CONT");
+}
+
+async fn start(scene: &mut Scene) {
+    scene.cluster.members[0].restart();
+    scene.client = scene.cluster.client(0).await;
+    until("etcd serves", async || scene.client.get(b"/fig").await.ok()).await;
+}
+
+/// A snapshot at revision 1, a backup at revision 3, and a log up to revision 6.
+async fn followed(flags: &[&str]) -> (Scene, Follow) {
+    let scene = Scene::new().await;
+    save(&scene);
+    for _ in 0..2 {
+        scene.put("undone").await;
+    }
+    let follow = scene.follow(flags).await;
+    for _ in 0..2 {
+        scene.put("undone").await;
+    }
+    scene.is_protected("last undone").await;
+    (scene, follow)
+}
+
+async fn other_histories(scene: &Scene) -> Vec<bool> {
+    let runs = scene.runs().await;
+    runs.iter().map(|run| run.info.as_ref().unwrap().is_other_history()).collect()
+}
+
+#[tokio::test]
+async fn the_log_moves_to_the_archive_of_a_new_cluster_id_and_back() {
+    let (mut scene, follow) = followed(&[]).await;
+    restore(&mut scene, &follow, &[OTHER_ID], 0).await;
+    let backups = scene.has_backups(2).await;
+    scene.is_protected("after").await;
+    let id = scene.client.status().await.unwrap().cluster_id;
+    assert_eq!(backups[0].archive.uid(), format!("etcd-{:016x}", id.0));
+    assert_eq!(other_histories(&scene).await, [false]);
+
+    let data = scene.cluster.members[0].data_dir();
+    scene.cluster.members[0].kill();
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(data.with_extension("replaced"), data).unwrap();
+    start(&mut scene).await;
+    assert_eq!(scene.has_backups(3).await[0].archive, backups[1].archive);
+    scene.is_protected("reverted").await;
+    follow.stop().await;
+}
+
+#[tokio::test]
+async fn an_etcd_that_is_behind_its_backups_gets_a_new_archive_that_all_writers_use() {
+    let (mut scene, follow) = followed(&[]).await;
+    restore(&mut scene, &follow, &[], 0).await;
+    let backups = scene.has_backups(2).await;
+    scene.is_protected("after").await;
+    follow.stop().await;
+    assert_eq!(backups[0].archive.uid(), format!("{}-2", backups[1].archive.uid()));
+
+    let taken = scene.archive.take(&scene.cluster, &[]).await;
+    assert_eq!(taken.cluster.uid, backups[0].archive.uid());
+    let follow = scene.spawn(&[]);
+    scene.is_protected("later").await;
+    follow.stop().await;
+    assert_eq!(scene.backups().await.len(), 3, "the log continues without a backup");
+}
+
+#[tokio::test]
+async fn revisions_that_are_written_twice_start_another_history() {
+    // The new etcd is behind the end of the log, or ahead of it.
+    for puts in [3, 12] {
+        let (mut scene, follow) = followed(&[]).await;
+        restore(&mut scene, &follow, &[], puts).await;
+        let backups = scene.has_backups(2).await;
+        scene.is_protected("after").await;
+        follow.stop().await;
+        assert_eq!(backups[0].archive, backups[1].archive);
+        assert_eq!(other_histories(&scene).await, [false, true]);
+    }
+}
+
+#[tokio::test]
+async fn with_a_fixed_uid_the_log_continues_unless_etcd_is_behind_its_backups() {
+    let (mut scene, follow) = followed(&["--uid=u1"]).await;
+    restore(&mut scene, &follow, &[OTHER_ID], 8).await;
+    scene.has_backups(2).await;
+    scene.is_protected("after").await;
+    assert_eq!(other_histories(&scene).await, [false, false], "the cluster IDs differ");
+
+    restore(&mut scene, &follow, &[OTHER_ID], 0).await;
+    let message = follow.fails().await;
+    assert!(message.contains("pass another --uid"), "{message}");
+    assert_eq!(scene.runs().await.len(), 2, "nothing of the restored etcd is in the archive");
+}
