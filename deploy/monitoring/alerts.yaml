@@ -56,17 +56,22 @@ spec:
             summary: "The backup state of {{ $labels.namespace }}/{{ $labels.name }} is unknown."
             description: "The backup sidecar does not answer, or has not stored its first backup yet. See the pod {{ $labels.name }}-backup-sidecar-… and its log."
         - alert: EtcdChangeLogBehind
-          # The threshold is above the longest maxLoss. BackupHealthy uses the policy's own value and reports a lag
-          # sooner. Nothing is written while etcd does not serve.
+          # A sidecar that is down has no metrics, so its earlier ones show that the cluster has a change log. Nothing
+          # is written while etcd does not serve.
           expr: >-
-            max by (namespace, name) (label_replace(etcd_backup_log_age_seconds, "name", "$1", "etcd_cluster", "(.*)")) > 900
+            (
+            max by (namespace, name) (label_replace(etcd_backup_log_failing, "name", "$1", "etcd_cluster", "(.*)")) > 0
+            or
+            max by (namespace, name) (etcd_operator_cluster_condition{condition="BackupHealthy",reason="SidecarUnreachable"}) == 1
+            and on (namespace, name) label_replace(last_over_time(etcd_backup_log_failing[1h]), "name", "$1", "etcd_cluster", "(.*)")
+            )
             and on (namespace, name) max by (namespace, name) (etcd_operator_cluster_condition{condition="Available",status="True"}) == 1
-          for: 2m
+          for: 1m
           labels:
             severity: warning
           annotations:
-            summary: "The change log of {{ $labels.namespace }}/{{ $labels.name }} is a quarter of an hour behind."
-            description: "Newer changes are not in the store. The condition BackupHealthy says why, and so does the log of the pod {{ $labels.name }}-backup-sidecar-…."
+            summary: "The change log of {{ $labels.namespace }}/{{ $labels.name }} does not protect new changes."
+            description: "New changes would be lost with all members. The condition BackupHealthy says why, and so does the log of the pod {{ $labels.name }}-backup-sidecar-…."
         - alert: EtcdCertificateUnusable
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="TLSReady",status="False"}) == 1
           for: 5m

@@ -41,7 +41,7 @@ async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_d
         has_data(&prometheus, sandbox.namespace()).await?;
         each_cluster_is_a_job(&prometheus, sandbox.namespace()).await?;
         // With a threshold of zero, the alert's expression has to match every cluster with a change log.
-        let behind = prometheus::alert("EtcdChangeLogBehind")?.replace("> 900", ">= 0");
+        let behind = prometheus::alert("EtcdChangeLogBehind")?.replace("> 0", ">= 0");
         prometheus
             .gives(&format!(
                 r#"({behind}) and on (name) etcd_operator_cluster_condition{{name="kv"}}"#

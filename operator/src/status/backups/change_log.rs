@@ -12,6 +12,8 @@ use crate::status::backups::health::{BackupCondition, unhealthy};
 const STEP: SignedDuration = SignedDuration::from_mins(10);
 /// The log may be behind for this time, and for ten times `maxLoss`.
 const LEAST_DELAY: SignedDuration = SignedDuration::from_secs(30);
+/// A failure is reported after this time even with a long `maxLoss`, so that the condition explains the alert.
+const LONGEST_FAILURE: SignedDuration = SignedDuration::from_secs(60);
 const DEFAULT_MAX_LOSS: SignedDuration = SignedDuration::from_secs(2);
 
 /// The report in the form of the status.
@@ -54,6 +56,7 @@ pub(super) fn behind(
     let problem = report.problem.clone().or(slow)?;
     let max_loss = policy.max_loss.map_or(DEFAULT_MAX_LOSS, api::duration::Duration::get);
     let allowed = max_loss.saturating_mul(10).max(LEAST_DELAY);
+    let allowed = if report.problem.is_some() { allowed.min(LONGEST_FAILURE) } else { allowed };
     let message = match report.until {
         Some(until) if now.duration_since(until) <= allowed => return None,
         Some(until) => {
@@ -104,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_is_away_is_reported_after_ten_times_the_allowed_loss() {
+    fn a_store_that_is_away_is_reported_within_a_minute() {
         let away = report("03:00:00", "04:00:00", Some("no such bucket"));
         let after = |seconds: i64, max_loss: Option<&str>| {
             let policy = serde_json::json!({"maxLoss": max_loss});
@@ -115,8 +118,9 @@ mod tests {
         let condition = after(31, None).unwrap();
         assert_eq!(condition.reason, "LogBehind");
         assert!(condition.message.contains("04:00:00Z is not in the store: no such bucket"));
-        assert_eq!(after(99, Some("10s")), None);
-        assert!(after(101, Some("10s")).is_some());
+        assert_eq!(after(50, Some("5s")), None);
+        assert!(after(51, Some("5s")).is_some());
+        assert!(after(61, Some("10m")).is_some());
         let quick = report("03:00:00", "04:00:00", None);
         assert_eq!(behind(&quick, &ChangeLog::default(), at("05:00:00")), None);
         let slow = ChangeLogReport { waiting: 9, ..quick };
