@@ -109,7 +109,7 @@ impl WatchEnd {
 
 /// A watch over all keys. Dropping it ends the call.
 pub struct Watch {
-    client: MemberClient,
+    client: Box<MemberClient>,
     connection: Connection,
     /// The last revision of a fragment, which may continue in the next fragment.
     partial: Option<Revision>,
@@ -141,8 +141,9 @@ struct Call {
 impl MemberClient {
     /// Watches all keys from revision `first` on. The watch also ends when the member sees no leader.
     pub async fn watch(&self, first: u64) -> Result<Watch, WatchEnd> {
-        let connection = Connection::Open(Box::new(Call::open(self.clone(), first, false).await?));
-        Ok(Watch { client: self.clone(), connection, partial: None, next: first })
+        let call = Box::pin(Call::open(self.clone(), first, false)).await?;
+        let connection = Connection::Open(Box::new(call));
+        Ok(Watch { client: Box::new(self.clone()), connection, partial: None, next: first })
     }
 }
 
@@ -202,7 +203,7 @@ impl Watch {
     }
 
     fn reopen(&mut self, in_fragments: bool) {
-        let opening = Call::open(self.client.clone(), self.next, in_fragments);
+        let opening = Call::open((*self.client).clone(), self.next, in_fragments);
         (self.connection, self.partial) = (Connection::Opening(tokio::spawn(opening)), None);
     }
 

@@ -29,8 +29,9 @@ async fn what_comes_again_must_be_what_the_log_has() {
         client.put(b"fig", value.as_bytes()).await.unwrap();
     }
     let written = written(&client).await;
-    let go_on =
-        async |written| Follower::go_on(client.clone(), written, &[], &mut Late::default()).await;
+    let go_on = async |written| {
+        Box::pin(Follower::go_on(client.clone(), written, &[], &mut Late::default())).await
+    };
     client.put(b"fig", b"d").await.unwrap();
     let follower = go_on(written).await.unwrap().unwrap();
     assert_eq!(follower.written.end, written.end);
