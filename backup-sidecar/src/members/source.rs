@@ -35,7 +35,9 @@ pub(crate) enum SourceError {
     #[error("no member of etcd can be reached: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     Unreachable(Vec<Error>),
     /// No member answered, and one has refused the user.
-    #[error("etcd refuses the login ({0}); check the user name and the password")]
+    #[error(
+        "etcd refuses the login ({0}); check the user name and the password of a user that may read all keys"
+    )]
     LoginRefused(String),
     /// The endpoints are of several clusters.
     #[error(
