@@ -1,8 +1,7 @@
 //! Records the granted TTL of each lease. A watch event has only the ID of its lease.
 
 use std::collections::HashSet;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use archive::log::Lease;
@@ -10,7 +9,7 @@ use etcd::MemberClient;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use super::pack::Event;
+use super::pack::{Asked, Event};
 
 /// Limits the TTL requests to a hundred per second.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -21,16 +20,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 const WAITING: usize = 1024;
 /// The most lease IDs to remember (1 to 2 MB). At this limit the set is cleared, and leases are requested again.
 const KNOWN: usize = 100_000;
-
-/// The number of pending TTL requests.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Asked(Arc<AtomicUsize>);
-
-impl Asked {
-    pub(super) fn is_waiting(&self) -> bool {
-        self.0.load(Ordering::Relaxed) > 0
-    }
-}
 
 /// The leases that the watch has seen.
 #[derive(Debug)]

@@ -1,6 +1,7 @@
 //! Packs the events of the watch into pieces.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use archive::log::{Auth, Change, Entry, Lease, Mark, Position, Writer, compress};
@@ -9,7 +10,6 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
-    leases::Asked,
     queue::{Queue, QueuedPiece},
     run::Run,
 };
@@ -35,6 +35,16 @@ pub(super) enum Event {
     Auth(Auth),
     /// Store all events so far, and reply with the last stored revision.
     Flush(oneshot::Sender<u64>),
+}
+
+/// The number of pending TTL requests for leases.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Asked(pub(super) Arc<AtomicUsize>);
+
+impl Asked {
+    fn is_waiting(&self) -> bool {
+        self.0.load(Ordering::Relaxed) > 0
+    }
 }
 
 /// The piece that is being written.

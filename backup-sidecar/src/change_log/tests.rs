@@ -21,8 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     ChangeLog, Settings, Snapshots,
-    leases::Asked,
-    pack::{Event, Packer},
+    pack::{Asked, Event, Packer},
     queue::{Limits, Queue},
     run::{CHECK_INTERVAL, Run},
     ship::Shipper,
