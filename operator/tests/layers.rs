@@ -296,8 +296,10 @@ fn no_file_of_a_binary_or_a_reader_imports_one_that_imports_it() {
 #[test]
 fn no_file_of_the_archives_gzip_or_s3_code_imports_one_that_imports_it() {
     let arrows = files(&imports("../crates/archive/src", 60));
-    let is_meant = |module: &[String]| module.starts_with(&["gzip".into()]) || module.contains(&"s3".into());
-    let circles: Vec<_> = circles_of(&arrows).into_iter().filter(|(from, _)| is_meant(from)).collect();
+    let is_meant =
+        |module: &[String]| module.starts_with(&["gzip".into()]) || module.contains(&"s3".into());
+    let circles: Vec<_> =
+        circles_of(&arrows).into_iter().filter(|(from, _)| is_meant(from)).collect();
     assert!(circles.is_empty(), "{circles:?}");
 }
 

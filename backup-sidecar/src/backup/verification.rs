@@ -8,7 +8,7 @@ use archive::{
     store::Store,
     verification::{Depth, Verification},
 };
-use archive_reader::{Finding, OnProgress, Reader, Scope, StoreSource};
+use archive_reader::{Finding, OnProgress, Reader};
 
 use crate::clock::now;
 
@@ -21,8 +21,7 @@ pub(crate) async fn run(
     spool: Option<File>,
     on_progress: OnProgress<'_>,
 ) -> Finding {
-    let (started, reader) =
-        (now(), Reader::new(StoreSource::new(store.clone(), "", Scope::default())));
+    let (started, reader) = (now(), Reader::of_archive(store.clone(), archive));
     let (finding, digest) = reader.verify(archive, id, spool, on_progress).await;
     // Every list shows a damaged manifest anyway.
     let (digest, problem, hash) = match (digest, &finding) {

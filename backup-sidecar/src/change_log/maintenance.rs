@@ -1,18 +1,18 @@
 //! Merges small pieces, locks the others, deletes old ones, and computes since when every revision is restorable.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{
     Error,
-    catalogue::{self, Listed},
+    catalogue::Listed,
     keep,
     layout::{ArchivePath, BackupId},
     log::{self, Base, Expired, LONGEST, Run, Step},
     store::Store,
 };
-use futures::StreamExt;
+use archive_reader::Reader;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::{sleep, timeout};
 
@@ -45,12 +45,12 @@ pub(super) struct Maintenance {
     pub(super) keep: SignedDuration,
     /// For how long the store locks pieces.
     pub(super) lock: Option<SignedDuration>,
-    /// A cache of the backups' manifests. Manifests never change.
-    pub(super) manifests: BTreeMap<BackupId, Base>,
+    /// Of the archive.
+    pub(super) reader: Reader,
 }
 
 impl Maintenance {
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(self) {
         let mut locks = Locks::default();
         loop {
             let done = timeout(TIMEOUT, self.maintain(&mut locks)).await;
@@ -73,14 +73,15 @@ impl Maintenance {
         }
     }
 
-    async fn maintain(&mut self, locks: &mut Locks) -> log::Result<()> {
-        let listed = self.backups().await?;
+    async fn maintain(&self, locks: &mut Locks) -> log::Result<()> {
+        let backups = self.reader.catalog().await?.backups;
+        let listed: Vec<_> = backups.iter().filter_map(|backup| backup.listed.clone()).collect();
         let runs = log::list(&*self.store, &self.archive).await?;
         let before = now();
         // Reading the store's clock may need a write. If that fails, still report the restorable revisions.
         let present = log::now(&*self.store, &self.archive, before).await;
-        let base = |one| self.base(one, present.clone().unwrap_or(before));
-        let bases: Vec<_> = listed.iter().map(base).collect();
+        let time = present.clone().unwrap_or(before);
+        let bases: Vec<_> = backups.iter().map(|backup| backup.base(Some(time))).collect();
         self.state.set_reach(&log::holes(&runs, &bases));
         self.order_backup(&runs, &bases);
         self.compare(&runs).await;
@@ -136,39 +137,6 @@ impl Maintenance {
                 .await?;
         }
         Ok(())
-    }
-
-    /// Lists the backups, and reads the manifests of new ones.
-    async fn backups(&mut self) -> archive::Result<Vec<Listed>> {
-        let listed = catalogue::list(&*self.store, &self.archive).await?;
-        self.manifests.retain(|id, _| listed.iter().any(|one| one.id == *id));
-        let is_new = |one: &&Listed| !self.manifests.contains_key(&one.id);
-        let unknown = listed.iter().filter(is_new).cloned().collect();
-        let mut read = std::pin::pin!(catalogue::read_all(&self.store, unknown));
-        while let Some((one, committed)) = read.next().await {
-            match committed {
-                Ok(_) => drop(self.manifests.insert(one.id, Base::of(&one, &committed))),
-                Err(Error::NotFound(_) | Error::Damaged { .. } | Error::UnknownFormat { .. }) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(listed)
-    }
-
-    /// Describes a backup as a base of the log. A backup with an unreadable manifest counts as damaged.
-    fn base(&self, listed: &Listed, present: Timestamp) -> Base {
-        let known = self.manifests.get(&listed.id);
-        Base {
-            revision: listed.id.revision(),
-            compacted: known.map_or(listed.id.revision(), |known| known.compacted),
-            start: listed.id.start(),
-            committed: listed.committed,
-            is_sound: known.is_some() && listed.flaw(None).is_none(),
-            auth_enabled: known.is_some_and(|known| known.auth_enabled),
-            users_changed: known.and_then(|known| known.users_changed),
-            // A running restore of this backup may need the log that follows the backup.
-            is_read: listed.is_read(present),
-        }
     }
 
     /// Orders a backup if the log does not connect the newest backup to its end, or has grown too long since that

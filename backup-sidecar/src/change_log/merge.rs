@@ -16,7 +16,7 @@ use jiff::{SignedDuration, Timestamp};
 
 /// A piece that spans this much time, or has this stored size, counts as already merged.
 const MERGED_TIME: SignedDuration = SignedDuration::from_mins(5);
-const MERGED_SIZE: u64 = 1 << 20;
+pub(super) const MERGED_SIZE: u64 = 1 << 20;
 /// Pieces without changes that span this much time are a group of their own. They were thinned out in an earlier
 /// round, so only a lock leaves many of them.
 const IDLE_TIME: SignedDuration = SignedDuration::from_mins(20);

@@ -64,6 +64,10 @@ async fn undelete_brings_back_the_backups_and_the_log_of_a_locked_bucket() {
     let mut stored = Stored::in_bucket(Bucket::DefaultRetention).await;
     let listed = stored.succeeds(&["list"]).await.stdout;
     let keys = stored.hide();
+    for command in ["list", "keys"] {
+        let said = stored.run(&[command]).await.stderr;
+        assert!(said.contains("2 backups are hidden by delete markers"), "{command}: {said}");
+    }
     let preview = stored.succeeds(&["undelete", "--dry-run", "--json"]).await.stdout;
     let preview: Value = serde_json::from_str(&preview).unwrap();
     assert_eq!(preview["backups"][1]["id"], "0000000000000007-20261226T182139Z");

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use archive::{
     catalogue::Committed,
     layout::{ArchivePath, BackupId},
+    store::Store,
     timeline::{Log, Moment, Timeline},
 };
 use futures::{StreamExt, TryStreamExt, stream};
@@ -13,6 +14,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use crate::backup::{Backup, State};
 use crate::catalog::{Catalog, one_cluster};
 use crate::error::{Error, Result};
+use crate::source::store::{Scope, StoreSource};
 use crate::source::{ArchiveSource, Row};
 
 /// Manifests that are read concurrently.
@@ -34,6 +36,13 @@ impl Reader {
     /// Makes no call yet.
     pub fn new(source: impl ArchiveSource + 'static) -> Self {
         Self { source: Arc::new(source), known: Arc::default() }
+    }
+
+    /// A reader of one archive, for callers that show no URLs.
+    pub fn of_archive(store: Arc<dyn Store>, archive: &ArchivePath) -> Self {
+        let scope =
+            Scope::new(Some(archive.namespace()), Some(archive.cluster()), Some(archive.uid()));
+        Self::new(StoreSource::new(store, "", scope))
     }
 
     /// A reader of a part of this reader's archives. Both share the manifests that they have read.

@@ -11,6 +11,8 @@ use archive::{
     store::{Span, objects::Objects},
 };
 
+use archive::catalogue;
+
 use super::*;
 use crate::change_log::merge::tests::Mortal;
 use crate::metrics::LogMetrics;
@@ -70,7 +72,7 @@ fn maintenance(
         snapshots,
         keep,
         lock: None,
-        manifests: BTreeMap::new(),
+        reader: Reader::of_archive(store.clone(), &archive()),
     };
     (maintenance, orders)
 }

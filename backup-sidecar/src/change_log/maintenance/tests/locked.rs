@@ -1,5 +1,6 @@
 //! Maintenance in a bucket with object lock: what gets locked, and how many requests a round makes.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use archive::{
