@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use hyper::StatusCode;
 use jiff::Timestamp;
 pub use sidecar_client::SidecarError;
 

@@ -97,6 +97,8 @@ pub(crate) enum Command {
     PutBack(put_back::PutBackArgs),
     /// Writes every change of an etcd into the store, until it is stopped
     Follow(follow::FollowArgs),
+    /// Brings back deleted backups and change logs that a bucket with versioning or object lock still holds
+    Undelete(undelete::UndeleteArgs),
     /// Prints a completion script for a shell
     Completions(completions::CompletionsArgs),
 }

@@ -13,7 +13,9 @@ fn of(archive: &Archive, part: &str) -> Vec<PathBuf> {
 }
 
 fn remove(archive: &Archive, part: &str) {
-    of(archive, part).iter().for_each(|file| std::fs::remove_file(file).unwrap());
+    for file in of(archive, part) {
+        std::fs::remove_file(file).unwrap();
+    }
 }
 
 /// Returns the former bytes.

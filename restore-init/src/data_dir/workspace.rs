@@ -169,11 +169,12 @@ mod tests {
         let mode = fs::metadata(folder_of(&data)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o700);
         assert!(!second.snapshot().exists());
-        fs::write(second.rebuilt(), "half").unwrap();
-        fs::write(second.log().unwrap().join("piece"), "half").unwrap();
+        fs::write(folder_of(&data).join(REBUILT), "half").unwrap();
+        fs::create_dir(folder_of(&data).join(LOG)).unwrap();
+        fs::write(folder_of(&data).join(LOG).join("piece"), "half").unwrap();
         drop(second);
         let third = Workspace::create(&data).unwrap();
-        third.log().unwrap();
+        fs::create_dir(folder_of(&data).join(LOG)).unwrap();
         third.remove().unwrap();
         assert!(!folder_of(&data).exists());
     }

@@ -36,6 +36,7 @@ fn quota(text: &str) -> Result<i64, std::num::ParseIntError> {
 }
 
 #[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "these are flags")]
 pub(crate) struct RunArgs {
     /// Where the backup is: `s3://BUCKET/PREFIX?endpoint=…&region=…`, a folder, `gs://…`, `az://…`,
     /// or a backup sidecar, `https://HOST:19999`. Credentials come from the environment and the

@@ -103,7 +103,7 @@ async fn measure(programs: &Programs, keys: u32, runs: u8) -> Result<Vec<Vec<Cos
         Ok(sidecar)
     };
     let etcd = start().await?;
-    let client = servers::started(etcd.client(0)).await?;
+    let client = servers::started(Box::pin(etcd.client(0))).await?;
     fill(&client, keys).await?;
     cost::measure(&mut sidecar(&etcd, &["once"])?).await?;
     client.put(b"/bench/changed", b"since the backup").await?;

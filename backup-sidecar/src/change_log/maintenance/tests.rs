@@ -72,7 +72,7 @@ fn maintenance(
         snapshots,
         keep,
         lock: None,
-        reader: Reader::of_archive(store.clone(), &archive()),
+        reader: archive_reader::Reader::of_archive(store.clone(), &archive()),
     };
     (maintenance, orders)
 }
@@ -83,7 +83,7 @@ async fn what_is_kept_is_merged_and_can_be_reached_from_a_backup() {
     let run = write(&*store, 40).await;
     back_up(&*store, 10, 30).await;
     back_up(&*store, 20, 20).await;
-    let (mut maintenance, _orders) = maintenance(&store, SignedDuration::from_hours(1));
+    let (maintenance, _orders) = maintenance(&store, SignedDuration::from_hours(1));
     maintenance.state.stored(run, 40, now(), 1);
     maintenance.maintain(&mut Locks::default()).await.unwrap();
     let runs = log::list(&*store, &archive()).await.unwrap();
@@ -99,7 +99,7 @@ async fn what_no_backup_needs_goes_when_its_time_is_over() {
     write(&*store, 40).await;
     back_up(&*store, 20, 19).await;
     back_up(&*store, 30, 9).await;
-    let (mut maintenance, _orders) = maintenance(&store, SignedDuration::ZERO);
+    let (maintenance, _orders) = maintenance(&store, SignedDuration::ZERO);
     maintenance.maintain(&mut Locks::default()).await.unwrap();
     let runs = log::list(&*store, &archive()).await.unwrap();
     assert!(path(&runs, 30, 40).is_ok() && path(&runs, 28, 40).is_err(), "{runs:?}");
@@ -153,7 +153,7 @@ async fn two_writers_that_are_killed_between_any_two_calls_lose_nothing_that_is_
             for (left, run) in
                 [calls, calls, usize::MAX, usize::MAX].into_iter().zip(runs.repeat(2))
             {
-                let (mut maintenance, _orders) = maintenance(&store, keep);
+                let (maintenance, _orders) = maintenance(&store, keep);
                 maintenance.state.stored(run, 0, now(), 1);
                 store.left.store(left, Ordering::SeqCst);
                 is_killed |=

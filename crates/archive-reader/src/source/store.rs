@@ -97,7 +97,7 @@ impl StoreSource {
 #[async_trait]
 impl ArchiveSource for StoreSource {
     fn name(&self) -> String {
-        self.store.name().to_string()
+        self.store.name()
     }
 
     fn url(&self) -> &str {

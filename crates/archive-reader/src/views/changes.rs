@@ -121,9 +121,9 @@ impl Reader {
                 let new = || Around { changes: Vec::new(), more: 0, revision, time };
                 let one = all.entry(revision).or_insert_with(new);
                 if one.changes.len() < SHOWN_KEYS {
-                    one.changes.push(change)
+                    one.changes.push(change);
                 } else {
-                    one.more += 1
+                    one.more += 1;
                 }
                 Ok(())
             };

@@ -28,7 +28,9 @@ async fn pages_have_every_key_once_whatever_the_keys_have_in_common() {
     let mut expected: Vec<_> = groups.into_iter().flat_map(numbered).collect();
     for keys in expected.chunks(120) {
         let mut transaction = client.transaction();
-        keys.iter().for_each(|key| transaction.put(key, b"", 0));
+        for key in keys {
+            transaction.put(key, b"", 0);
+        }
         transaction.commit().await.unwrap();
     }
     for key in numbered((b"b1", 20)) {

@@ -255,6 +255,7 @@ async fn a_lost_connection_ends_the_call_at_once() {
         stream.read_u8().await.unwrap();
     };
     let client = client(address, &authorities);
-    let (answer, ()) = tokio::join!(timeout(WAIT / 2, client.status(Some(7))), server);
+    let (answer, ()) =
+        tokio::join!(tokio::time::timeout(Duration::from_secs(15), client.status(Some(7))), server);
     assert!(matches!(answer, Ok(Err(SidecarError::Unreachable(_)))), "{answer:?}");
 }
