@@ -14,6 +14,9 @@ const PREFIX: &str = "strict/";
 /// Time limit of one try, including the search for a member that serves.
 const LIMIT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
+/// The least time from a put to its retry. A leader refuses all puts at once while it hands over, for up to an election
+/// timeout.
+const BACKOFF: Duration = Duration::from_secs(1);
 
 /// What the writer has written.
 #[derive(Clone, Copy, Debug, Default)]
@@ -92,9 +95,10 @@ async fn write(
     let mut client = None;
     let mut last = Instant::now();
     while !*stopped.borrow() {
-        let number = written.keys;
+        let (number, start) = (written.keys, Instant::now());
         if let Err(first) = Box::pin(put(&mut client, &cluster, number)).await {
             written.retried += 1;
+            tokio::time::sleep(BACKOFF.saturating_sub(start.elapsed())).await;
             let again = Box::pin(put(&mut client, &cluster, number)).await;
             again
                 .with_context(|| format!("put {number} failed twice; the first time: {first:#}"))?;
