@@ -12,11 +12,12 @@ use archive::{
     store::Store,
 };
 use etcd::MemberClient;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 use super::{pack::Event, snapshots::Snapshots};
 use crate::clock::now;
+use crate::members::source;
 
 /// How often the member is asked.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -46,6 +47,7 @@ struct Observed {
 impl Users {
     pub(super) async fn run(mut self) {
         let (mut last, mut due, mut ordered) = (None, None, None::<Instant>);
+        let mut is_refused = false;
         while !matches!(timeout(INTERVAL, self.watched.changed()).await, Ok(Err(_))) {
             let Some(client) = self.watched.borrow().clone() else { continue };
             match observe(&client, last.as_ref()).await {
@@ -61,7 +63,12 @@ impl Users {
                     if last.as_ref().is_some_and(|last| observed.is_closed_since(last)) {
                         ordered = None;
                     }
-                    last = Some(observed);
+                    (last, is_refused) = (Some(observed), false);
+                }
+                Err(error) if source::refusal(&error).is_some() => {
+                    if !std::mem::replace(&mut is_refused, true) {
+                        self.note_refusal(last.as_ref()).await;
+                    }
                 }
                 Err(error) => tracing::debug!("the state of etcd's users cannot be read: {error}"),
             }
@@ -71,6 +78,14 @@ impl Users {
                 ordered = Some(Instant::now());
             }
         }
+    }
+
+    /// A refused login proves that authentication is on. No backup can be taken then, so only this entry keeps a restore
+    /// from dropping the passwords.
+    async fn note_refusal(&self, last: Option<&Observed>) {
+        let auth = Auth { revision: last.map_or(0, |last| last.auth.revision), enabled: true };
+        drop(self.events.send(Event::Auth(auth)).await);
+        drop(self.events.send(Event::Flush(oneshot::channel().0)).await);
     }
 
     /// Returns an order ID if the newest backup lacks authentication, which was then enabled while no log was written.

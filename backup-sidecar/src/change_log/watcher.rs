@@ -127,8 +127,11 @@ impl Watcher {
             let Err(interruption) = Box::pin(self.watch()).await;
             // A login that has worked before may work again, for instance after the user is recreated.
             let is_first_login = self.owner.is_some() && self.memory.run.is_none();
-            if let Some(refusal) = interruption.refusal().filter(|_| is_first_login) {
-                return Ending::Failed(refusal);
+            match interruption.refusal() {
+                Some(refusal) if is_first_login => return Ending::Failed(refusal),
+                // Has the state of the users read at once.
+                Some(_) => self.watched.send_modify(|_| ()),
+                None => {}
             }
             match interruption {
                 Interruption::End(ending) => {

@@ -40,8 +40,12 @@ Examples:
   etcd-backup-sidecar history /shop/cart/17 --store /backups
   etcd-backup-sidecar put-back /shop/cart/17 --at 812345 --store /backups
 
-  # Write the database of ten minutes ago, for etcdutl snapshot restore
+  # Write the database of ten minutes ago, and restore it
   etcd-backup-sidecar fetch --at '10m ago' -o kv.db --store /backups
+  etcdutl snapshot restore kv.db --data-dir new
+
+  # A backup's database with only gunzip, from the path that `show` prints
+  gunzip -c data.db.gz > kv.db
 
 Exit codes: 0 all of the job was done, 1 it failed or was only partly done, 2 invalid command line.
 ";
@@ -133,8 +137,8 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
         Command::Diff(args) => until_interrupted(diff::run(args), unchanged).await,
         Command::History(args) => until_interrupted(history::run(args), unchanged).await,
         Command::PutBack(args) => {
-            let state = "what was put back until now stays so, and another run does the rest";
-            until_interrupted(put_back::run(args), state).await
+            let state = "what was put back until now stays so, and a new preview shows the rest";
+            until_interrupted(Box::pin(put_back::run(args)), state).await
         }
         Command::Undelete(args) => undelete::run(args).await,
         Command::Follow(args) => follow::run(args).await,

@@ -43,8 +43,8 @@ async fn what_fails_is_reported_with_code_1() {
     for (words, advice) in [
         (&["list", "--store", "file:///nowhere/at/all"][..], "create it, or correct its name"),
         (&["list", "--store", "file:///etc/passwd"], "is a file; name the folder"),
-        (&["show", ID], "see what `list` shows"),
-        (&["fetch", ID, "-o", "/tmp/never.db"], "see what `list` shows"),
+        (&["show", ID], "holds no backup"),
+        (&["fetch", ID, "-o", "/tmp/never.db"], "holds no backup"),
         // With a wrong prefix there are no backups, so none is damaged.
         (&["verify", "--all"], "nothing was verified"),
         (

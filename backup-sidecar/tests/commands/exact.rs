@@ -103,6 +103,19 @@ async fn latest_ends_before_a_lost_or_damaged_piece_and_says_so() {
 }
 
 #[tokio::test]
+async fn a_lost_piece_shows_in_a_time_right_before_it_and_in_the_history() {
+    let archive = Archive::golden();
+    let at = "2026-12-26T18:21:35Z";
+    assert!(!run(&archive, &format!("keys --at {at}")).await.stderr.contains("warning"));
+    remove(&archive, "0000000000000007-0000000000000007");
+    remove(&archive, "20261226T182139Z/");
+    is_inexact(&archive, at, "no change log covers", "revision 6 as of").await;
+    let history = run(&archive, "history /shop/cart/2").await;
+    assert!(history.fails(1).starts_with("the history is incomplete"), "{history:?}");
+    assert!(history.stderr.contains("has revisions 7 to 7"), "{history:?}");
+}
+
+#[tokio::test]
 async fn a_damaged_backup_makes_latest_inexact_unless_the_log_has_its_changes() {
     let archive = Archive::golden();
     remove(&archive, "20261226T182139Z/data");

@@ -183,7 +183,7 @@ async fn any_time(version: Version, archive: Archive) {
     let after = start + SignedDuration::from_mins(9);
     let words = ["fetch", "--time", &after.to_string(), "-o", "x"];
     let refused = archive.run(&words).await;
-    assert!(refused.fails(1).contains("the last time before it is 20"), "{refused:?}");
+    assert!(refused.fails(1).contains("is in the future"), "{refused:?}");
 }
 
 #[tokio::test]
@@ -259,7 +259,9 @@ async fn of_two_histories_a_backup_goes_on_with_the_run_in_its_manifest() {
 async fn the_changes_around_a_moment_are_shown_without_values() {
     let log = Followed::in_a_folder().await;
     log.archive.take(&log.cluster, &[]).await;
-    assert!(log.archive.run(&["show", "--revision=2"]).await.fails(1).contains("`diff` finds"));
+    assert!(
+        log.archive.run(&["show", "--revision=2"]).await.fails(1).contains("`diff` find those")
+    );
     let _child = log.begin().await;
     for number in 10..22 {
         log.client.put(format!("/plum/{number}").as_bytes(), b"secret").await.unwrap();
@@ -294,7 +296,8 @@ async fn a_change_that_the_log_lacks_is_found_by_the_next_backup() {
     log.put("/fig", "leaf").await;
     stop(child).await;
     let words = ["verify", "latest", "--change-log"];
-    assert!(log.archive.run(&words).await.fails(1).ends_with("none was verified"));
+    let alone = log.archive.run(&words).await;
+    assert!(alone.stdout.contains("no change log leads to it"), "{alone:?}");
     log.wipe().await;
     log.client.put(b"/fig", b"before").await.unwrap();
     let mut both = log.client.transaction();

@@ -89,7 +89,7 @@ async fn what_is_changed_after_the_preview_is_left_alone_and_named() {
     stdout.read_to_string(&mut said).await.unwrap();
 
     let run = Run::of(child).await;
-    assert!(run.fails(1).starts_with("2 keys were changed since they were compared"), "{run:?}");
+    assert!(run.fails(1).starts_with("2 keys were changed since the comparison"), "{run:?}");
     for number in [7, 307] {
         let name = String::from_utf8(name(number)).unwrap();
         assert!(said.contains(&format!("changed meanwhile: {name}\n")), "{name}");

@@ -92,6 +92,20 @@ async fn yes_does_what_the_preview_showed_and_nothing_else() {
 }
 
 #[tokio::test]
+async fn a_command_that_failed_stays_tied_to_its_preview() {
+    let shop = Shop::new(&[], &["/p/a"]).await;
+    shop.back_up().await;
+    shop.etcdctl("put /p/a wrong");
+    shop.put_back("--prefix /p/").await;
+    shop.etcdctl("put /p/a mended");
+    shop.etcdctl("put /p/order 42");
+    for _ in 0..2 {
+        shop.put_back("--prefix /p/ --yes").await.fails(1);
+        assert_eq!(shop.all(), "/p/a mended /p/order 42");
+    }
+}
+
+#[tokio::test]
 async fn a_terminal_gets_a_prompt() {
     let shop = Shop::new(&[], &["/p/a"]).await;
     shop.back_up().await;

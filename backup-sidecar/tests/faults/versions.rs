@@ -73,7 +73,10 @@ async fn undelete_brings_back_the_backups_and_the_log_of_a_locked_bucket() {
     assert_eq!(preview["backups"][1]["id"], "0000000000000007-20261226T182139Z");
     assert_eq!(preview["objects"], keys.len());
     let other = stored.succeeds(&["undelete", "--cluster", "other"]).await.stdout;
-    assert_eq!(other, "found no hidden objects in the bucket plums\n");
+    assert_eq!(
+        other,
+        "found no hidden objects in the bucket plums that match --namespace, --cluster and --uid\n"
+    );
     stored.lacks = Some("s3:DeleteObjectVersion");
     let refused = stored.run(&["undelete"]).await;
     assert!(refused.fails(1).contains("s3:DeleteObjectVersion"), "{refused:?}");

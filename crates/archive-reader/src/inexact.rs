@@ -1,7 +1,7 @@
 //! Decides whether a choice is exactly what was asked for. Pure functions of the timeline.
 
 use archive::{
-    log::{Run, Step},
+    log::{self, Run, Step},
     timeline::{Choice, Snapshot, Timeline},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -65,7 +65,17 @@ pub(crate) fn time(
     // A later backup with the same revision shows that nothing changed until then.
     let seen = starts.map(|start| start.min(wanted)).chain(marked).max();
     let seen = seen.unwrap_or(chosen.id.start());
-    (seen, seen == wanted || marked.is_some_and(|it| wanted.duration_since(it) <= TOLERANCE))
+    let is_fresh = marked.is_some_and(|it| wanted.duration_since(it) <= TOLERANCE);
+    (seen, seen == wanted || is_fresh && !is_in_hole(timeline, choice, wanted))
+}
+
+/// Whether the log lacks the next revision, which may have been written before `wanted`.
+fn is_in_hole(timeline: &Timeline, choice: &Choice<'_>, wanted: Timestamp) -> bool {
+    let (runs, last) = (timeline.runs(choice.snapshot), choice.revision);
+    let names = || runs.iter().flat_map(|run| &run.pieces).map(|listed| listed.name);
+    log::path(&runs, last, last.saturating_add(1)).is_err()
+        && names().any(|name| name.last > last)
+        && !names().any(|name| name.last == last && name.time >= wanted)
 }
 
 /// The sentence for a time that no mark covers.

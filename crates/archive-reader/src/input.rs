@@ -90,7 +90,8 @@ pub fn duration(text: &str) -> Result<SignedDuration> {
 /// The URL of a store, or the path of a folder. The error does not repeat a URL that may contain a secret.
 pub fn store(text: &str) -> Result<Location> {
     let text = text.trim();
-    let home = std::env::home_dir().zip(text.strip_prefix("~/")).map(|(home, it)| home.join(it));
+    let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
+    let home = home.zip(text.strip_prefix("~/")).map(|(home, it)| Path::new(&home).join(it));
     // Anything else may be a mistyped URL or a bucket's name.
     let is_path = text.starts_with(['/', '.']) || (!text.contains(':') && Path::new(text).is_dir());
     let Some(path) = home.or_else(|| is_path.then(|| PathBuf::from(text))) else {
@@ -173,7 +174,7 @@ mod tests {
             assert!(refused.ends_with(readings), "{refused}");
         }
         assert!(parsed("2026-12-26").unwrap_err().contains("2026-12-26T00:00:00Z for UTC"));
-        for text in ["", "soon", "10m", "-5", "--10m", "1 month ago", "99999w ago", "@x", "utc"] {
+        for text in ["", "soon", "10m", "-5", "--10m", "1 month ago", "9999999w ago", "@x", "utc"] {
             assert!(parsed(text).is_err(), "{text}");
         }
     }

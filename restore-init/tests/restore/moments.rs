@@ -71,7 +71,7 @@ async fn a_sidecar_gives_any_revision_too_and_a_kill_is_made_good() {
     let (backup, target) = (Stored::of(&original).await, Target::new());
     let sidecar = Sidecar::start(&backup, []).await;
     let revision = (backup.manifest.revision - 40).to_string();
-    let program = || network::program(&sidecar, &target).args(["--to", &revision]);
+    let program = || network::exact(&sidecar, &target).args(["--to", &revision]);
     for stage in ["downloaded", "restoring"] {
         let ended = program().dying_at(stage).start().wait().await.unwrap();
         assert!(!ended.success() && !target.data_dir().exists());

@@ -19,7 +19,12 @@ async fn stored() -> Stored {
     Stored::of(&Original::start(V).await).await
 }
 
+/// The sidecar lists a newer backup that is damaged, so the latest state is inexact.
 pub(crate) fn program(sidecar: &Sidecar, target: &Target) -> Program {
+    exact(sidecar, target).args(["--allow-inexact"])
+}
+
+pub(crate) fn exact(sidecar: &Sidecar, target: &Target) -> Program {
     let tls = sidecar.tls.path().to_str().unwrap();
     Program::from(&sidecar.url, target, V).args(["--tls-dir", tls])
 }
@@ -30,7 +35,7 @@ async fn the_newest_backup_comes_from_the_sidecar() {
     let (backup, target) = (Stored::of(&original).await, Target::new());
     let sidecar = Sidecar::start(&backup, []).await;
 
-    let ended = program(&sidecar, &target).args(["--allow-inexact"]).run().await;
+    let ended = program(&sidecar, &target).run().await;
 
     let passed_over = format!("the newer backup {DAMAGED_ID} is passed over: it has worms");
     assert!(ended.stderr.contains(&passed_over), "{}", ended.stderr);

@@ -143,7 +143,7 @@ async fn a_manifest_that_lies_is_refused() {
     let lies: [(Lie, &str); 4] = [
         (|manifest| manifest.raw.size += 1, "its manifest says"),
         (|manifest| manifest.raw.sha256 = Digest::of(b"plum"), "SHA-256"),
-        (|manifest| manifest.revision += 1, "its last revision is"),
+        (|manifest| manifest.revision += 1, "its revision is"),
         (|manifest| manifest.source.storage_version = Some("3.5.0".into()), "its layout"),
     ];
     for (lie, words) in lies {

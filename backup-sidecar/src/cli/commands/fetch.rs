@@ -58,7 +58,8 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     };
     let beside = args.output.parent().filter(|folder| !folder.as_os_str().is_empty());
     let beside = beside.unwrap_or(Path::new("."));
-    let folder = private_folder(beside).with_context(unwritten)?;
+    let folder = private_folder(beside, args.output.file_name().unwrap_or_default())
+        .with_context(unwritten)?;
     let written = opened.database(&mut plan, folder.path(), args.keep_revisions).await?;
     args.choice.check(&plan)?;
     let (id, revision, size) = (plan.manifest.id, plan.revision, written.size);

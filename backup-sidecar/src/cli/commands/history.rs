@@ -66,7 +66,9 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
         "the history is incomplete, because the change log is damaged; see `verify`"
     );
     if changes == 0 {
-        output::note("no change of these keys is stored in those revisions");
+        output::note(
+            "no change of these keys is stored in those revisions; for a prefix, pass --prefix",
+        );
     }
     Ok(())
 }
@@ -96,6 +98,9 @@ fn print(
             Event::Damaged(problem) => {
                 damaged += 1;
                 format!("warning: {problem}")
+            }
+            Event::Restored => {
+                "etcd was restored or replaced here, which may have undone the changes above".to_owned()
             }
             _ => return None,
         };

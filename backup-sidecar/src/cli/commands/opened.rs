@@ -1,5 +1,6 @@
 //! Opens the store for reading.
 
+use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -63,13 +64,17 @@ impl OpenStore {
 
 /// A folder in `TMPDIR` for a database or a change log.
 pub(super) fn temporary_folder() -> anyhow::Result<TempDir> {
-    private_folder(&std::env::temp_dir())
+    private_folder(&std::env::temp_dir(), "etcd-backup".as_ref())
         .context("no temporary folder can be made; set TMPDIR to a folder with write access")
 }
 
-/// A new folder that only this user can read, whatever the umask.
-pub(super) fn private_folder(within: &Path) -> std::io::Result<TempDir> {
-    tempfile::Builder::new().permissions(PermissionsExt::from_mode(0o700)).tempdir_in(within)
+/// A new folder that only this user can read, whatever the umask. `purpose` identifies it after a crash.
+pub(super) fn private_folder(within: &Path, purpose: &OsStr) -> std::io::Result<TempDir> {
+    let prefix = format!(".{:.40}.", purpose.to_string_lossy());
+    tempfile::Builder::new()
+        .prefix(&prefix)
+        .permissions(PermissionsExt::from_mode(0o700))
+        .tempdir_in(within)
 }
 
 #[cfg(test)]

@@ -127,20 +127,28 @@ pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     let has_work = differences.count() > 0;
     let may_ask = has_work && !is_json && allow(&args, &plan, doubt.as_deref()).is_ok();
     let mut done = Done::new()?;
-    if args.yes || may_ask && confirm(&url).await? {
-        remembered.forget();
+    let writes = args.yes || may_ask && confirm(&url).await?;
+    if writes {
+        // Until all is written, a repeated command stays tied to what the user saw.
+        if token.is_some() || !args.yes {
+            remembered.write(own_token);
+        }
         let client = reconnect(&members, cluster).await?;
         done = writing::write(keyspace, &client, &mut differences, opened.is_quiet).await?;
     } else {
         remembered.write(own_token);
         if has_work && !is_json {
-            let flags = more_flags(&args, &plan, doubt.is_some());
+            let flags = more_flags(&args, &opened, &plan, doubt.is_some()).await;
             output::line(format!(
                 "to make exactly these changes, run it again with {flags}--yes --preview {own_token}"
             ))?;
         }
     }
-    blocking(move || report::result(differences, done, &plan, own_token, is_json)).await
+    blocking(move || report::result(differences, done, &plan, own_token, is_json)).await?;
+    if writes {
+        remembered.forget();
+    }
+    Ok(())
 }
 
 /// A healthy voter, its URL, and its cluster ID.
@@ -191,10 +199,19 @@ fn allow(args: &PutBackArgs, plan: &RestorePlan, doubt: Option<&str>) -> anyhow:
 }
 
 /// What the command needs besides `--yes`.
-fn more_flags(args: &PutBackArgs, plan: &RestorePlan, has_doubt: bool) -> String {
+async fn more_flags(
+    args: &PutBackArgs,
+    opened: &OpenStore,
+    plan: &RestorePlan,
+    has_doubt: bool,
+) -> String {
     let moves = !matches!(args.at.moment, None | Some(Moment::Revision(_)));
+    let by_revision = Target::new(plan.target.backup, Some(Moment::Revision(plan.revision)));
+    let is_ambiguous =
+        moves && !opened.reader.plan(by_revision).await.is_ok_and(|it| it.inexact.is_none());
     let flags = [
         moves.then(|| format!("--at {} (in place of your --at) ", plan.revision)),
+        is_ambiguous.then(|| format!("--backup {} ", plan.manifest.id)),
         (plan.inexact.is_some() && !moves && !args.choice.allow_inexact)
             .then(|| "--allow-inexact ".to_owned()),
         (has_doubt && !args.allow_other_cluster).then(|| "--allow-other-cluster ".to_owned()),
@@ -233,7 +250,7 @@ fn check_matches(found: &Comparison, plan: &RestorePlan) -> anyhow::Result<()> {
     }
     match found.unmatched_keys.first() {
         Some(key) => bail!(
-            "there is no key \"{}\", neither at revision {revision} nor now; see `history`",
+            "there is no key \"{}\", neither at revision {revision} nor now; see `history`, or pass --prefix for a prefix",
             show_key(key)
         ),
         None => Ok(()),

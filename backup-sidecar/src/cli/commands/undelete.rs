@@ -72,7 +72,9 @@ fn print_text(report: &Report, is_dry_run: bool, store: &str) -> anyhow::Result<
     if !rows.is_empty() {
         output::table(["ID", "CLUSTER", "STATE"], &rows)?;
     } else if report.objects == 0 {
-        return output::line(format!("found no hidden objects in {store}"));
+        return output::line(format!(
+            "found no hidden objects in {store} that match --namespace, --cluster and --uid"
+        ));
     }
     let verb = if is_dry_run { "would bring back" } else { "brought back" };
     let (backups, objects) =

@@ -77,7 +77,7 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         let finding = verify(&opened, backup, &args).await?;
         // Retention may delete a backup while `--all` reads for hours.
         let is_good = matches!(finding, Finding::Good { .. });
-        bad += usize::from(!is_good && !(args.all && matches!(finding, Finding::Removed)));
+        bad += usize::from(!(is_good || args.all && matches!(finding, Finding::Removed)));
         let (mut line, mut result) = describe(backup, &finding);
         if is_good {
             let (before, after) = Box::pin(log_of(&opened, backup, &args, &mut timelines)).await;
@@ -217,7 +217,7 @@ async fn after(
     if args.change_log && !found.ends_at_backup {
         reader
             .rebuild_to_end(timeline, backup, temporary_folder()?.path(), &|done, all| {
-                bar.bytes(done, all)
+                bar.bytes(done, all);
             })
             .await?;
     }

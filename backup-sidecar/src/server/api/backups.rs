@@ -62,9 +62,13 @@ pub(super) async fn one(
     let uid = parameters.text("uid");
     let archive = api.archive()?;
     let id = resolve_id(archive, &id, uid).await?;
-    let catalog = archive.catalog_of(uid).await?;
-    let found =
-        catalog.by_id(id).map_err(|_| Failure::not_found(format!("there is no backup {id}")))?;
+    let missing = || Failure::not_found(format!("there is no backup {id}"));
+    let catalog = match archive.catalog_of(uid).await {
+        // No cluster can have had an invalid UID.
+        Err(archive::Error::BadInput(_)) => return Err(missing()),
+        catalog => catalog?,
+    };
+    let found = catalog.by_id(id).map_err(|_| missing())?;
     json(StatusCode::OK, &found.stored)
 }
 

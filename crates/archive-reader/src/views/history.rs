@@ -38,6 +38,8 @@ pub enum Event {
     Compacted(RangeInclusive<u64>),
     /// Stored changes cannot be read.
     Damaged(String),
+    /// etcd was restored or replaced, so the next changes do not continue the earlier ones.
+    Restored,
 }
 
 /// Where some revisions are read.
@@ -45,6 +47,7 @@ pub enum Event {
 enum Part<'a> {
     Log(RangeInclusive<u64>),
     Backup(&'a Snapshot, RangeInclusive<u64>),
+    Lost(RangeInclusive<u64>),
 }
 
 impl Reader {
@@ -95,6 +98,9 @@ impl Reader {
             let Some(first) = history.snapshots.first() else { continue };
             let own = catalog.backups.iter().find(|backup| backup.archive.uid() == first.uid);
             let Some(archive) = own.map(|backup| &backup.archive) else { continue };
+            if index > oldest {
+                events.send(Event::Restored).await.map_err(|_| closed())?;
+            }
             for part in parts(history, revision(start), revision(end).unwrap_or(u64::MAX)) {
                 let folder = tempfile::tempdir_in(scratch).map_err(Error::temporary)?;
                 let to = Destination::new(folder.path(), true, on_progress);
@@ -117,6 +123,11 @@ impl Reader {
         let emit = move |change| sender.blocking_send(Event::Change(change)).map_err(|_| closed());
         let send = |event| async move { events.send(event).await.map_err(|_| closed()) };
         match part {
+            Part::Lost(revisions) => {
+                let (first, last) = revisions.into_inner();
+                let problem = format!("no change log or backup has revisions {first} to {last}");
+                send(Event::Damaged(problem)).await
+            }
             Part::Log(revisions) => {
                 let Some(etcd) = history.snapshots.first().and_then(|it| it.etcd_cluster) else {
                     return Ok(());
@@ -195,7 +206,10 @@ fn parts(history: &Timeline, from: Option<u64>, until: u64) -> Vec<Part<'_>> {
                 done = last.min(backup.id.revision());
                 parts.push(Part::Backup(backup, next..=done));
             }
-            None if logged.is_some() => done = last,
+            None if logged.is_some() => {
+                done = last;
+                parts.push(Part::Lost(next..=done));
+            }
             None => break,
         }
     }
@@ -238,6 +252,7 @@ mod tests {
         let history = Timeline { snapshots: backups.iter().map(snapshot).collect(), logs };
         let text = |part| match part {
             Part::Log(revisions) => format!("log {revisions:?}"),
+            Part::Lost(revisions) => format!("lost {revisions:?}"),
             Part::Backup(backup, revisions) => {
                 format!("backup {} {revisions:?}", backup.id.revision())
             }
@@ -254,6 +269,8 @@ mod tests {
         let older = ["backup 10 6..=10", "backup 20 11..=20", "backup 30 21..=30"];
         assert_eq!(covered(&backups, &pieces, Some(5)), [older, logged].concat());
         assert_eq!(covered(&backups, &pieces, Some(55)), ["log 56..=60"]);
+        let lost = ["log 31..=40", "lost 41..=50", "log 51..=60"];
+        assert_eq!(covered(&backups[..3], &pieces, Some(30)), lost);
     }
 
     #[test]

@@ -497,8 +497,9 @@ spec:
                         type: boolean
                       objectLock:
                         description: >-
-                          Keeps backups from being deleted or changed by anybody for a time. The bucket
-                          must have object lock enabled.
+                          Keeps backups from being changed or permanently deleted for a time. A plain
+                          deletion can still hide them until you undelete them. The bucket must have object
+                          lock enabled.
                         properties:
                           days:
                             description: Days from the start of each backup.
@@ -2343,8 +2344,9 @@ spec:
                             type: boolean
                           objectLock:
                             description: >-
-                              Keeps backups from being deleted or changed by anybody for a time. The bucket
-                              must have object lock enabled.
+                              Keeps backups from being changed or permanently deleted for a time. A plain
+                              deletion can still hide them until you undelete them. The bucket must have object
+                              lock enabled.
                             properties:
                               days:
                                 description: Days from the start of each backup.

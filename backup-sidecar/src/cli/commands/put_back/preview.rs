@@ -88,7 +88,7 @@ impl Remembered {
         }
     }
 
-    /// After the first write the preview no longer describes etcd.
+    /// Call this when all of the preview is written.
     pub fn forget(&self) {
         drop(std::fs::remove_file(&self.0));
     }

@@ -40,7 +40,7 @@ pub(super) fn preview(mut differences: Sorted, revision: u64) -> anyhow::Result<
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Change {
+struct Planned {
     change: &'static str,
     had_lease: bool,
     keeps_lease: bool,
@@ -59,7 +59,7 @@ struct Refused {
 #[serde(rename_all = "camelCase")]
 struct Json<'a> {
     changed_meanwhile: Streamed<'a, String>,
-    changes: Streamed<'a, Change>,
+    changes: Streamed<'a, Planned>,
     deleted: u64,
     inexact: Option<&'a str>,
     preview: String,
@@ -88,7 +88,7 @@ pub(super) fn result(
     if is_json {
         let change = |it: Difference| {
             let (had_lease, keeps_lease) = (it.old_lease != 0, it.lease != 0);
-            Change { change: it.word(), had_lease, keeps_lease, key: it.key.as_slice().into() }
+            Planned { change: it.word(), had_lease, keeps_lease, key: it.key.as_slice().into() }
         };
         output::json(&Json {
             changed_meanwhile: Streamed::new(left),
@@ -118,7 +118,7 @@ pub(super) fn result(
     );
     ensure!(
         changed.count() == 0,
-        "{} {} changed since they were compared, and left as they are; run it without --yes to see what differs now",
+        "{} {} changed since the comparison and left alone; run it without --yes to see what differs now",
         counted(changed.count(), "key"),
         if changed.count() == 1 { "was" } else { "were" },
     );
