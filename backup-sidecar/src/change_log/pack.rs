@@ -59,8 +59,12 @@ struct Open {
     marked: Option<u64>,
     /// How long the piece stays open if nothing changes.
     idle: Duration,
-    /// The time of the previous piece. A piece without changes is written only if its time is in a later second.
+    /// The time of the previous piece.
     last: Timestamp,
+    /// Whether the previous piece has changes, so that an empty piece of the same second has another name.
+    follows_changes: bool,
+    /// Whether it says that authentication is on. If that has locked the log out, no later mark comes.
+    has_passwords: bool,
 }
 
 impl Open {
@@ -75,6 +79,8 @@ impl Open {
             marked: None,
             idle,
             last: time,
+            follows_changes: false,
+            has_passwords: false,
         }
     }
 
@@ -84,7 +90,8 @@ impl Open {
             Entry::Mark(mark) => {
                 (self.time, self.marked) = (self.time.max(mark.answered), Some(mark.revision));
             }
-            _ => {}
+            Entry::Auth(auth) => self.has_passwords = auth.enabled,
+            Entry::Lease(_) => {}
         }
         self.writer.add(entry)
     }
@@ -94,9 +101,11 @@ impl Open {
         self.changed.map_or_else(|| self.begun + self.idle, |changed| changed + pace)
     }
 
-    /// Whether the piece has changes, or a later time than the previous piece.
+    /// Whether the piece is worth writing, and gets another name than the previous piece.
     fn has_news(&self) -> bool {
-        self.writer.has_changes() || self.time.as_second() > self.last.as_second()
+        self.writer.has_changes()
+            || self.time.as_second() > self.last.as_second()
+            || self.follows_changes && self.has_passwords
     }
 }
 
@@ -190,7 +199,8 @@ impl Packer {
         // Close the next piece soon if the last change has no mark yet: a restore by time needs that mark.
         let idle = if marked == Some(piece.end.revision) { IDLE } else { IDLE.min(self.pace) };
         let successor = self.is_locked.then(|| run.successor(&piece.end)).flatten().map(Arc::new);
-        *open = Some(Open::new(successor.unwrap_or_else(|| run.clone()), piece.end, time, idle));
+        let next = Open::new(successor.unwrap_or_else(|| run.clone()), piece.end, time, idle);
+        *open = Some(Open { follows_changes: !piece.name.is_empty(), ..next });
         let bytes = compress(piece.raw).await?;
         self.queue.push(QueuedPiece { run, name: piece.name, until: time, bytes }).await;
         Ok(())

@@ -47,7 +47,6 @@ struct Observed {
 impl Users {
     pub(super) async fn run(mut self) {
         let (mut last, mut due, mut ordered) = (None, None, None::<Instant>);
-        let mut is_refused = false;
         while !matches!(timeout(INTERVAL, self.watched.changed()).await, Ok(Err(_))) {
             let Some(client) = self.watched.borrow().clone() else { continue };
             match observe(&client, last.as_ref()).await {
@@ -63,12 +62,10 @@ impl Users {
                     if last.as_ref().is_some_and(|last| observed.is_closed_since(last)) {
                         ordered = None;
                     }
-                    (last, is_refused) = (Some(observed), false);
+                    last = Some(observed);
                 }
                 Err(error) if source::refusal(&error).is_some() => {
-                    if !std::mem::replace(&mut is_refused, true) {
-                        self.note_refusal(last.as_ref()).await;
-                    }
+                    self.note_refusal(last.as_ref()).await;
                 }
                 Err(error) => tracing::debug!("the state of etcd's users cannot be read: {error}"),
             }

@@ -57,8 +57,10 @@ async fn with_root(version: Version) -> Cluster {
 
 async fn a_log_that_is_locked_out_records_that_there_are_passwords(version: Version) {
     let (cluster, archive) = (with_root(version).await, Archive::in_a_folder());
-    let _child = follow(&archive, &cluster).await;
-    until_noted(&archive, &cluster.client(0).await, 1).await;
+    // The piece with the put is still open when the login is refused.
+    let _child = follow_with(&archive, &cluster, &["--max-loss", "10m"]).await;
+    until("the log has a backup", async || (!archive.ids().await.is_empty()).then_some(())).await;
+    etcdctl(version, &cluster, "put /secret 1");
     etcdctl(version, &cluster, "auth enable");
     let file = archive.scratch("kv.db");
     let words = ["fetch", "latest", "--force", "-o", file.to_str().unwrap()];

@@ -144,7 +144,7 @@ async fn a_manifest_that_lies_is_refused() {
         (|manifest| manifest.raw.size += 1, "its manifest says"),
         (|manifest| manifest.raw.sha256 = Digest::of(b"plum"), "SHA-256"),
         (|manifest| manifest.revision += 1, "its revision is"),
-        (|manifest| manifest.source.storage_version = Some("3.5.0".into()), "its layout"),
+        (|manifest| manifest.source.storage_version = Some("3.5.0".into()), "its storage version"),
     ];
     for (lie, words) in lies {
         expect_damaged(&Stored::of_bytes(&whole, "3.6.16", lie).await, words).await;

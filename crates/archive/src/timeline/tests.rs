@@ -72,7 +72,7 @@ fn a_revision_of_two_histories_is_refused_until_one_is_named() {
     let all = [&[restored.clone()][..], &half_hours()].concat();
     assert_eq!(chosen(&all, "200"), Ok((400, 200)));
     let refused = chosen(&all, "650").unwrap_err();
-    assert!(refused.contains(&format!("{} or {}", all[2].id, restored.id)), "{refused}");
+    assert!(refused.contains(&format!("{} or --backup {}", all[2].id, restored.id)), "{refused}");
     assert_eq!(chosen(&[restored], "650"), Ok((800, 650)));
 }
 

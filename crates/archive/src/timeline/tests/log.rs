@@ -307,7 +307,7 @@ async fn pieces_within_a_merged_one_do_not_hide_its_marks() {
             put(&*store, run, writer).await;
         }
         let (source, moment) = (StoredLog { store, archive }, Moment::Time(at("10:00:02")));
-        let log = Log::read(&source, String::new(), moment).await.unwrap();
+        let log = Log::read(&source, "0e1f".to_owned(), moment).await.unwrap();
         assert_eq!(log.mark.unwrap().1.revision, 4, "{digits}");
     }
 }
