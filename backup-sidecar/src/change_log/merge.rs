@@ -9,8 +9,8 @@ use std::cmp::Reverse;
 use archive::{
     Error,
     layout::ArchivePath,
-    log::{self, Listed, PieceName, PieceReader, Position, Run, RunId, Writer, compress},
-    store::{Put, Span, Store},
+    log::{self, Listed, PieceName, PieceReader, Position, Run, RunId, Step, Writer, compress},
+    store::{Put, Store},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -22,8 +22,6 @@ pub(super) const MERGED_SIZE: u64 = 1 << 20;
 const IDLE_TIME: SignedDuration = SignedDuration::from_mins(20);
 /// A merged piece is closed at this uncompressed size, because the piece is built in memory.
 const LARGEST: usize = 16 << 20;
-/// The largest piece that is read: one revision may have 32 MiB.
-const LARGEST_READ: u64 = 40 << 20;
 
 /// The small pieces of a run that follow each other without a gap, in groups of two or more.
 pub(super) fn plan(run: &Run) -> Vec<Vec<Listed>> {
@@ -100,13 +98,13 @@ pub(super) async fn merge(
     }
     let (mut merging, mut gone) = (None, Vec::new());
     for listed in group {
-        let key = run.piece(archive, &listed.name)?;
-        let bytes = store.get(&key, Span::ALL).await?.bytes(LARGEST_READ).await?;
+        let bytes = log::read_piece(store, archive, &Step { piece: listed.name, run }).await?;
         let mut piece = PieceReader::open(run, listed.name, &bytes[..])?;
         let merged = merging.get_or_insert_with(|| Merging::new(run, &piece, listed));
         if merged.writer.last() != piece.position() {
             let revision = merged.writer.last().revision;
-            return Err(log::Error::OtherHistory { piece: key.to_string(), revision });
+            let piece = run.piece(archive, &listed.name)?.to_string();
+            return Err(log::Error::OtherHistory { piece, revision });
         }
         while let Some(entry) = piece.next()? {
             merged.writer.add(&entry)?;
@@ -149,10 +147,9 @@ async fn finish(
     if parts.contains(&piece.name) {
         return Ok(surplus(&parts, piece.name));
     }
-    let key = run.piece(archive, &piece.name)?;
-    if store.put_if_absent(&key, compress(piece.raw).await?, lock_until).await? == Put::AlreadyThere
-    {
-        return Err(Error::AlreadyExists(key.to_string()).into());
+    let (step, bytes) = (Step { piece: piece.name, run }, compress(piece.raw).await?);
+    if log::write_piece(store, archive, &step, bytes, lock_until).await? == Put::AlreadyThere {
+        return Err(Error::AlreadyExists(run.piece(archive, &step.piece)?.to_string()).into());
     }
     fault::point("mid-merge");
     Ok(parts)

@@ -163,10 +163,12 @@ impl Shipper {
             run.ensure_stored(&*self.store, &self.archive, self.lock, max_age).await?;
         }
         let (Item::Piece(piece) | Item::Spilled(piece, _)) = item else { return Ok(()) };
-        let key = piece.run.info.run.piece(&self.archive, &piece.name)?;
+        let step = archive::log::Step { piece: piece.name, run: piece.run.info.run };
         // Smaller pieces get their lock when they are merged.
         let until = lock_until(self.lock.filter(|_| length(&bytes) >= MERGED_SIZE));
-        if self.store.put_if_absent(&key, bytes, until).await? == Put::AlreadyThere {
+        let put = archive::log::write_piece(&*self.store, &self.archive, &step, bytes, until);
+        if put.await? == Put::AlreadyThere {
+            let key = step.run.piece(&self.archive, &step.piece)?;
             // No other writer uses this run ID, so the existing piece has the same changes.
             tracing::warn!(%key, "the piece is in the store already, with other bytes");
         }

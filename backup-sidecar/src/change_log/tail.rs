@@ -5,15 +5,13 @@ use std::collections::VecDeque;
 use archive::{
     layout::ArchivePath,
     log::{self, PieceReader, Position, RunId, Step},
-    store::{Span, Store},
+    store::Store,
 };
 
 use super::begin::Written;
 
 /// The most revisions that are compared when a watch continues the log.
 const COMPARED: usize = 1000;
-/// The largest piece that is read. A piece is closed at 16 MiB, and its last revision has at most 32 MiB.
-const LARGEST: u64 = 64 << 20;
 
 /// The end of the stored log.
 pub(super) struct Tail {
@@ -37,7 +35,7 @@ pub(super) async fn read(store: &dyn Store, archive: &ArchivePath) -> log::Resul
 async fn read_last_piece(store: &dyn Store, archive: &ArchivePath) -> log::Result<Option<Tail>> {
     let runs = log::list(store, archive).await?;
     let Some(Step { run, piece }) = log::tip(&runs) else { return Ok(None) };
-    let bytes = store.get(&run.piece(archive, &piece)?, Span::ALL).await?.bytes(LARGEST).await?;
+    let bytes = log::read_piece(store, archive, &Step { piece, run }).await?;
     let mut reader = PieceReader::open(run, piece, &bytes[..])?;
     let mut last: VecDeque<Position> = [reader.position()].into();
     while reader.next()?.is_some() {

@@ -109,7 +109,6 @@ impl Scheduler {
         self.deletion_replies.push(reply);
         self.timer = None;
         self.retry = None;
-        self.prune_is_due = false;
         self.refuse_queue(&Refusal::ArchiveDeleted);
         let is_backup = self.running.as_ref().is_some_and(Running::is_backup);
         if let Some(running) = self.running.take_if(|_| is_backup) {

@@ -6,7 +6,6 @@ mod publish;
 use std::sync::Arc;
 
 use api::sidecar::{RequestState, SidecarStatus};
-use archive::prune::Pruned;
 use archive::store::Store;
 use archive_reader::Backup;
 use jiff::Timestamp;
@@ -22,9 +21,6 @@ use super::state::{Scheduler, SchedulerContext};
 use crate::cluster_archive::{ClusterArchive, Listing};
 use crate::error::Problem;
 
-const RETENTION_FAILS: &str = "old backups cannot be deleted";
-const CLEANUP_FAILS: &str = "abandoned uploads cannot be removed";
-
 impl Scheduler {
     pub(super) fn handle_result(&mut self, result: WorkResult) {
         let backup = self.running.take().and_then(|running| running.backup);
@@ -33,9 +29,8 @@ impl Scheduler {
             // Unreachable: `start_backup` sets both.
             (WorkResult::Backup(_), None) => {}
             (WorkResult::StoreOpened(outcome), _) => self.store_opened(outcome),
-            (WorkResult::Listed(outcome), _) => self.listed(outcome),
-            (WorkResult::Pruned(outcome), _) => self.pruned(outcome),
-            (WorkResult::AbandonedRemoved(outcome), _) => self.abandoned_removed(&outcome),
+            (WorkResult::FirstListing(outcome), _) => self.listed(outcome),
+            (WorkResult::Task(name, finish), _) => self.task_ended(name, finish),
             (WorkResult::ArchiveDeleted(outcome), _) => self.archive_deleted(outcome),
         }
     }
@@ -51,7 +46,7 @@ impl Scheduler {
         }
     }
 
-    fn listed(&mut self, outcome: archive::Result<Listing>) {
+    pub(super) fn listed(&mut self, outcome: archive::Result<Listing>) {
         let listing = match outcome {
             Ok(listing) => listing,
             Err(error) => return self.store_failed(&error.into()),
@@ -78,7 +73,6 @@ impl Scheduler {
             self.schedule_next();
         }
         self.remove_stored_orders();
-        self.prune_is_due = true;
     }
 
     /// The store cannot be opened or listed. All callers that wait get the reason.
@@ -88,7 +82,6 @@ impl Scheduler {
         self.attempt_failed(Work::List, problem);
         if self.listing.is_some() {
             // The earlier listing is used until the next one succeeds.
-            self.cleanup_at = next;
             return;
         }
         self.store_retry_at = next;
@@ -115,67 +108,9 @@ impl Scheduler {
         self.publish_failures();
     }
 
-    fn publish_failures(&self) {
+    pub(super) fn publish_failures(&self) {
         let worst = self.failures.worst().cloned();
         self.shared.status.update(|status| status.failing = worst);
-    }
-
-    /// Records the result of retention or cleanup. `what` describes a failure, such as
-    /// `old backups cannot be deleted`.
-    fn cleanup_ended(&mut self, work: Work, what: &str, error: Option<&archive::Error>) {
-        if let Some(error) = error {
-            tracing::warn!(reason = error.reason(), "{what}: {error}");
-            let problem = Problem::new(error.reason(), format!("{what}: {error}"));
-            self.failures.add(work, &problem, self.context.clock.now());
-        } else {
-            self.failures.clear(work);
-        }
-        self.publish_failures();
-    }
-
-    fn pruned(&mut self, outcome: archive::Result<Pruned>) {
-        match outcome {
-            Ok(pruned) => {
-                self.context.metrics.pruned(pruned.deleted.len(), pruned.failed.len());
-                for (id, error) in &pruned.failed {
-                    tracing::warn!(backup = %id, "retention cannot delete the backup: {error}");
-                }
-                let error = pruned.failed.first().map(|(_, error)| error);
-                self.cleanup_ended(Work::Retention, RETENTION_FAILS, error);
-                if !pruned.deleted.is_empty() {
-                    tracing::info!(deleted = pruned.deleted.len(), "retention has deleted backups");
-                }
-                if let Some(listing) = &mut self.listing {
-                    listing.own.retain(|known| !pruned.deleted.contains(&known.id));
-                }
-                self.publish_listing();
-            }
-            Err(error) => {
-                self.context.metrics.pruned(0, 1);
-                self.cleanup_ended(Work::Retention, RETENTION_FAILS, Some(&error));
-                self.retry_cleanup(Work::Retention);
-            }
-        }
-    }
-
-    fn abandoned_removed(&mut self, outcome: &archive::Result<usize>) {
-        self.cleanup_ended(Work::Cleanup, CLEANUP_FAILS, outcome.as_ref().err());
-        match outcome {
-            Ok(removed) => self.context.metrics.abandoned_removed(*removed),
-            Err(_) => self.retry_cleanup(Work::Cleanup),
-        }
-        if let Some(archive) = self.shared.archive.get().cloned() {
-            self.start_listing(archive);
-        }
-        // Retries what retention could not delete.
-        self.prune_is_due = true;
-    }
-
-    /// Retries soon and not after the usual hour: only a success removes the failure from the status. Retention
-    /// follows each cleanup.
-    fn retry_cleanup(&mut self, failed: Work) {
-        let wait = backoff(self.failures.attempts(failed), fastrand::f64());
-        self.cleanup_at = Instant::now() + wait;
     }
 
     fn archive_deleted(&mut self, outcome: archive::Result<()>) {

@@ -75,7 +75,7 @@ impl Scheduler {
             return wake.min(self.store_retry_at);
         }
         let orders = self.queue.iter().flat_map(|order| [order.not_before, order.expires]);
-        for time in orders.chain(self.scheduled_at()).chain([self.cleanup_at]) {
+        for time in orders.chain(self.scheduled_at()).chain(self.next_task_at()) {
             wake = wake.min(time);
         }
         // Two clocks never agree to the nanosecond.

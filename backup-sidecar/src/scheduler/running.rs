@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::prune::Pruned;
 use archive::store::Store;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::time::Instant;
 
+use super::failures::Work;
 use super::queue::QueuedBackup;
+use super::tasks::Finish;
 use crate::backup::job::{BackupOutcome, Progress};
 use crate::cluster_archive::Listing;
 use crate::error::Problem;
@@ -20,10 +21,9 @@ const STALL_TIMEOUT: Duration = Duration::from_mins(5);
 
 pub(super) enum WorkResult {
     StoreOpened(archive::Result<Arc<dyn Store>>),
-    Listed(archive::Result<Listing>),
+    FirstListing(archive::Result<Listing>),
     Backup(Result<BackupOutcome, Problem>),
-    Pruned(archive::Result<Pruned>),
-    AbandonedRemoved(archive::Result<usize>),
+    Task(Work, Finish),
     ArchiveDeleted(archive::Result<()>),
 }
 

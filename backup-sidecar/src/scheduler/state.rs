@@ -18,6 +18,7 @@ use super::queue::QueuedBackup;
 use super::running::Running;
 use super::shared_log::SharedLog;
 use super::status::PublishedStatus;
+use super::tasks::{self, Task};
 use super::timer::Timer;
 use crate::backup::job::BackupRunner;
 use crate::clock::Clock;
@@ -87,8 +88,7 @@ pub(crate) struct Scheduler {
     /// How often in a row the store could not be opened or listed.
     pub(super) store_failures: u32,
     pub(super) store_retry_at: Instant,
-    pub(super) prune_is_due: bool,
-    pub(super) cleanup_at: Instant,
+    pub(super) tasks: Vec<Task>,
 }
 
 impl fmt::Debug for Scheduler {
@@ -105,7 +105,7 @@ impl Scheduler {
         commands: mpsc::Receiver<Command>,
         stop: CancellationToken,
     ) -> Self {
-        let now = Instant::now();
+        let (now, tasks) = (Instant::now(), tasks::all(context.runner.is_none()));
         Self {
             context,
             shared,
@@ -122,8 +122,7 @@ impl Scheduler {
             failures: Failures::default(),
             store_failures: 0,
             store_retry_at: now,
-            prune_is_due: false,
-            cleanup_at: now,
+            tasks,
         }
     }
 

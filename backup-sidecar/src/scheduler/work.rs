@@ -8,16 +8,12 @@ use archive_reader::reason_name;
 use futures::FutureExt;
 use tokio::time::Instant;
 
+use super::failures::Work;
 use super::queue::{Origin, QueuedBackup, order_status};
 use super::running::{Running, RunningBackup, WorkResult};
 use super::state::Scheduler;
 use crate::backup::job::Progress;
 use crate::cluster_archive::ClusterArchive;
-
-/// How often abandoned uploads are removed and the backups are listed again.
-const CLEANUP_INTERVAL: Duration = Duration::from_hours(1);
-/// How often a read-only sidecar lists the backups again.
-const READ_ONLY_LIST_INTERVAL: Duration = Duration::from_mins(5);
 
 impl Scheduler {
     /// Starts the next piece of work, if any is due.
@@ -32,24 +28,17 @@ impl Scheduler {
         };
         if self.listing.is_none() {
             if now >= self.store_retry_at {
-                self.start_listing(archive);
+                // No order may interrupt it: it shows which orders an earlier process has completed.
+                let listing = async move { WorkResult::FirstListing(archive.list().await) };
+                self.running = Some(Running::new(listing));
             }
         } else if !self.deletion_replies.is_empty() {
             self.start_archive_deletion(archive);
         } else if let Some(backup) = self.next_backup(now) {
             self.start_backup(&archive, backup);
-        } else if self.prune_is_due && self.takes_backups() {
-            self.start_pruning(archive);
-        } else if now >= self.cleanup_at {
-            self.start_cleanup(archive);
+        } else {
+            self.start_due_task(archive, now);
         }
-    }
-
-    pub(super) fn start_listing(&mut self, archive: Arc<ClusterArchive>) {
-        let work = async move { WorkResult::Listed(archive.list().await) };
-        // No order may interrupt the first listing: it shows which orders an earlier process has completed.
-        let is_first = self.listing.is_none();
-        self.running = Some(if is_first { Running::new(work) } else { Running::cleanup(work) });
     }
 
     fn start_archive_deletion(&mut self, archive: Arc<ClusterArchive>) {
@@ -70,9 +59,8 @@ impl Scheduler {
             return;
         }
         if self.running.take_if(|running| running.is_cleanup).is_some() {
-            self.prune_is_due = true;
             // It is not known what was deleted so far, so the backups are listed again.
-            self.cleanup_at = now;
+            self.run_after(Work::List, Duration::ZERO);
         }
     }
 
@@ -84,7 +72,7 @@ impl Scheduler {
         if let Some(place) = self.queue.iter().position(|order| order.not_before <= now) {
             return self.queue.remove(place);
         }
-        if self.prune_is_due {
+        if self.is_due(Work::Retention, now) {
             return None;
         }
         match self.retry.take_if(|backup| backup.not_before <= now) {
@@ -118,27 +106,5 @@ impl Scheduler {
         self.context.metrics.set_running(true);
         self.shared.status.update(|status| status.running = Some(reason.to_owned()));
         tracing::info!(reason, "taking a backup");
-    }
-
-    fn start_pruning(&mut self, archive: Arc<ClusterArchive>) {
-        self.prune_is_due = false;
-        let (policy, now) = (self.context.retention, self.context.clock.now());
-        let log = self.shared.log.keep();
-        let pruning = async move { WorkResult::Pruned(archive.prune(&policy, log, now).await) };
-        self.running = Some(Running::cleanup(pruning));
-    }
-
-    /// Removes abandoned uploads; the backups are listed again after that.
-    fn start_cleanup(&mut self, archive: Arc<ClusterArchive>) {
-        let now = self.context.clock.now();
-        if self.takes_backups() {
-            self.cleanup_at = Instant::now() + CLEANUP_INTERVAL;
-            let removal =
-                async move { WorkResult::AbandonedRemoved(archive.remove_abandoned(now).await) };
-            self.running = Some(Running::cleanup(removal));
-        } else {
-            self.cleanup_at = Instant::now() + READ_ONLY_LIST_INTERVAL;
-            self.start_listing(archive);
-        }
     }
 }

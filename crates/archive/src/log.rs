@@ -49,6 +49,7 @@ mod reader;
 mod retention;
 mod run;
 mod source;
+mod stored;
 mod users;
 mod wire;
 mod writer;
@@ -69,6 +70,7 @@ pub use retention::{
 };
 pub use run::{Place, RunInfo};
 pub(crate) use source::Threads;
+pub use stored::{read_piece, write_piece};
 pub use users::UsersChanged;
 pub use writer::{Piece, Writer, compress};
 

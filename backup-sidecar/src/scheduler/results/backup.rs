@@ -3,6 +3,8 @@
 use api::sidecar::{BackupRequest, RequestState};
 use archive_reader::Backup;
 use schedule::Last;
+use std::time::Duration;
+
 use tokio::time::Instant;
 
 use super::super::backoff::backoff;
@@ -54,12 +56,12 @@ impl Scheduler {
         if let (Some(known), Some(listing)) = (&known, &mut self.listing) {
             let place = listing.own.partition_point(|other| other.id > known.id);
             listing.own.insert(place, known.clone());
-            self.prune_is_due = true;
+            self.run_after(Work::Retention, Duration::ZERO);
         }
         self.retry = None;
         self.failures.clear(Work::Backup);
         if self.failures.has(Work::List) {
-            self.cleanup_at = Instant::now();
+            self.run_after(Work::List, Duration::ZERO);
         }
         self.publish_failures();
         self.publish_listing();
