@@ -43,7 +43,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::backup::Owner;
 use crate::clock::Clock;
-use crate::members::Members;
+use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
 
@@ -58,7 +58,7 @@ use watcher::{Memory, Watcher};
 
 pub(crate) use backups::Backups;
 pub(crate) use queue::Limits;
-pub(crate) use snapshots::Snapshots;
+pub(crate) use snapshots::BackupRequests;
 pub(crate) use state::{LogStatus, Stage, State};
 pub(crate) use watcher::Ending;
 
@@ -71,7 +71,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     /// Where etcd is.
-    pub(crate) members: Members,
+    pub(crate) members: EtcdConnection,
     pub(crate) cluster_info: ClusterInfoSource,
     pub(crate) archive: ArchivePath,
     /// The longest span of changes that may be lost if etcd is lost.
@@ -143,7 +143,7 @@ impl Work {
         self,
         settings: Settings,
         store: Arc<dyn Store>,
-        snapshots: Snapshots,
+        snapshots: BackupRequests,
         stop: CancellationToken,
     ) -> Ending {
         let Settings { members, cluster_info, archive, max_loss, keep, lock, limits } = settings;

@@ -8,7 +8,7 @@ pub(crate) struct Usage(pub String);
 /// Why an attempt failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Problem {
+pub struct BackupError {
     /// A fixed word for conditions and metrics.
     pub reason: &'static str,
     /// What failed and what to do, in one sentence.
@@ -17,7 +17,7 @@ pub struct Problem {
     pub is_final: bool,
 }
 
-impl Problem {
+impl BackupError {
     /// A problem that a retry may solve.
     #[allow(clippy::needless_pass_by_value, reason = "callers have a text or an error at hand")]
     pub fn new(reason: &'static str, message: impl ToString) -> Self {
@@ -29,7 +29,7 @@ impl Problem {
     }
 }
 
-impl From<archive::Error> for Problem {
+impl From<archive::Error> for BackupError {
     fn from(error: archive::Error) -> Self {
         Self::new(error.reason(), error)
     }

@@ -5,4 +5,4 @@ pub(crate) mod cluster_info;
 mod connection;
 pub(crate) mod source;
 
-pub(crate) use connection::{Members, TlsFiles};
+pub(crate) use connection::{EtcdConnection, TlsFiles};

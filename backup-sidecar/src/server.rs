@@ -38,7 +38,7 @@ use crate::backup::{EtcdBackup, Owner, job::BackupRunner, pipeline::Rate};
 use crate::change_log::{self, ChangeLog};
 use crate::clock::Clock;
 use crate::error::Usage;
-use crate::members::{Members, cluster_info::ClusterInfoSource};
+use crate::members::{EtcdConnection, cluster_info::ClusterInfoSource};
 use crate::metrics::{self, Metrics};
 use crate::scheduler::SharedLog;
 use crate::scheduler::{Scheduler, SchedulerContext, SharedState};
@@ -77,7 +77,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     let settings = settings.map_err(|sentences| Usage(sentences.join("\n")))?;
     let initial = (&settings.config).into();
     let backup = EtcdBackup {
-        members: Members::of_sidecar(&settings.config, args.user.clone()),
+        members: EtcdConnection::of_sidecar(&settings.config, args.user.clone()),
         owner: Owner::Known(settings.archive.clone()),
         cluster_info: ClusterInfoSource::ConfigFile { path: args.config.clone(), initial },
         lock: settings.config.store.parse::<archive::location::Location>()?.lock(),

@@ -12,7 +12,7 @@ use std::path::Path;
 
 use archive_reader::DatabaseFile;
 
-use crate::{problem::Problem, stop_signals::StopSignals};
+use crate::{problem::RestoreError, stop_signals::StopSignals};
 use etcdutl::Etcdutl;
 use member::Member;
 use workspace::Workspace;
@@ -25,16 +25,18 @@ pub(crate) async fn create(
     member: &Member,
     bump: Option<u64>,
     signals: &mut StopSignals,
-) -> Result<(), Problem> {
+) -> Result<(), RestoreError> {
     let restoring = etcdutl.restore(member, workspace, bump, database.size, signals);
-    let is_urgent = |problem: &Problem| matches!(problem, Problem::Stalled(_) | Problem::Signal(_));
+    let is_urgent = |problem: &RestoreError| {
+        matches!(problem, RestoreError::Stalled(_) | RestoreError::Signal(_))
+    };
     database.check_during(restoring, is_urgent).await?;
     fault::point("restored");
     Ok(())
 }
 
 /// Syncs [`Workspace::data`] and gives it its final name.
-pub(crate) fn publish(workspace: &Workspace, data_dir: &Path) -> Result<(), Problem> {
+pub(crate) fn publish(workspace: &Workspace, data_dir: &Path) -> Result<(), RestoreError> {
     fsync::sync_tree(&workspace.data())?;
     fault::point("marked");
     fsync::rename(&workspace.data(), data_dir)?;

@@ -5,7 +5,7 @@ use std::{io, path::PathBuf, process::ExitStatus};
 use api::restore::Fault;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Problem {
+pub(crate) enum RestoreError {
     #[error("{0}")]
     Usage(String),
     /// A call to the store has failed, or a stored object is damaged.
@@ -67,7 +67,7 @@ pub(crate) enum Problem {
     Other(anyhow::Error),
 }
 
-impl From<archive_reader::Error> for Problem {
+impl From<archive_reader::Error> for RestoreError {
     fn from(error: archive_reader::Error) -> Self {
         use archive_reader::Error;
         match error {
@@ -82,7 +82,7 @@ impl From<archive_reader::Error> for Problem {
     }
 }
 
-impl Problem {
+impl RestoreError {
     /// An error of the disk; `doing` describes the operation.
     pub(crate) fn disk(doing: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Disk { doing: doing.into(), source }
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn only_errors_about_the_backup_are_backup_faults() {
-        let no = |error: Error| Problem::Archive(error);
+        let no = |error: Error| RestoreError::Archive(error);
         let text = || "x".to_owned();
         for problem in [
             no(Error::Unavailable(text())),
@@ -189,8 +189,8 @@ mod tests {
             no(Error::Credentials(text())),
             no(Error::NoBucket(text())),
             no(Error::Throttled(text())),
-            Problem::NoRoom { at: "/".into(), needed: 2, free: 1 },
-            Problem::Signal(15),
+            RestoreError::NoRoom { at: "/".into(), needed: 2, free: 1 },
+            RestoreError::Signal(15),
         ] {
             assert!(problem.is_retryable() && problem.fault() != Fault::Backup, "{problem:?}");
         }
@@ -203,17 +203,17 @@ mod tests {
         ] {
             assert!(!problem.is_retryable() && problem.fault() == Fault::Backup, "{problem:?}");
         }
-        for problem in [Problem::Incompatible(text()), Problem::DataDirNotEmpty(text())] {
+        for problem in [RestoreError::Incompatible(text()), RestoreError::DataDirNotEmpty(text())] {
             assert!(!problem.is_retryable() && problem.fault() != Fault::Backup, "{problem:?}");
         }
     }
 
     #[test]
     fn a_full_disk_has_the_same_reason_in_every_step() {
-        let full = Problem::disk("writing")(io::ErrorKind::StorageFull.into());
+        let full = RestoreError::disk("writing")(io::ErrorKind::StorageFull.into());
         let words = "Error: write db: no space left on device".to_owned();
         let status = ExitStatus::default();
-        for problem in [full, Problem::Etcdutl { status, words }] {
+        for problem in [full, RestoreError::Etcdutl { status, words }] {
             assert_eq!((problem.reason(), problem.fault()), ("NoSpace", Fault::Disk));
         }
     }

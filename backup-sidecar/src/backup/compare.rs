@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use archive::{catalogue, layout::ArchivePath, manifest::Manifest, store::Store};
 
-use crate::error::Problem;
+use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 
 /// Enough for a database of 8 GB.
@@ -19,7 +19,7 @@ const HASH_TIMEOUT: Duration = Duration::from_mins(1);
 pub(crate) async fn newest(
     store: &dyn Store,
     archive: &ArchivePath,
-) -> Result<Option<Manifest>, Problem> {
+) -> Result<Option<Manifest>, BackupError> {
     let backups = catalogue::list(store, archive).await?;
     let newest = catalogue::newest_whole(store, &backups).await.ok().flatten();
     Ok(newest.map(|newest| newest.committed.manifest))

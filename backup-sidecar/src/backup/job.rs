@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use etcd::ClusterId;
 use jiff::Timestamp;
 
-use crate::error::Problem;
+use crate::error::BackupError;
 
 /// Takes backups. A trait because the tests of the scheduler have their own implementation.
 #[async_trait]
@@ -26,7 +26,7 @@ pub trait BackupRunner: Send + Sync {
         store: Arc<dyn Store>,
         job: BackupJob,
         progress: Arc<Progress>,
-    ) -> Result<BackupOutcome, Problem>;
+    ) -> Result<BackupOutcome, BackupError>;
 }
 
 /// Which backup to take.

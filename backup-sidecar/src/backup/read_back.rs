@@ -12,7 +12,7 @@ use jiff::Timestamp;
 
 use super::job::Progress;
 use super::verification;
-use crate::error::Problem;
+use crate::error::BackupError;
 
 /// Reads and checks every stored byte, and stores the result beside the backup. Gives the time of the check. A damaged
 /// backup stays in the store, marked as damaged, and the next attempt takes another backup.
@@ -21,21 +21,21 @@ pub(super) async fn run(
     archive: &ArchivePath,
     id: BackupId,
     progress: &Progress,
-) -> Result<Timestamp, Problem> {
+) -> Result<Timestamp, BackupError> {
     let find = async || {
         let listed = catalogue::list_in(&**store, archive, id.start()).await?;
-        Ok::<_, Problem>(listed.into_iter().find(|listed| listed.id == id))
+        Ok::<_, BackupError>(listed.into_iter().find(|listed| listed.id == id))
     };
     let gone = || {
         let sentence = format!(
             "backup {id} was stored, but is not there any more; see who deletes in the store"
         );
-        Problem::new("NotFound", sentence)
+        BackupError::new("NotFound", sentence)
     };
     match verification::run(store, archive, id, None, &|_, _| progress.next_stage()).await {
         // Take the time from the listing, so that later listings show the same time.
         Finding::Good { .. } => find().await?.and_then(|it| it.verified).ok_or_else(gone),
-        Finding::Damaged(problem) => Err(Problem::new(
+        Finding::Damaged(problem) => Err(BackupError::new(
             "Damaged",
             format!("the backup was stored, but is damaged when it is read back: {problem}"),
         )),

@@ -21,8 +21,8 @@ use super::owner::Owner;
 use super::pipeline::{self, Rate, StreamError, Streamed};
 use super::{compare, manifest, read_back};
 use crate::clock::now;
-use crate::error::Problem;
-use crate::members::Members;
+use crate::error::BackupError;
+use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::members::source::{self, ReachableMember, SourceError};
@@ -33,7 +33,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Takes backups of one cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct EtcdBackup {
-    pub members: Members,
+    pub members: EtcdConnection,
     pub owner: Owner,
     pub cluster_info: ClusterInfoSource,
     /// The time for which the store locks each backup.
@@ -51,7 +51,7 @@ impl BackupRunner for EtcdBackup {
         store: Arc<dyn Store>,
         job: BackupJob,
         progress: Arc<Progress>,
-    ) -> Result<BackupOutcome, Problem> {
+    ) -> Result<BackupOutcome, BackupError> {
         let (all, mut chosen) = self.choose_member(&job, &[]).await?;
         let archive = self.owner.current_archive(&*store, chosen.status.cluster_id, None).await?;
         if self.is_unchanged(&*store, &archive, &job, &all).await? {
@@ -101,7 +101,7 @@ impl EtcdBackup {
         archive: &ArchivePath,
         job: &BackupJob,
         all: &[ReachableMember],
-    ) -> Result<bool, Problem> {
+    ) -> Result<bool, BackupError> {
         let is_scheduled = job.reason == Reason::Scheduled;
         let is_by_etcd = matches!(self.owner, Owner::ByEtcd { .. });
         let has_no_operator =
@@ -115,13 +115,13 @@ impl EtcdBackup {
         {
             let advice = "was it restored from an earlier backup? Give it another --uid NAME, so that its backups count as \
                           the newer ones";
-            return Err(Problem::permanent("OtherCluster", format!("{why}: {advice}")));
+            return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
         }
         match compare::why_other_cluster(&newest, all) {
             Some(why) if is_by_etcd && job.reason != Reason::BeforeRecovery => {
                 let advice = "another etcd with the same cluster ID, or one that was restored? Give \
                               --uid NAME, which keeps its backups apart from those that are there";
-                Err(Problem::permanent("OtherCluster", format!("{why}: {advice}")))
+                Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")))
             }
             Some(why) => {
                 tracing::warn!("etcd has gone back: {why}");
@@ -153,7 +153,7 @@ impl EtcdBackup {
         &self,
         job: &BackupJob,
         failed: &[MemberId],
-    ) -> Result<(Vec<ReachableMember>, ReachableMember), Problem> {
+    ) -> Result<(Vec<ReachableMember>, ReachableMember), BackupError> {
         let mut members = self.members.clone();
         if let Some(url) = &job.member {
             (members.endpoints, members.server_name) = (vec![url.clone()], None);
@@ -163,7 +163,7 @@ impl EtcdBackup {
         let mut all = found.map_err(|problem| {
             // The caller has named a member of another cluster.
             let is_final = problem.reason == "OtherCluster" && job.member.is_some();
-            Problem { is_final, ..problem }
+            BackupError { is_final, ..problem }
         })?;
         all.retain(|one| !failed.contains(&one.status.member_id));
         let purpose = match (job.reason, &job.member) {
@@ -175,7 +175,7 @@ impl EtcdBackup {
         let chosen = choice::choose(&all, purpose, job.member.as_deref()).map_err(|error| {
             match job.member {
                 // The caller has named this member, so no other member may take its place.
-                Some(_) => Problem::permanent(error.reason(), error),
+                Some(_) => BackupError::permanent(error.reason(), error),
                 None => error.into(),
             }
         })?;
@@ -297,7 +297,7 @@ async fn up_to_date<'a>(
     }
 }
 
-impl From<StreamError> for Problem {
+impl From<StreamError> for BackupError {
     fn from(error: StreamError) -> Self {
         Self::new(error.reason(), error)
     }

@@ -30,7 +30,7 @@ use super::{
 use crate::backup::EtcdBackup;
 use crate::backup::job::{BackupJob, BackupRunner};
 use crate::clock::now;
-use crate::error::Problem;
+use crate::error::BackupError;
 
 /// The pause after a backup that failed.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -60,7 +60,7 @@ impl Backups {
         &self,
         orders: mpsc::Receiver<String>,
         finish: &CancellationToken,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), BackupError> {
         // Held during a backup, so that only one runs at a time.
         let turn = Mutex::new(());
         let renewing = async {
@@ -78,7 +78,7 @@ impl Backups {
         mut orders: mpsc::Receiver<String>,
         turn: &Mutex<()>,
         finish: &CancellationToken,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), BackupError> {
         let mut done = VecDeque::new();
         loop {
             let id = tokio::select! {
@@ -93,7 +93,7 @@ impl Backups {
             while let Err(problem) = self.take(id.clone()).await {
                 let message = format!("the backup that the change log needs fails: {problem}");
                 if finish.is_cancelled() || problem.is_final && self.cluster.is_none() {
-                    return Err(Problem { message, ..problem });
+                    return Err(BackupError { message, ..problem });
                 }
                 tracing::warn!("{message}");
                 self.state.fails(Stage::Backup, message);
@@ -105,7 +105,7 @@ impl Backups {
         }
     }
 
-    async fn take(&self, id: String) -> Result<(), Problem> {
+    async fn take(&self, id: String) -> Result<(), BackupError> {
         let (reason, request) = (Reason::OnDemand, Some(id));
         let job = BackupJob { reason, request, member: None, cluster: self.cluster };
         self.runner.run(self.store.clone(), job, Arc::default()).await.map(drop)
@@ -123,7 +123,7 @@ impl Backups {
         }
     }
 
-    async fn renew_once(&self, foreign: &mut BTreeSet<BackupId>) -> Result<(), Problem> {
+    async fn renew_once(&self, foreign: &mut BTreeSet<BackupId>) -> Result<(), BackupError> {
         let listed = catalogue::list(&*self.store, &self.archive).await?;
         let Some(newest) = listed.iter().find(|one| one.flaw(None).is_none()) else {
             return Ok(());

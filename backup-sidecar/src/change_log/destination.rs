@@ -5,7 +5,7 @@ use etcd::ClusterId;
 
 use super::begin::Present;
 use crate::backup::{Owner, compare};
-use crate::error::Problem;
+use crate::error::BackupError;
 
 /// The archive that this etcd cluster has used last.
 pub(super) struct Destination {
@@ -21,16 +21,20 @@ impl Destination {
         store: &dyn Store,
         cluster: ClusterId,
         in_use: &ArchivePath,
-    ) -> Result<Self, Problem> {
+    ) -> Result<Self, BackupError> {
         let archive = owner.current_archive(store, cluster, Some(in_use)).await?;
         let newest = compare::newest(store, &archive).await?;
         Ok(Self { cluster, archive, newest })
     }
 
     /// The archive in which a backup of the present state is the newest one.
-    pub(super) fn archive(&self, owner: &Owner, present: &Present) -> Result<ArchivePath, Problem> {
+    pub(super) fn archive(
+        &self,
+        owner: &Owner,
+        present: &Present,
+    ) -> Result<ArchivePath, BackupError> {
         if present.cluster != self.cluster.0 {
-            return Err(Problem::new("OtherCluster", "etcd's cluster ID has just changed"));
+            return Err(BackupError::new("OtherCluster", "etcd's cluster ID has just changed"));
         }
         let Some(newest) = self.newest.as_ref().filter(|it| it.revision > present.revision) else {
             return Ok(self.archive.clone());
@@ -41,7 +45,7 @@ impl Destination {
                  etcd was restored, pass another --uid",
                 present.revision, newest.id, self.archive, newest.revision
             );
-            Problem::permanent("OtherCluster", message)
+            BackupError::permanent("OtherCluster", message)
         })
     }
 
@@ -60,7 +64,7 @@ pub(super) async fn is_superseded(
     owner: Option<&Owner>,
     store: &dyn Store,
     archive: &ArchivePath,
-) -> Result<bool, Problem> {
+) -> Result<bool, BackupError> {
     let Some(Owner::ByEtcd { .. }) = owner else { return Ok(false) };
     let backups = catalogue::list_of_name(store, archive.namespace(), archive.cluster()).await?;
     Ok(catalogue::newest(&backups).is_some_and(|newest| newest.archive != *archive))

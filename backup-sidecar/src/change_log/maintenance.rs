@@ -16,7 +16,7 @@ use archive_reader::Reader;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::{sleep, timeout};
 
-use super::{merge, snapshots::Snapshots, state::State};
+use super::{merge, snapshots::BackupRequests, state::State};
 use crate::clock::now;
 use locks::Locks;
 
@@ -41,7 +41,7 @@ pub(super) struct Maintenance {
     pub(super) store: Arc<dyn Store>,
     pub(super) archive: ArchivePath,
     pub(super) state: State,
-    pub(super) snapshots: Snapshots,
+    pub(super) snapshots: BackupRequests,
     pub(super) keep: SignedDuration,
     /// For how long the store locks pieces.
     pub(super) lock: Option<SignedDuration>,

@@ -8,8 +8,8 @@ use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use tokio::time::sleep;
 
 use super::{begin::Present, follow::MARK_TIMEOUT};
-use crate::error::Problem;
-use crate::members::Members;
+use crate::error::BackupError;
+use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::members::source::ReachableMember;
 
@@ -20,9 +20,9 @@ const PRESENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// All members that answer.
 pub(crate) async fn find(
-    members: &Members,
+    members: &EtcdConnection,
     cluster_info: &ClusterInfoSource,
-) -> Result<Vec<ReachableMember>, Problem> {
+) -> Result<Vec<ReachableMember>, BackupError> {
     members.find(cluster_info.read().await.etcd_cluster_id, Window::default()).await
 }
 

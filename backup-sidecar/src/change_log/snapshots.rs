@@ -8,9 +8,9 @@ use crate::clock::now;
 
 /// Sends orders to the task that takes backups.
 #[derive(Clone, Debug)]
-pub(crate) struct Snapshots(mpsc::Sender<String>);
+pub(crate) struct BackupRequests(mpsc::Sender<String>);
 
-impl Snapshots {
+impl BackupRequests {
     /// Creates the sender and the receiver of order IDs.
     pub(crate) fn new() -> (Self, mpsc::Receiver<String>) {
         let (send, orders) = mpsc::channel(8);

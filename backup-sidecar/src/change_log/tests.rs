@@ -20,14 +20,14 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    ChangeLog, Settings, Snapshots,
+    BackupRequests, ChangeLog, Settings,
     pack::{Asked, Event, Packer},
     queue::{Limits, Queue},
     run::{CHECK_INTERVAL, Run},
     ship::Shipper,
     state::State,
 };
-use crate::members::Members;
+use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
 
@@ -236,7 +236,7 @@ async fn when_too_much_waits_the_watch_is_closed_until_the_store_is_back() {
     let store: Arc<dyn Store> = Arc::new(Files::open(&backups, Timeouts::default()).await.unwrap());
     let archive = ArchivePath::new("shop", "kv", &format!("u{}", fastrand::u64(..))).unwrap();
     let settings = Settings {
-        members: Members {
+        members: EtcdConnection {
             endpoints: vec![cluster.members[0].place.client_url.clone()],
             tls: None,
             user: None,
@@ -251,7 +251,7 @@ async fn when_too_much_waits_the_watch_is_closed_until_the_store_is_back() {
         limits: Limits { memory: 2_000, disk: 8_000 },
     };
     let (log, work) = ChangeLog::new(LogMetrics::default());
-    let (snapshots, mut orders) = Snapshots::new();
+    let (snapshots, mut orders) = BackupRequests::new();
     let stop = CancellationToken::new();
     let working = tokio::spawn(work.run(settings, store.clone(), snapshots, stop.clone()));
     assert!(orders.recv().await.unwrap().starts_with("log-"), "a run begins with a backup");

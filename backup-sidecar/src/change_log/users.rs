@@ -15,7 +15,7 @@ use etcd::MemberClient;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
-use super::{pack::Event, snapshots::Snapshots};
+use super::{pack::Event, snapshots::BackupRequests};
 use crate::clock::now;
 use crate::members::source;
 
@@ -32,7 +32,7 @@ pub(super) struct Users {
     /// The member that is being watched.
     pub(super) watched: watch::Receiver<Option<MemberClient>>,
     pub(super) events: mpsc::Sender<Event>,
-    pub(super) snapshots: Snapshots,
+    pub(super) snapshots: BackupRequests,
 }
 
 /// The result of one poll.

@@ -24,14 +24,14 @@ use super::{
     pack::Event,
     queue::Queue,
     run::{Run, new_id},
-    snapshots::Snapshots,
+    snapshots::BackupRequests,
     state::Stage,
     tail,
 };
 use crate::backup::Owner;
 use crate::clock::now;
-use crate::error::Problem;
-use crate::members::Members;
+use crate::error::BackupError;
+use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::members::source::{self, ReachableMember, SourceError};
@@ -44,7 +44,7 @@ const SILENCE: Duration = Duration::from_secs(2);
 
 /// Follows one cluster and writes into one archive.
 pub(super) struct Watcher {
-    pub(super) members: Members,
+    pub(super) members: EtcdConnection,
     pub(super) cluster_info: ClusterInfoSource,
     /// Set if there is no operator, which would choose the archive and correct the login.
     pub(super) owner: Option<Owner>,
@@ -52,7 +52,7 @@ pub(super) struct Watcher {
     pub(super) store: Arc<dyn Store>,
     pub(super) output: Output,
     pub(super) queue: Queue,
-    pub(super) snapshots: Snapshots,
+    pub(super) snapshots: BackupRequests,
     /// The member that is being watched.
     pub(super) watched: watch::Sender<Option<MemberClient>>,
     pub(super) memory: Memory,
@@ -82,14 +82,14 @@ pub(crate) enum Ending {
     /// etcd was restored. It has this cluster ID and belongs into this archive now. All received changes are stored.
     Moved(ArchivePath, ClusterId),
     /// Only the user can solve this problem. All received changes are stored.
-    Failed(Problem),
+    Failed(BackupError),
 }
 
 /// Why there is no watch now.
 #[derive(Debug, thiserror::Error)]
 enum Interruption {
     #[error("{0}")]
-    Problem(#[from] Problem),
+    Failed(#[from] BackupError),
     #[error(transparent)]
     Etcd(#[from] Error),
     #[error(transparent)]
@@ -108,9 +108,9 @@ enum Interruption {
 
 impl Interruption {
     /// The problem if etcd refuses the user.
-    fn refusal(&self) -> Option<Problem> {
+    fn refusal(&self) -> Option<BackupError> {
         match self {
-            Self::Problem(problem) => (problem.reason == "AuthRequired").then(|| problem.clone()),
+            Self::Failed(problem) => (problem.reason == "AuthRequired").then(|| problem.clone()),
             Self::Etcd(error) | Self::Watch(WatchEnd::Failed(error)) => {
                 Some(SourceError::LoginRefused(source::refusal(error)?.to_owned()).into())
             }
@@ -190,7 +190,7 @@ impl Watcher {
         }
         let members = find(&self.members, &self.cluster_info).await?;
         let chosen = choice::choose(&members, Purpose::Regular, None);
-        let mut chosen = chosen.map_err(Problem::from)?.clone();
+        let mut chosen = chosen.map_err(BackupError::from)?.clone();
         loop {
             let mut follower = Box::pin(self.open(&chosen.client)).await?;
             tracing::info!(

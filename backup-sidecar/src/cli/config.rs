@@ -9,7 +9,7 @@ use archive_reader::input;
 use super::args::{EtcdArgs, OwnerArgs};
 use crate::backup::Owner;
 use crate::error::Usage;
-use crate::members::{Members, TlsFiles};
+use crate::members::{EtcdConnection, TlsFiles};
 
 /// The folder in which kubeadm puts the certificates of etcd.
 const KUBEADM: &str = "/etc/kubernetes/pki/etcd";
@@ -17,7 +17,7 @@ const KUBEADM: &str = "/etc/kubernetes/pki/etcd";
 const LOCAL: [&str; 1] = ["http://127.0.0.1:2379"];
 const LOCAL_TLS: [&str; 2] = ["https://127.0.0.1:2379", "https://[::1]:2379"];
 
-impl TryFrom<EtcdArgs> for Members {
+impl TryFrom<EtcdArgs> for EtcdConnection {
     type Error = Usage;
 
     fn try_from(args: EtcdArgs) -> Result<Self, Usage> {
@@ -49,7 +49,7 @@ pub(crate) fn own_cluster(args: &EtcdArgs) -> Result<Option<SidecarConfig>, Usag
     Ok(Some(config).filter(|config| !config.endpoints.is_empty()))
 }
 
-impl Members {
+impl EtcdConnection {
     /// Without flags the defaults are for the etcd of kubeadm if its certificates are in the folder `kubeadm`, and
     /// otherwise for an etcd with its own default settings.
     fn with_defaults(args: EtcdArgs, kubeadm: &Path) -> Result<Self, Usage> {
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
     use crate::cli::user::UserArgs;
 
-    fn members(endpoints: &[&str], cacert: Option<&str>) -> Result<Members, Usage> {
+    fn members(endpoints: &[&str], cacert: Option<&str>) -> Result<EtcdConnection, Usage> {
         members_on(Path::new("/nowhere"), endpoints, cacert)
     }
 
@@ -141,11 +141,14 @@ mod tests {
         kubeadm: &Path,
         endpoints: &[&str],
         cacert: Option<&str>,
-    ) -> Result<Members, Usage> {
+    ) -> Result<EtcdConnection, Usage> {
         let endpoints = endpoints.iter().map(ToString::to_string).collect();
         let cacert = cacert.map(Into::into);
         let user = UserArgs::default();
-        Members::with_defaults(EtcdArgs { endpoints, cacert, cert: None, key: None, user }, kubeadm)
+        EtcdConnection::with_defaults(
+            EtcdArgs { endpoints, cacert, cert: None, key: None, user },
+            kubeadm,
+        )
     }
 
     #[test]

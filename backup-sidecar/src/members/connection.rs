@@ -6,11 +6,11 @@ use api::sidecar::{SidecarConfig, paths};
 use etcd::{ClusterId, Tls, TlsError, User, Window};
 
 use super::source::{self, ConnectOptions, ReachableMember};
-use crate::error::Problem;
+use crate::error::BackupError;
 
 /// How to connect to the members of etcd.
 #[derive(Clone, Debug)]
-pub(crate) struct Members {
+pub(crate) struct EtcdConnection {
     /// At least one client URL.
     pub endpoints: Vec<String>,
     /// Read for each backup, because certificates are rotated.
@@ -23,7 +23,7 @@ pub(crate) struct Members {
     pub server_name: Option<String>,
 }
 
-impl Members {
+impl EtcdConnection {
     /// The members of a sidecar's cluster. The operator mounts certificates if its clients need them.
     pub fn of_sidecar(config: &SidecarConfig, user: Option<User>) -> Self {
         let [authorities, chain, key] =
@@ -44,9 +44,9 @@ impl Members {
         &self,
         expected: Option<ClusterId>,
         window: Window,
-    ) -> Result<Vec<ReachableMember>, Problem> {
+    ) -> Result<Vec<ReachableMember>, BackupError> {
         let tls = self.tls.as_ref().map(TlsFiles::read).transpose();
-        let tls = tls.map_err(|error| Problem::new(error.reason(), error))?;
+        let tls = tls.map_err(|error| BackupError::new(error.reason(), error))?;
         let (user, server_name) = (self.user()?, self.server_name.as_deref());
         let options =
             ConnectOptions { tls: tls.as_ref(), user: user.as_ref(), server_name, window };
@@ -54,7 +54,7 @@ impl Members {
     }
 
     /// Reads the user from the folder if none is given.
-    fn user(&self) -> Result<Option<User>, Problem> {
+    fn user(&self) -> Result<Option<User>, BackupError> {
         let Some(folder) = self.user_folder.as_ref().filter(|_| self.user.is_none()) else {
             return Ok(self.user.clone());
         };
@@ -63,7 +63,7 @@ impl Members {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => {
                 let file = folder.join(name);
-                Err(Problem::new("UserUnreadable", format!("{}: {error}", file.display())))
+                Err(BackupError::new("UserUnreadable", format!("{}: {error}", file.display())))
             }
         };
         let both = read("username")?.zip(read("password")?);

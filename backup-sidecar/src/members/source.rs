@@ -14,7 +14,7 @@ use etcd::{
 };
 use futures::future::join_all;
 
-use crate::error::Problem;
+use crate::error::BackupError;
 
 /// Healthy members answer in milliseconds; a DNS lookup may come first.
 const TIMEOUTS: Timeouts = Timeouts {
@@ -84,7 +84,7 @@ impl SourceError {
     }
 }
 
-impl From<SourceError> for Problem {
+impl From<SourceError> for BackupError {
     fn from(error: SourceError) -> Self {
         Self::new(error.reason(), error)
     }

@@ -10,7 +10,7 @@ use super::messages::{Command, MAX_ORDERS, NowReply, Refusal};
 use super::queue::{Origin, QueuedBackup, order_status};
 use super::running::Running;
 use super::state::Scheduler;
-use crate::error::Problem;
+use crate::error::BackupError;
 
 impl Scheduler {
     /// Answers the command or queues a backup. A reply that cannot be sent is dropped: the caller has stopped waiting.
@@ -157,7 +157,7 @@ impl Scheduler {
             let order = backup.job.request.as_ref().and_then(|id| self.shared.status.order(id));
             let why = order.and_then(|order| order.message);
             let why = why.unwrap_or_else(|| "other backups took all the time".to_owned());
-            self.refuse(backup, &Refusal::Failed(Problem::new("Timeout", why)));
+            self.refuse(backup, &Refusal::Failed(BackupError::new("Timeout", why)));
         }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use api::sidecar::Failing;
 use jiff::Timestamp;
 
-use crate::error::Problem;
+use crate::error::BackupError;
 
 /// The kinds of work, the most important first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,7 +23,7 @@ pub(super) enum Work {
 pub(super) struct Failures(BTreeMap<Work, Failing>);
 
 impl Failures {
-    pub(super) fn add(&mut self, work: Work, problem: &Problem, now: Timestamp) {
+    pub(super) fn add(&mut self, work: Work, problem: &BackupError, now: Timestamp) {
         let before = self.0.get(&work);
         let failing = Failing {
             since: before.map_or(now, |failing| failing.since),

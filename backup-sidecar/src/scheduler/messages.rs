@@ -4,7 +4,7 @@ use api::sidecar::{BackupOrder, BackupRequest};
 use archive::layout::BackupId;
 use tokio::sync::oneshot;
 
-use crate::error::Problem;
+use crate::error::BackupError;
 
 /// Orders that may wait at the same time.
 pub(super) const MAX_ORDERS: usize = 64;
@@ -43,5 +43,5 @@ pub(crate) enum Refusal {
     #[error("{0}")]
     BadOrder(String),
     #[error(transparent)]
-    Failed(#[from] Problem),
+    Failed(#[from] BackupError),
 }

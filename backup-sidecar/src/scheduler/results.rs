@@ -19,7 +19,7 @@ use super::queue::{Origin, order_status};
 use super::running::WorkResult;
 use super::state::{Scheduler, SchedulerContext};
 use crate::cluster_archive::{ClusterArchive, Listing};
-use crate::error::Problem;
+use crate::error::BackupError;
 
 impl Scheduler {
     pub(super) fn handle_result(&mut self, result: WorkResult) {
@@ -76,7 +76,7 @@ impl Scheduler {
     }
 
     /// The store cannot be opened or listed. All callers that wait get the reason.
-    fn store_failed(&mut self, problem: &Problem) {
+    fn store_failed(&mut self, problem: &BackupError) {
         self.store_failures = self.store_failures.saturating_add(1);
         let next = Instant::now() + backoff(self.store_failures, fastrand::f64());
         self.attempt_failed(Work::List, problem);
@@ -101,7 +101,7 @@ impl Scheduler {
     }
 
     /// Counts a failed attempt and publishes it.
-    fn attempt_failed(&mut self, work: Work, problem: &Problem) {
+    fn attempt_failed(&mut self, work: Work, problem: &BackupError) {
         tracing::warn!(reason = problem.reason, "the attempt failed: {problem}");
         self.context.metrics.failed(problem.reason);
         self.failures.add(work, problem, self.context.clock.now());
@@ -114,7 +114,7 @@ impl Scheduler {
     }
 
     fn archive_deleted(&mut self, outcome: archive::Result<()>) {
-        let outcome = outcome.map_err(Problem::from);
+        let outcome = outcome.map_err(BackupError::from);
         if let (Ok(()), Some(listing)) = (&outcome, &mut self.listing) {
             tracing::info!("the archive is deleted");
             listing.own.clear();

@@ -14,7 +14,7 @@ use super::queue::QueuedBackup;
 use super::tasks::Finish;
 use crate::backup::job::{BackupOutcome, Progress};
 use crate::cluster_archive::Listing;
-use crate::error::Problem;
+use crate::error::BackupError;
 
 /// A backup without progress for this long is aborted. All timeouts within a backup are shorter.
 const STALL_TIMEOUT: Duration = Duration::from_mins(5);
@@ -22,7 +22,7 @@ const STALL_TIMEOUT: Duration = Duration::from_mins(5);
 pub(super) enum WorkResult {
     StoreOpened(archive::Result<Arc<dyn Store>>),
     FirstListing(archive::Result<Listing>),
-    Backup(Result<BackupOutcome, Problem>),
+    Backup(Result<BackupOutcome, BackupError>),
     Task(Work, Finish),
     ArchiveDeleted(archive::Result<()>),
 }

@@ -13,7 +13,7 @@ use super::failures::Work;
 use super::running::{Running, WorkResult};
 use super::state::Scheduler;
 use crate::cluster_archive::ClusterArchive;
-use crate::error::Problem;
+use crate::error::BackupError;
 
 const INTERVAL: Duration = Duration::from_hours(1);
 /// A read-only sidecar learns of new backups only by listing them.
@@ -119,7 +119,7 @@ impl Scheduler {
     fn report(&mut self, name: Work, what: &str, error: Option<&archive::Error>) {
         if let Some(error) = error {
             tracing::warn!(reason = error.reason(), "{what}: {error}");
-            let problem = Problem::new(error.reason(), format!("{what}: {error}"));
+            let problem = BackupError::new(error.reason(), format!("{what}: {error}"));
             self.failures.add(name, &problem, self.context.clock.now());
         } else {
             self.failures.clear(name);

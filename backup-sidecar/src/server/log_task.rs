@@ -10,7 +10,7 @@ use api::sidecar::{BackupOrder, RequestState};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
-use crate::change_log::{Settings, Snapshots, Stage, Work};
+use crate::change_log::{BackupRequests, Settings, Stage, Work};
 use crate::scheduler::{Command, SharedState};
 
 /// How often to check whether the scheduler has opened the store.
@@ -41,7 +41,7 @@ pub(super) async fn run(
         if let Some(log) = shared.log.writer() {
             log.state.works(Stage::Store);
         }
-        let (snapshots, orders) = Snapshots::new();
+        let (snapshots, orders) = BackupRequests::new();
         let writing = work.run(settings, store, snapshots, stop.clone());
         tokio::join!(writing, order(orders, commands, &shared));
     };

@@ -9,7 +9,7 @@ use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
 use archive::manifest::Manifest;
 use snapshot::{Alarm, AlarmKind, Database, Patch};
 
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 
 /// The default of etcd (server/storage/quota.go, `DefaultQuotaBytes`).
 const DEFAULT_QUOTA: u64 = 2 << 30;
@@ -36,15 +36,15 @@ pub(crate) fn remove_outdated(
     data: &Path,
     quota: Quota,
     backup: &Manifest,
-) -> Result<Vec<String>, Problem> {
+) -> Result<Vec<String>, RestoreError> {
     let database_path = data.join("member").join("snap").join("db");
     let doing = format!("looking for alarms in {}", database_path.display());
     let file = File::options()
         .read(true)
         .write(true)
         .open(&database_path)
-        .map_err(Problem::disk(&doing))?;
-    let length = file.metadata().map_err(Problem::disk(&doing))?.len();
+        .map_err(RestoreError::disk(&doing))?;
+    let length = file.metadata().map_err(RestoreError::disk(&doing))?.len();
     let read = || {
         let database = Database::open(&file, length)?;
         let (size, alarms) = (database.size(), database.alarms()?);
@@ -52,10 +52,10 @@ pub(crate) fn remove_outdated(
         Ok::<_, snapshot::Error>((size, database.without_alarms(is_outdated)?, alarms))
     };
     let (size, patch, alarms) = read().map_err(|error| {
-        Problem::disk(&doing)(io::Error::new(io::ErrorKind::InvalidData, error))
+        RestoreError::disk(&doing)(io::Error::new(io::ErrorKind::InvalidData, error))
     })?;
     if let Some(Patch { offset, bytes }) = patch {
-        file.write_all_at(&bytes, offset).map_err(Problem::disk("removing alarms"))?;
+        file.write_all_at(&bytes, offset).map_err(RestoreError::disk("removing alarms"))?;
     }
     Ok(remarks(&alarms, size, quota, backup))
 }

@@ -15,7 +15,7 @@ use tokio::{process::Command, time::timeout};
 use super::child_process;
 use super::member::Member;
 use super::workspace::Workspace;
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 use crate::stop_signals::StopSignals;
 
 /// The path in the images of etcd.
@@ -43,7 +43,7 @@ pub(crate) struct Etcdutl {
 
 impl Etcdutl {
     /// Finds the program, unless its path is given, and reads its version and its flags.
-    pub(crate) async fn find(named: Option<&Path>) -> Result<Self, Problem> {
+    pub(crate) async fn find(named: Option<&Path>) -> Result<Self, RestoreError> {
         let program = match named {
             Some(program) => program.to_owned(),
             None => on_path(env::var_os("PATH").as_deref()).unwrap_or(DEFAULT_PATH.into()),
@@ -76,8 +76,8 @@ impl Etcdutl {
         bump: Option<u64>,
         size: u64,
         signals: &mut StopSignals,
-    ) -> Result<(), Problem> {
-        let starting = || Problem::disk(format!("starting {}", self.program.display()));
+    ) -> Result<(), RestoreError> {
+        let starting = || RestoreError::disk(format!("starting {}", self.program.display()));
         let mut command = child_process::command(&self.program).map_err(starting())?;
         command.args(["snapshot", "restore"]).arg(workspace.snapshot());
         command.arg("--data-dir").arg(workspace.data());
@@ -98,7 +98,7 @@ impl Etcdutl {
     }
 }
 
-async fn run_for_output(program: &Path, args: &[&str]) -> Result<String, Problem> {
+async fn run_for_output(program: &Path, args: &[&str]) -> Result<String, RestoreError> {
     let mut command = Command::new(program);
     let answer = timeout(TIMEOUT, with_pipes(command.args(args)).output()).await;
     let answer = answer.map_err(|_| no_etcdutl(program, "it gives no answer"))?;
@@ -117,9 +117,9 @@ fn with_pipes(command: &mut Command) -> &mut Command {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true)
 }
 
-fn no_etcdutl(program: &Path, what: impl std::fmt::Display) -> Problem {
+fn no_etcdutl(program: &Path, what: impl std::fmt::Display) -> RestoreError {
     let shown = program.display();
-    Problem::NoEtcdutl(format!(
+    RestoreError::NoEtcdutl(format!(
         "{shown} cannot be used ({what}): run this in the etcd image of the wanted version, or name its \
          etcdutl by --etcdutl"
     ))

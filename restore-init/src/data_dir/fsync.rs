@@ -6,11 +6,11 @@ use std::{
     path::Path,
 };
 
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 
 /// Syncs a directory and everything below it.
-pub(crate) fn sync_tree(folder: &Path) -> Result<(), Problem> {
-    sync_below(folder).map_err(Problem::disk(format!("syncing {}", folder.display())))
+pub(crate) fn sync_tree(folder: &Path) -> Result<(), RestoreError> {
+    sync_below(folder).map_err(RestoreError::disk(format!("syncing {}", folder.display())))
 }
 
 fn sync_below(folder: &Path) -> io::Result<()> {
@@ -26,15 +26,15 @@ fn sync_below(folder: &Path) -> io::Result<()> {
 }
 
 /// Renames a directory durably. Fails if the target exists and is not an empty directory.
-pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), Problem> {
+pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), RestoreError> {
     let doing = format!("renaming {} to {}", from.display(), to.display());
-    fs::rename(from, to).map_err(Problem::disk(doing))?;
+    fs::rename(from, to).map_err(RestoreError::disk(doing))?;
     sync_parent(to)
 }
 
 /// Syncs the directory that contains this path.
-pub(crate) fn sync_parent(path: &Path) -> Result<(), Problem> {
+pub(crate) fn sync_parent(path: &Path) -> Result<(), RestoreError> {
     let folder = path.parent().unwrap_or(path);
     let sync = || File::open(folder)?.sync_all();
-    sync().map_err(Problem::disk(format!("syncing {}", folder.display())))
+    sync().map_err(RestoreError::disk(format!("syncing {}", folder.display())))
 }

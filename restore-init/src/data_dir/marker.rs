@@ -12,7 +12,7 @@ use std::{
 use api::restore::RestoreReport;
 use serde::{Deserialize, Serialize};
 
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 
 #[derive(Debug)]
 pub(crate) enum State {
@@ -36,31 +36,31 @@ fn marker(data_dir: &Path) -> PathBuf {
 }
 
 /// Fails unless the directory is missing, is empty, or has the marker of this restore. Also fails for a mount point.
-pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, Problem> {
+pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, RestoreError> {
     let shown = data_dir.display();
     let mut entries = match fs::read_dir(data_dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(State::Free),
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
-            return Err(Problem::DataDirNotEmpty(format!(
+            return Err(RestoreError::DataDirNotEmpty(format!(
                 "{shown} is a file; name a directory to make"
             )));
         }
-        Err(error) => return Err(Problem::disk(format!("reading {shown}"))(error)),
+        Err(error) => return Err(RestoreError::disk(format!("reading {shown}"))(error)),
     };
     refuse_mount_point(data_dir)?;
     let Some(first) = entries.next() else { return Ok(State::Free) };
-    let first = first.map_err(Problem::disk(format!("reading {shown}")))?;
+    let first = first.map_err(RestoreError::disk(format!("reading {shown}")))?;
     match read_marker(data_dir)? {
         Some(Marker { restore_id: id, report, remarks }) if id == restore_id => {
             Ok(State::Restored(Box::new(report), remarks))
         }
-        Some(marker) => Err(Problem::DataDirNotEmpty(format!(
+        Some(marker) => Err(RestoreError::DataDirNotEmpty(format!(
             "{shown} was made by another restore ({}) and is left as it is; move it away, or name another \
              directory",
             marker.restore_id
         ))),
-        None => Err(Problem::DataDirNotEmpty(format!(
+        None => Err(RestoreError::DataDirNotEmpty(format!(
             "{shown} is not empty (it holds {}) and is left as it is: a restore never overwrites data. \
              Move it away, or name another directory",
             first.file_name().display()
@@ -69,26 +69,26 @@ pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, Problem>
 }
 
 /// The restored directory is renamed to this path, and a rename cannot replace the root of a file system.
-fn refuse_mount_point(data_dir: &Path) -> Result<(), Problem> {
+fn refuse_mount_point(data_dir: &Path) -> Result<(), RestoreError> {
     let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev());
     let compare = || Ok(device(data_dir)? != device(data_dir.parent().unwrap_or(data_dir))?);
     let is_mount_point: io::Result<bool> = compare();
     let shown = data_dir.display();
-    if is_mount_point.map_err(Problem::disk(format!("reading {shown}")))? {
-        return Err(Problem::DataDirNotEmpty(format!(
+    if is_mount_point.map_err(RestoreError::disk(format!("reading {shown}")))? {
+        return Err(RestoreError::DataDirNotEmpty(format!(
             "{shown} is the root of a file system of its own; name a directory in it, such as {shown}/data"
         )));
     }
     Ok(())
 }
 
-fn read_marker(data_dir: &Path) -> Result<Option<Marker>, Problem> {
+fn read_marker(data_dir: &Path) -> Result<Option<Marker>, RestoreError> {
     let path = marker(data_dir);
     match fs::read(&path) {
         // An invalid marker counts as absent.
         Ok(bytes) => Ok(serde_json::from_slice(&bytes).ok()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Problem::disk(format!("reading {}", path.display()))(error)),
+        Err(error) => Err(RestoreError::disk(format!("reading {}", path.display()))(error)),
     }
 }
 
@@ -98,11 +98,12 @@ pub(crate) fn mark(
     restore_id: &str,
     report: &RestoreReport,
     remarks: &[String],
-) -> Result<(), Problem> {
+) -> Result<(), RestoreError> {
     let (report, remarks) = (report.clone(), remarks.to_vec());
     let marker_of = Marker { restore_id: restore_id.to_owned(), report, remarks };
-    let bytes = serde_json::to_vec(&marker_of).map_err(|error| Problem::Other(error.into()))?;
-    fs::write(marker(data), bytes).map_err(Problem::disk("writing the marker"))
+    let bytes =
+        serde_json::to_vec(&marker_of).map_err(|error| RestoreError::Other(error.into()))?;
+    fs::write(marker(data), bytes).map_err(RestoreError::disk("writing the marker"))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 use archive::manifest;
 
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 
 /// The values for the flags of etcdutl.
 #[derive(Debug, PartialEq, Eq)]
@@ -48,9 +48,9 @@ pub(crate) struct MemberFlags {
 }
 
 impl TryFrom<&MemberArgs> for MemberFlags {
-    type Error = Problem;
+    type Error = RestoreError;
 
-    fn try_from(args: &MemberArgs) -> Result<Self, Problem> {
+    fn try_from(args: &MemberArgs) -> Result<Self, RestoreError> {
         let mut names =
             args.initial_cluster.iter().flat_map(|cluster| entries(cluster)).map(|it| it.0);
         let first = names.next();
@@ -60,7 +60,7 @@ impl TryFrom<&MemberArgs> for MemberFlags {
                 format!("restored-{:016x}", fastrand::u64(..))
             }
             None => {
-                return Err(Problem::Usage(
+                return Err(RestoreError::Usage(
                     "members that are restored together need one token; give each the same new \
                      --initial-cluster-token"
                         .to_owned(),

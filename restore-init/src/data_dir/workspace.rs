@@ -16,7 +16,7 @@ use archive_reader::Destination;
 use rustix::fs::statvfs;
 
 use super::fsync;
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 
 /// The snapshot and the copy that etcdutl creates.
 const COPIES: u64 = 2;
@@ -37,12 +37,12 @@ pub(crate) struct Workspace {
 
 impl Workspace {
     /// Creates the folder. If an earlier run has left one, removes its content.
-    pub(crate) fn create(data_dir: &Path) -> Result<Self, Problem> {
+    pub(crate) fn create(data_dir: &Path) -> Result<Self, RestoreError> {
         let folder = folder_of(data_dir);
         if let Err(error) = fs::create_dir(&folder)
             && error.kind() != io::ErrorKind::AlreadyExists
         {
-            return Err(Problem::disk(format!("making {}", folder.display()))(error));
+            return Err(RestoreError::disk(format!("making {}", folder.display()))(error));
         }
         let workspace = Self::lock(folder)?;
         // An earlier version created the folder with permissions for other users. The error is ignored, because the
@@ -53,7 +53,7 @@ impl Workspace {
     }
 
     /// Removes the folder of a run that was killed after the data directory had got its name.
-    pub(crate) fn remove_leftover(data_dir: &Path) -> Result<(), Problem> {
+    pub(crate) fn remove_leftover(data_dir: &Path) -> Result<(), RestoreError> {
         let folder = folder_of(data_dir);
         if folder.symlink_metadata().is_err() {
             return Ok(());
@@ -62,21 +62,21 @@ impl Workspace {
     }
 
     /// Fails if another process holds the lock, or if the folder contains anything that no restore creates.
-    fn lock(folder: PathBuf) -> Result<Self, Problem> {
+    fn lock(folder: PathBuf) -> Result<Self, RestoreError> {
         let shown = folder.display();
         let foreign = |what: &str| {
-            Problem::DataDirNotEmpty(format!(
+            RestoreError::DataDirNotEmpty(format!(
                 "{shown} {what}, and a restore works there; move it away"
             ))
         };
-        let opening = || Problem::disk(format!("opening {shown}"));
+        let opening = || RestoreError::disk(format!("opening {shown}"));
         if !folder.symlink_metadata().map_err(opening())?.is_dir() {
             return Err(foreign("is no directory"));
         }
         let lock = File::open(&folder).map_err(opening())?;
         match lock.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(Problem::Busy(folder)),
+            Err(TryLockError::WouldBlock) => return Err(RestoreError::Busy(folder)),
             Err(TryLockError::Error(error)) => return Err(opening()(error)),
         }
         for entry in fs::read_dir(&folder).map_err(opening())? {
@@ -107,21 +107,21 @@ impl Workspace {
     }
 
     /// Fails if there is too little space for a snapshot of this size.
-    pub(crate) fn check_space(&self, size: u64) -> Result<(), Problem> {
+    pub(crate) fn check_space(&self, size: u64) -> Result<(), RestoreError> {
         let space = statvfs(&self.folder).map_err(io::Error::from);
-        let space = space.map_err(Problem::disk("reading the free space"))?;
+        let space = space.map_err(RestoreError::disk("reading the free space"))?;
         let free = space.f_bavail.saturating_mul(space.f_frsize);
         let needed = size.saturating_mul(COPIES).saturating_add(MARGIN);
         if free >= needed {
             return Ok(());
         }
         let at = self.folder.parent().unwrap_or(&self.folder).to_owned();
-        Err(Problem::NoRoom { at, needed: needed.div_ceil(1_000_000), free: free / 1_000_000 })
+        Err(RestoreError::NoRoom { at, needed: needed.div_ceil(1_000_000), free: free / 1_000_000 })
     }
 
     /// Removes the content of the folder.
-    fn empty(&self) -> Result<(), Problem> {
-        let removing = || Problem::disk(format!("emptying {}", self.folder.display()));
+    fn empty(&self) -> Result<(), RestoreError> {
+        let removing = || RestoreError::disk(format!("emptying {}", self.folder.display()));
         for file in [self.snapshot(), self.folder.join(REBUILT)] {
             ignore_missing(fs::remove_file(file)).map_err(removing())?;
         }
@@ -132,9 +132,9 @@ impl Workspace {
     }
 
     /// Removes the folder and its content.
-    pub(crate) fn remove(self) -> Result<(), Problem> {
+    pub(crate) fn remove(self) -> Result<(), RestoreError> {
         self.empty()?;
-        let removing = || Problem::disk(format!("removing {}", self.folder.display()));
+        let removing = || RestoreError::disk(format!("removing {}", self.folder.display()));
         fs::remove_dir(&self.folder).map_err(removing())?;
         fsync::sync_parent(&self.folder)
     }

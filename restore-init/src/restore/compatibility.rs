@@ -5,11 +5,11 @@ use archive::{
     manifest::{Manifest, Source},
 };
 
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 
-pub(crate) fn check(manifest: &Manifest, target: &str) -> Result<(), Problem> {
+pub(crate) fn check(manifest: &Manifest, target: &str) -> Result<(), RestoreError> {
     check_source(&manifest.source, target)
-        .map_err(|words| Problem::Incompatible(format!("backup {} {words}", manifest.id)))
+        .map_err(|words| RestoreError::Incompatible(format!("backup {} {words}", manifest.id)))
 }
 
 fn check_source(source: &Source, target: &str) -> Result<(), String> {

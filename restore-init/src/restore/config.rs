@@ -14,7 +14,7 @@ use url::Url;
 use super::args::RunArgs;
 use crate::data_dir::alarms::Quota;
 use crate::data_dir::member::MemberFlags;
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 
 #[derive(Debug)]
 pub(crate) struct Config {
@@ -44,9 +44,9 @@ pub(crate) enum From {
 }
 
 impl TryFrom<RunArgs> for Config {
-    type Error = Problem;
+    type Error = RestoreError;
 
-    fn try_from(args: RunArgs) -> Result<Self, Problem> {
+    fn try_from(args: RunArgs) -> Result<Self, RestoreError> {
         let backup = match args.backup.as_str() {
             LATEST => None,
             id => Some(id.parse().map_err(usage)?),
@@ -85,7 +85,7 @@ impl TryFrom<RunArgs> for Config {
     }
 }
 
-fn from(args: &RunArgs) -> Result<From, Problem> {
+fn from(args: &RunArgs) -> Result<From, RestoreError> {
     if args.from.starts_with("https:") {
         let url = Url::parse(&args.from).map_err(|error| usage(format!("--from: {error}")))?;
         let missing = "a sidecar needs mutual TLS; give --tls-dir with tls.crt, tls.key, ca.crt. For a bucket, \
@@ -102,8 +102,8 @@ fn from(args: &RunArgs) -> Result<From, Problem> {
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "map_err passes it by value")]
-fn usage(what: impl ToString) -> Problem {
-    Problem::Usage(what.to_string())
+fn usage(what: impl ToString) -> RestoreError {
+    RestoreError::Usage(what.to_string())
 }
 
 #[cfg(test)]

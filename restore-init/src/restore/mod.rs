@@ -42,7 +42,8 @@ use self::{args::RunArgs, config::Config, report::Report};
 use crate::data_dir::marker::{self, State};
 use crate::data_dir::{self, etcdutl::Etcdutl, workspace::Workspace};
 use crate::{
-    output::print, problem::Problem, progress::Progress, stall_timeout, stop_signals::StopSignals,
+    output::print, problem::RestoreError, progress::Progress, stall_timeout,
+    stop_signals::StopSignals,
 };
 
 pub(crate) async fn run(args: RunArgs) -> Outcome {
@@ -54,7 +55,7 @@ pub(crate) async fn run(args: RunArgs) -> Outcome {
     report.finish(result, start.elapsed())
 }
 
-async fn restore(config: &Config, report: &mut Report) -> Result<(), Problem> {
+async fn restore(config: &Config, report: &mut Report) -> Result<(), RestoreError> {
     let mut signals = StopSignals::new()?;
     if let State::Restored(earlier, remarks) = marker::check(&config.data_dir, &config.restore_id)?
     {
@@ -97,10 +98,10 @@ async fn restore(config: &Config, report: &mut Report) -> Result<(), Problem> {
     // Remove the folder after a failure too, to free a full disk. If the disk hangs or a second signal arrives, the
     // next run removes the folder.
     let removed = tokio::select! {
-        removed = stall_timeout::limit().wait(spawn_blocking(move || workspace.remove())) => removed.map_err(Problem::from),
+        removed = stall_timeout::limit().wait(spawn_blocking(move || workspace.remove())) => removed.map_err(RestoreError::from),
         problem = signals.next() => Err(problem),
     };
-    let removed = removed.and_then(|it| it.map_err(|error| Problem::Other(error.into()))?);
+    let removed = removed.and_then(|it| it.map_err(|error| RestoreError::Other(error.into()))?);
     match &made {
         Ok(()) => refused::forget(&config.data_dir),
         Err(problem) => refused::note(&config.data_dir, &reader, &plan, problem).await,
@@ -115,7 +116,7 @@ async fn restore(config: &Config, report: &mut Report) -> Result<(), Problem> {
 async fn prepare(
     config: &Config,
     report: &mut Report,
-) -> Result<(Etcdutl, Reader, RestorePlan), Problem> {
+) -> Result<(Etcdutl, Reader, RestorePlan), RestoreError> {
     // Concurrently, because each takes at least a tenth of a second.
     let (etcdutl, (reader, plan)) =
         tokio::try_join!(Etcdutl::find(config.etcdutl.as_deref()), source::select(config))?;
@@ -132,7 +133,7 @@ async fn database(
     reader: &Reader,
     plan: &mut RestorePlan,
     report: &mut Report,
-) -> Result<DatabaseFile, Problem> {
+) -> Result<DatabaseFile, RestoreError> {
     workspace.check_space(plan.manifest.raw.size)?;
     check_passwords(config, reader, plan, None).await?;
     let progress = Mutex::new(Progress::new("download", plan.manifest.stored.size));
@@ -163,11 +164,11 @@ async fn check_passwords(
     reader: &Reader,
     plan: &RestorePlan,
     at_revision: Option<OtherUsers>,
-) -> Result<(), Problem> {
+) -> Result<(), RestoreError> {
     if !config.without_passwords
         && (at_revision == Some(OtherUsers::Opened) || reader.lacks_later_passwords(plan).await?)
     {
-        return Err(Problem::WithoutPasswords(plan.manifest.id.to_string()));
+        return Err(RestoreError::WithoutPasswords(plan.manifest.id.to_string()));
     }
     Ok(())
 }

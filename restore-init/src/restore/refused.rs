@@ -16,7 +16,7 @@ use archive_reader::{Reader, RestorePlan};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 
 /// Smaller backups are always read again.
 const MIN_SIZE: u64 = 64 << 20;
@@ -59,7 +59,7 @@ pub(crate) async fn check(
     data_dir: &Path,
     reader: &Reader,
     backup: &RestorePlan,
-) -> Result<(), Problem> {
+) -> Result<(), RestoreError> {
     let Some(refusal) = read(data_dir) else { return Ok(()) };
     let now = now();
     if !refusal.applies(backup.digest, written(reader, backup).await, now) {
@@ -67,7 +67,7 @@ pub(crate) async fn check(
     }
     let again = refusal.last.saturating_add(refusal.pause()).unwrap_or(now);
     let Refusal { said, last, .. } = refusal;
-    Err(Problem::KnownDamaged { said, last, again })
+    Err(RestoreError::KnownDamaged { said, last, again })
 }
 
 /// Writes the file if a large backup is damaged. An error is only printed: then the next run reads the backup again.
@@ -75,7 +75,7 @@ pub(crate) async fn note(
     data_dir: &Path,
     reader: &Reader,
     backup: &RestorePlan,
-    problem: &Problem,
+    problem: &RestoreError,
 ) {
     if backup.manifest.stored.size < MIN_SIZE || !problem.is_damage() {
         return;

@@ -8,7 +8,7 @@ use archive_reader::RestorePlan;
 
 use crate::data_dir::etcdutl::Bump;
 use crate::output::print;
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 
 /// The kubelet keeps 4096 bytes of a termination message.
 const MAX_MESSAGE: usize = 2048;
@@ -28,7 +28,7 @@ pub(crate) struct Report {
 
 impl Report {
     /// Adds the facts about the backup, and logs them.
-    pub(crate) fn planned(&mut self, plan: &RestorePlan, bump: Bump) -> Result<(), Problem> {
+    pub(crate) fn planned(&mut self, plan: &RestorePlan, bump: Bump) -> Result<(), RestoreError> {
         let Manifest { id, cluster, source, started, raw, stored, .. } = &plan.manifest;
         self.known.backup = Some(id.to_string());
         self.known.cluster_uid = Some(cluster.uid.clone());
@@ -52,7 +52,7 @@ impl Report {
     }
 
     /// Takes the revision from the plan, which damage in the change log may have lowered.
-    pub(crate) fn shortened(&mut self, plan: &RestorePlan) -> Result<(), Problem> {
+    pub(crate) fn shortened(&mut self, plan: &RestorePlan) -> Result<(), RestoreError> {
         self.known.revision = Some(plan.revision);
         self.known.bumped_revision = self.bump.map(|by| bumped(plan.revision, by)).transpose()?;
         if let Some(why) = &plan.inexact {
@@ -102,7 +102,7 @@ impl Report {
         &self.known
     }
 
-    pub(crate) fn finish(self, result: Result<(), Problem>, took: Duration) -> Outcome {
+    pub(crate) fn finish(self, result: Result<(), RestoreError>, took: Duration) -> Outcome {
         let known = RestoreReport { seconds: Some(rounded(took)), ..self.known };
         match result {
             Ok(()) => Outcome { report: success(known, &self.remarks), exit: 0 },
@@ -112,9 +112,9 @@ impl Report {
 }
 
 /// The first revision of the restored data. The highest revision in etcd is 2⁶³ - 1.
-fn bumped(revision: u64, by: u64) -> Result<u64, Problem> {
+fn bumped(revision: u64, by: u64) -> Result<u64, RestoreError> {
     revision.checked_add(by).filter(|sum| i64::try_from(*sum).is_ok()).ok_or_else(|| {
-        Problem::Usage(format!(
+        RestoreError::Usage(format!(
             "revision {revision} plus {by} is more than etcd can count; give less"
         ))
     })
@@ -139,7 +139,7 @@ fn success(known: RestoreReport, remarks: &[String]) -> RestoreReport {
     RestoreReport { reason: RESTORED.to_owned(), message, remarks: remarks.to_vec(), ..known }
 }
 
-fn failure(known: RestoreReport, problem: &Problem) -> RestoreReport {
+fn failure(known: RestoreReport, problem: &RestoreError) -> RestoreReport {
     RestoreReport {
         reason: problem.reason().to_owned(),
         message: problem.to_string().chars().take(MAX_MESSAGE).collect(),
@@ -150,9 +150,9 @@ fn failure(known: RestoreReport, problem: &Problem) -> RestoreReport {
     }
 }
 
-fn exit_code(problem: &Problem) -> u8 {
+fn exit_code(problem: &RestoreError) -> u8 {
     match problem {
-        Problem::Signal(number) => 128 + number,
+        RestoreError::Signal(number) => 128 + number,
         _ if problem.fault() == Fault::Usage => EXIT_USAGE,
         _ if problem.is_retryable() => EXIT_AGAIN,
         _ => EXIT_REFUSED,

@@ -4,24 +4,24 @@ use archive_reader::{Reader, RestorePlan, Scope, SidecarSource, StoreSource, inp
 use sidecar_client::SidecarClient;
 
 use super::config::{Config, From};
-use crate::{certificates, output::print, problem::Problem};
+use crate::{certificates, output::print, problem::RestoreError};
 
 /// Fails if the plan is not exactly what was asked for, unless the user allows that.
-pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), Problem> {
+pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), RestoreError> {
     let reader = open(config).await?;
     let plan = reader.plan(config.target).await?;
     if config.manifest_digest.is_some_and(|wanted| wanted != plan.digest) {
         let [backup, found] = [plan.manifest.id.to_string(), plan.digest.to_string()];
-        return Err(Problem::OtherManifest { backup, found });
+        return Err(RestoreError::OtherManifest { backup, found });
     }
     if let Some(why) = plan.inexact.clone().filter(|_| !config.target.or_earlier) {
-        return Err(Problem::Inexact { why, instead: plan.to_string() });
+        return Err(RestoreError::Inexact { why, instead: plan.to_string() });
     }
     print_namesakes(&plan);
     Ok((reader, plan))
 }
 
-async fn open(config: &Config) -> Result<Reader, Problem> {
+async fn open(config: &Config) -> Result<Reader, RestoreError> {
     let uid = config.uid.as_deref();
     match &config.from {
         From::Store { location, namespace, cluster } => {
@@ -37,7 +37,7 @@ async fn open(config: &Config) -> Result<Reader, Problem> {
                     .map_err(|it| it.to_string())
             });
             let unusable =
-                |error| Problem::Usage(format!("the certificates for the sidecar: {error}"));
+                |error| RestoreError::Usage(format!("the certificates for the sidecar: {error}"));
             Ok(Reader::new(SidecarSource::new(client.map_err(unusable)?, uid)))
         }
     }

@@ -64,7 +64,7 @@ fn maintenance(
     store: &Arc<impl Store + 'static>,
     keep: SignedDuration,
 ) -> (Maintenance, tokio::sync::mpsc::Receiver<String>) {
-    let (snapshots, orders) = Snapshots::new();
+    let (snapshots, orders) = BackupRequests::new();
     let maintenance = Maintenance {
         store: store.clone(),
         archive: archive(),

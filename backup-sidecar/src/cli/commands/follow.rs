@@ -15,10 +15,10 @@ use tokio_util::sync::CancellationToken;
 use crate::backup::pipeline::Rate;
 use crate::backup::{EtcdBackup, Owner};
 use crate::change_log::members::find;
-use crate::change_log::{Backups, ChangeLog, Ending, Limits, Settings, Snapshots};
+use crate::change_log::{BackupRequests, Backups, ChangeLog, Ending, Limits, Settings};
 use crate::cli::args::{EtcdArgs, OwnerArgs, StoreArgs};
 use crate::cli::{config, output};
-use crate::members::Members;
+use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
 
@@ -51,7 +51,7 @@ pub(crate) struct FollowArgs {
 /// Runs until a stop signal, then stores the changes received so far.
 pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
     let owner = Owner::try_from(args.owner)?;
-    let members = Members::try_from(args.etcd)?;
+    let members = EtcdConnection::try_from(args.etcd)?;
     let location = config::location(&args.store.store)?;
     let mut signals = telemetry::StopSignals::new()?;
     let stop = CancellationToken::new();
@@ -95,7 +95,7 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
 /// The archive of the etcd cluster that answers, and the cluster ID if the UID is derived from it.
 async fn first_archive(
     owner: &Owner,
-    members: &Members,
+    members: &EtcdConnection,
     store: &dyn Store,
 ) -> anyhow::Result<(ArchivePath, Option<ClusterId>)> {
     if let Owner::Known(archive) = owner {
@@ -117,7 +117,7 @@ async fn write(
     stop: &CancellationToken,
 ) -> anyhow::Result<Ending> {
     let (log, work) = ChangeLog::new(LogMetrics::default());
-    let (snapshots, orders) = Snapshots::new();
+    let (snapshots, orders) = BackupRequests::new();
     let backups = Backups {
         runner: EtcdBackup {
             members: settings.members.clone(),

@@ -20,8 +20,8 @@ use crate::cli::args::{EtcdArgs, OwnerArgs, ScopeArgs, StoreArgs};
 use crate::cli::config::client_url;
 use crate::cli::{output, progress::Bar, signals::interrupted};
 use crate::clock::now;
-use crate::error::Problem;
-use crate::members::Members;
+use crate::error::BackupError;
+use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 
 /// The removal of an interrupted backup takes a few small calls.
@@ -74,7 +74,7 @@ impl From<ReasonArg> for Reason {
 
 pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
     let owner = Owner::try_from(args.owner)?;
-    let members = Members::try_from(args.etcd)?;
+    let members = EtcdConnection::try_from(args.etcd)?;
     let is_tls = members.tls.is_some();
     let member = args.member.map(|url| client_url("--member", &url, is_tls)).transpose()?;
     let opened = OpenStore::new(&args.store, &ScopeArgs::default()).await?;
@@ -111,7 +111,7 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
 
 /// Waits until the interrupted backup has removed its objects or has completed. A second signal ends the wait.
 async fn finish_interrupted(
-    backup: impl Future<Output = Result<BackupOutcome, Problem>>,
+    backup: impl Future<Output = Result<BackupOutcome, BackupError>>,
 ) -> anyhow::Result<BackupOutcome> {
     let ended = tokio::select! {
         ended = timeout(CLEANUP_TIMEOUT, backup) => ended.ok(),

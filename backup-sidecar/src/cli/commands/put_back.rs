@@ -24,7 +24,7 @@ use super::moment::{self, ChoiceArgs, announce, blocking};
 use super::{opened::OpenStore, selection::SelectionArgs};
 use crate::cli::args::{EtcdArgs, ScopeArgs, StoreArgs};
 use crate::cli::{config::own_cluster, output};
-use crate::members::Members;
+use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
 
 use difference::{Comparison, Request};
@@ -78,7 +78,7 @@ pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
         args.scope.cluster = Some(own.name.clone());
         args.scope.namespace.get_or_insert_with(|| own.namespace.clone());
     }
-    let members = Members::try_from(args.etcd.clone())?;
+    let members = EtcdConnection::try_from(args.etcd.clone())?;
     // Before the download, so that a wrong address fails at once.
     let (_, url, cluster) = connect(&members).await?;
     let opened = OpenStore::new(&args.store, &args.scope).await?;
@@ -152,13 +152,13 @@ pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
 }
 
 /// A healthy voter, its URL, and its cluster ID.
-async fn connect(members: &Members) -> anyhow::Result<(MemberClient, String, u64)> {
+async fn connect(members: &EtcdConnection) -> anyhow::Result<(MemberClient, String, u64)> {
     let found = members.find(None, Window::Large).await?;
     let chosen = choice::choose(&found, Purpose::Regular, None)?;
     Ok((chosen.client.clone(), chosen.url.clone(), chosen.status.cluster_id.0))
 }
 
-async fn reconnect(members: &Members, cluster: u64) -> anyhow::Result<MemberClient> {
+async fn reconnect(members: &EtcdConnection, cluster: u64) -> anyhow::Result<MemberClient> {
     let (client, url, now) = connect(members).await?;
     ensure!(now == cluster, "{url} has become another etcd cluster meanwhile; nothing was written");
     Ok(client)

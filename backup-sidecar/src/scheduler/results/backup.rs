@@ -14,13 +14,13 @@ use super::super::queue::{Origin, QueuedBackup, order_status};
 use super::super::running::RunningBackup;
 use super::super::state::Scheduler;
 use crate::backup::job::BackupOutcome;
-use crate::error::Problem;
+use crate::error::BackupError;
 
 impl Scheduler {
     pub(super) fn backup_ended(
         &mut self,
         backup: RunningBackup,
-        outcome: Result<BackupOutcome, Problem>,
+        outcome: Result<BackupOutcome, BackupError>,
     ) {
         self.publish_no_backup_runs();
         match outcome {
@@ -73,7 +73,8 @@ impl Scheduler {
     fn answer_callers(&self, backup: QueuedBackup, known: Option<&Backup>) {
         let Some(known) = known else {
             // Only a scheduled backup may end as unchanged.
-            let problem = Problem::new("Unchanged", "the backup was not written; ask once more");
+            let problem =
+                BackupError::new("Unchanged", "the backup was not written; ask once more");
             return self.refuse(backup, &Refusal::Failed(problem));
         };
         match backup.origin {
@@ -93,7 +94,7 @@ impl Scheduler {
         }
     }
 
-    fn backup_failed(&mut self, backup: QueuedBackup, problem: &Problem) {
+    fn backup_failed(&mut self, backup: QueuedBackup, problem: &BackupError) {
         self.attempt_failed(Work::Backup, problem);
         match &backup.origin {
             Origin::Schedule => self.retry = Some(for_retry(backup)),
@@ -112,7 +113,7 @@ impl Scheduler {
 
     pub(in crate::scheduler) fn abort_stalled_backup(&mut self) {
         if let Some(backup) = self.running.take().and_then(|running| running.backup) {
-            let problem = Problem::new(
+            let problem = BackupError::new(
                 "Stalled",
                 "the backup made no progress for minutes; see whether etcd and the store answer",
             );

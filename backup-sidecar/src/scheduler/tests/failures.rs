@@ -4,11 +4,11 @@ use std::time::Duration;
 use api::sidecar::RequestState;
 
 use super::world::{Act, World};
-use crate::error::Problem;
+use crate::error::BackupError;
 use crate::scheduler::Refusal;
 
 fn full() -> Act {
-    Act::Fail(Problem::new("Full", "the store is full; make room"))
+    Act::Fail(BackupError::new("Full", "the store is full; make room"))
 }
 
 fn store() -> Act {
@@ -94,7 +94,7 @@ async fn an_order_is_tried_again_and_given_up_after_ten_minutes_with_the_reason(
 
 #[tokio::test(start_paused = true)]
 async fn an_order_that_can_never_succeed_is_given_up_at_once() {
-    let hopeless = Act::Fail(Problem::permanent("NoMember", "there is no such member"));
+    let hopeless = Act::Fail(BackupError::permanent("NoMember", "there is no such member"));
     let mut world = World::new().acts([store(), hopeless]);
     world.start();
     world.minutes(1).await;

@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 use super::failing_store::{FailingStore, Faults};
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use crate::clock::Clock;
-use crate::error::Problem;
+use crate::error::BackupError;
 use crate::metrics::Metrics;
 use crate::scheduler::{Command, Open, Refusal, Scheduler, SchedulerContext, SharedState};
 
@@ -46,7 +46,7 @@ pub(crate) enum Act {
     /// Finds no change.
     Unchanged,
     /// Fails.
-    Fail(Problem),
+    Fail(BackupError),
     /// Never ends and makes no progress.
     Hang,
 }
@@ -80,7 +80,7 @@ impl BackupRunner for FakeRunner {
         store: Arc<dyn Store>,
         job: BackupJob,
         progress: Arc<Progress>,
-    ) -> Result<BackupOutcome, Problem> {
+    ) -> Result<BackupOutcome, BackupError> {
         let now = self.at_once.fetch_add(1, Ordering::SeqCst) + 1;
         let _at_once = AtOnce(&self.at_once);
         self.most_at_once.fetch_max(now, Ordering::SeqCst);
@@ -105,7 +105,7 @@ impl FakeRunner {
         job: BackupJob,
         progress: &Progress,
         time: Duration,
-    ) -> Result<BackupOutcome, Problem> {
+    ) -> Result<BackupOutcome, BackupError> {
         let started = self.clock.now();
         let end = Instant::now() + time;
         while Instant::now() < end {

@@ -93,7 +93,7 @@ impl From<Refusal> for Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::Problem;
+    use crate::error::BackupError;
 
     #[test]
     fn each_error_of_the_store_has_its_status() {
@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn an_archive_that_is_locked_is_423_and_other_errors_are_500() {
         for (reason, status) in [("Locked", 423), ("Full", 500)] {
-            let refusal = Refusal::Failed(Problem::new(reason, "try later"));
+            let refusal = Refusal::Failed(BackupError::new(reason, "try later"));
             assert_eq!(Failure::from(refusal).status.as_u16(), status);
         }
     }

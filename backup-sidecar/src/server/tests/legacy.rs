@@ -4,7 +4,7 @@ use api::sidecar::SidecarStatus;
 use axum::http::Method;
 
 use super::fixture::Site;
-use crate::error::Problem;
+use crate::error::BackupError;
 use crate::scheduler::tests::world::{Act, World};
 use crate::server::listener::Limits;
 
@@ -65,7 +65,7 @@ async fn backupnow_takes_any_method_and_answers_when_the_backup_is_stored() {
 
 #[tokio::test]
 async fn backupnow_that_fails_is_500_with_the_reason() {
-    let full = Act::Fail(Problem::new("Full", "the store is full; make room"));
+    let full = Act::Fail(BackupError::new("Full", "the store is full; make room"));
     let world = World::new().acts([Act::Store(Duration::ZERO), full]);
     let site = Site::with(world, Limits::default()).await;
     site.until(async || site.world.status().backups == 1).await;

@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use crate::output::print;
-use crate::problem::Problem;
+use crate::problem::RestoreError;
 use crate::progress::Progress;
 use crate::stall_timeout;
 use crate::stop_signals::StopSignals;
@@ -33,7 +33,7 @@ pub(super) async fn run(
     database: &Path,
     size: u64,
     signals: &mut StopSignals,
-) -> Result<(), Problem> {
+) -> Result<(), RestoreError> {
     let id = child.id();
     let (out, err) = (child.stdout.take(), child.stderr.take());
     let words = async { tokio::join!(last_lines(out), last_lines(err)) };
@@ -50,7 +50,7 @@ pub(super) async fn run(
             return Err(problem);
         }
     };
-    let status = status.map_err(Problem::disk("waiting for etcdutl"))?;
+    let status = status.map_err(RestoreError::disk("waiting for etcdutl"))?;
     if status.success() {
         return Ok(());
     }
@@ -58,7 +58,7 @@ pub(super) async fn run(
         print(format_args!("etcdutl: {line}"));
     }
     let last: Vec<_> = err.iter().skip(err.len().saturating_sub(LAST_LINES)).cloned().collect();
-    Err(Problem::Etcdutl { status, words: last.join(" ") })
+    Err(RestoreError::Etcdutl { status, words: last.join(" ") })
 }
 
 async fn last_lines(stream: Option<impl AsyncRead + Unpin>) -> VecDeque<String> {
@@ -75,7 +75,7 @@ async fn last_lines(stream: Option<impl AsyncRead + Unpin>) -> VecDeque<String> 
 }
 
 /// Shows the progress. Returns only if the process shows no activity for the length of the stall timeout.
-async fn until_stalled(id: Option<u32>, database: &Path, size: u64) -> Problem {
+async fn until_stalled(id: Option<u32>, database: &Path, size: u64) -> RestoreError {
     let mut progress = Progress::new("restore", size);
     let mut ticks = interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -90,7 +90,7 @@ async fn until_stalled(id: Option<u32>, database: &Path, size: u64) -> Problem {
             (seen, since) = (now, Instant::now());
         }
         if since.elapsed() >= limit {
-            return Problem::Stalled(limit.as_secs());
+            return RestoreError::Stalled(limit.as_secs());
         }
     }
 }
