@@ -83,7 +83,8 @@ async fn changes(store: &Objects) -> Vec<u64> {
     let mut place = None;
     for step in path(&[run], 0, last).unwrap() {
         let key = step.run.piece(&archive(), &step.piece).unwrap();
-        let bytes = store.get(&key, Span::ALL).await.unwrap().bytes(1 << 20).await.unwrap();
+        let bytes =
+            store.get(&key, archive::store::Span::ALL).await.unwrap().bytes(1 << 20).await.unwrap();
         let mut reader = PieceReader::open(step.run, step.piece, &bytes[..]).unwrap();
         assert!(place.is_none_or(|place| place == reader.position()));
         while let Some(entry) = reader.next().unwrap() {
@@ -136,7 +137,8 @@ async fn what_a_kill_has_left_beside_the_merged_piece_does_no_harm() {
     let [first, second] = [0, 1].map(|place| run.piece(&archive(), &all[place].name).unwrap());
     let mut left = Vec::new();
     for key in [first, second] {
-        let bytes = store.get(&key, Span::ALL).await.unwrap().bytes(1 << 20).await.unwrap();
+        let bytes =
+            store.get(&key, archive::store::Span::ALL).await.unwrap().bytes(1 << 20).await.unwrap();
         left.push((key, bytes));
     }
     merge_all(&store).await;
