@@ -16,6 +16,7 @@ mod running;
 mod shared_log;
 mod state;
 mod status;
+mod task_times;
 mod tasks;
 #[cfg(test)]
 pub(crate) mod tests;

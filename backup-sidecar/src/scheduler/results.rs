@@ -30,7 +30,7 @@ impl Scheduler {
             (WorkResult::Backup(_), None) => {}
             (WorkResult::StoreOpened(outcome), _) => self.store_opened(outcome),
             (WorkResult::FirstListing(outcome), _) => self.listed(outcome),
-            (WorkResult::Task(name, finish), _) => self.task_ended(name, finish),
+            (WorkResult::Task(name, result), _) => self.task_ended(name, result),
             (WorkResult::ArchiveDeleted(outcome), _) => self.archive_deleted(outcome),
         }
     }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::failures::Work;
 use super::queue::QueuedBackup;
-use super::tasks::Finish;
+use super::tasks::TaskResult;
 use crate::backup::job::{BackupOutcome, Progress};
 use crate::cluster_archive::Listing;
 use crate::error::BackupError;
@@ -23,7 +23,7 @@ pub(super) enum WorkResult {
     StoreOpened(archive::Result<Arc<dyn Store>>),
     FirstListing(archive::Result<Listing>),
     Backup(Result<BackupOutcome, BackupError>),
-    Task(Work, Finish),
+    Task(Work, TaskResult),
     ArchiveDeleted(archive::Result<()>),
 }
 

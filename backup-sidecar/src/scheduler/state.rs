@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use archive::{layout::ArchivePath, retention, store::Store};
 use futures::future::BoxFuture;
@@ -24,6 +25,9 @@ use crate::backup::job::BackupRunner;
 use crate::clock::Clock;
 use crate::cluster_archive::{ClusterArchive, Listing};
 use crate::metrics::Metrics;
+
+/// How often a read-only sidecar lists the backups, which is how it learns of new ones.
+pub(super) const READ_ONLY_INTERVAL: Duration = Duration::from_mins(5);
 
 /// Opens the store; called again until it succeeds.
 pub(crate) type Open =
@@ -105,7 +109,8 @@ impl Scheduler {
         commands: mpsc::Receiver<Command>,
         stop: CancellationToken,
     ) -> Self {
-        let (now, tasks) = (Instant::now(), tasks::all(context.runner.is_none()));
+        let now = Instant::now();
+        let first_list = if context.runner.is_some() { now } else { now + READ_ONLY_INTERVAL };
         Self {
             context,
             shared,
@@ -122,7 +127,7 @@ impl Scheduler {
             failures: Failures::default(),
             store_failures: 0,
             store_retry_at: now,
-            tasks,
+            tasks: tasks::all(now, first_list),
         }
     }
 
