@@ -37,7 +37,7 @@ pub struct BackupJob {
     pub reason: Reason,
     /// The ID of the order, for the manifest.
     pub request: Option<String>,
-    /// Client URL of the member to take the snapshot from, even without quorum. Absent: the runner chooses.
+    /// Client URL of the member to take the snapshot from, even without quorum. Default: the runner chooses.
     pub member: Option<String>,
     /// The ID that etcd has for the cluster, if the order names it.
     pub cluster: Option<ClusterId>,

@@ -19,7 +19,7 @@ const TOLERABLE: u64 = 5;
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct LogStatus {
-    /// Every revision since this time is restorable. Absent: the log has no backup to start from.
+    /// Every revision since this time is restorable. Default: the log has no backup to start from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) since: Option<Timestamp>,
     /// Every write that etcd acknowledged before this time is in the store.
@@ -41,7 +41,7 @@ pub(crate) struct LogStatus {
     /// Two writers have stored different changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) conflict: Option<String>,
-    /// How many seconds the sidecar's clock is ahead of the store's. All times in the log have the same offset. Absent:
+    /// How many seconds the sidecar's clock is ahead of the store's. All times in the log have the same offset. Default:
     /// the difference is negligible.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) clock_ahead: Option<i64>,

@@ -72,7 +72,7 @@ pub(crate) struct OwnerArgs {
           default_value = archive::layout::OUTSIDE_KUBERNETES)]
     pub namespace: String,
 
-    /// The UID of the Cluster object. Absent: derived from etcd's cluster ID
+    /// The UID of the Cluster object. Default: derived from etcd's cluster ID
     #[arg(long, value_name = "UID", env = "ETCD_BACKUP_UID", value_parser = credentials::argument)]
     pub uid: Option<String>,
 }

@@ -57,7 +57,7 @@ pub(crate) struct Args {
     #[command(subcommand)]
     pub command: Command,
 
-    /// Log level: error, warn, info, debug, trace, or target=level. Absent: info for serve, warn for the
+    /// Log level: error, warn, info, debug, trace, or target=level. Default: info for serve, warn for the
     /// others. Logs go to standard error
     #[arg(long, global = true, value_name = "LEVEL", env = "ETCD_BACKUP_LOG")]
     pub log: Option<String>,

@@ -19,7 +19,7 @@ pub(crate) struct EtcdConnection {
     pub user: Option<User>,
     /// A mounted Secret with `username` and `password`. It may change, appear and disappear.
     pub user_folder: Option<PathBuf>,
-    /// The name that the members' certificates must be for. Absent: the hosts in the URLs.
+    /// The name that the members' certificates must be for. Default: the hosts in the URLs.
     pub server_name: Option<String>,
 }
 

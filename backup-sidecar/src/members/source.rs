@@ -114,7 +114,7 @@ pub(crate) struct ConnectOptions<'a> {
     pub tls: Option<&'a Tls>,
     /// For an etcd with authentication, if the client certificate names no user.
     pub user: Option<&'a User>,
-    /// The name that the certificates at the endpoints must be for. Absent: the hosts in the URLs.
+    /// The name that the certificates at the endpoints must be for. Default: the hosts in the URLs.
     pub server_name: Option<&'a str>,
     /// The size of the HTTP/2 window: how much a member sends before it is read.
     pub window: Window,

@@ -66,9 +66,9 @@ pub(crate) struct Clients {
 pub(crate) struct Server {
     pub(crate) listener: TcpListener,
     pub(crate) routes: Router,
-    /// Absent: plain HTTP.
+    /// Default: plain HTTP.
     pub(crate) certificates: Option<Arc<Certificates>>,
-    /// Absent: every client with a certificate of the CA is served.
+    /// Default: every client with a certificate of the CA is served.
     pub(crate) clients: Option<Clients>,
     pub(crate) limits: Limits,
     pub(crate) metrics: Metrics,

@@ -26,9 +26,9 @@ pub(crate) struct Settings {
     pub(crate) archive: ArchivePath,
     pub(crate) schedule: Schedule,
     pub(crate) retention: retention::Policy,
-    /// Absent: no change log is written.
+    /// Default: no change log is written.
     pub(crate) change_log: Option<ChangeLogPolicy>,
-    /// Absent: every client with a certificate of the CA is served.
+    /// Default: every client with a certificate of the CA is served.
     pub(crate) client: Option<ClientName>,
     pub(crate) open: Open,
 }

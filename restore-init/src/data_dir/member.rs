@@ -18,12 +18,12 @@ pub(crate) struct Member {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct MemberArgs {
-    /// Name of the member that gets the data directory. Absent: the host name, if a member in the backup had
+    /// Name of the member that gets the data directory. Default: the host name, if a member in the backup had
     /// it, as with kubeadm; otherwise `default`
     #[arg(long, value_name = "MEMBER")]
     pub name: Option<String>,
 
-    /// The member's peer URLs. Absent: those of the member with this name in the backup, or else
+    /// The member's peer URLs. Default: those of the member with this name in the backup, or else
     /// `http://localhost:2380`
     #[arg(long, value_name = "URLS")]
     pub initial_advertise_peer_urls: Option<String>,

@@ -41,7 +41,7 @@ pub(crate) struct OnceArgs {
     #[arg(long, value_enum, default_value_t = ReasonArg::OnDemand)]
     pub reason: ReasonArg,
 
-    /// Client URL of the member to back up, also without quorum. Absent: chosen automatically
+    /// Client URL of the member to back up, also without quorum. Default: chosen automatically
     #[arg(long, value_name = "URL")]
     pub member: Option<String>,
 

@@ -14,11 +14,11 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "FILE", default_value = api::sidecar::paths::CONFIG)]
     pub config: PathBuf,
 
-    /// Address of the API (mutual TLS). Absent: port 19999 of all addresses, of IPv4 and IPv6.
+    /// Address of the API (mutual TLS). Default: port 19999 of all addresses, of IPv4 and IPv6.
     #[arg(long, value_name = "ADDRESS")]
     pub listen: Option<SocketAddr>,
 
-    /// Address of /healthz, /readyz and /metrics (plain HTTP). Absent: port 8080 of all addresses, of IPv4 and
+    /// Address of /healthz, /readyz and /metrics (plain HTTP). Default: port 8080 of all addresses, of IPv4 and
     /// IPv6.
     #[arg(long, value_name = "ADDRESS")]
     pub health_listen: Option<SocketAddr>,

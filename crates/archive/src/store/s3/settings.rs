@@ -29,16 +29,16 @@ pub struct Settings {
     pub prefix: Option<Key>,
     /// The URL of the store, if it is not Amazon S3.
     pub endpoint: Option<String>,
-    /// Absent: the region in the environment, or that of the bucket.
+    /// Default: the region in the environment, or that of the bucket.
     pub region: Option<String>,
-    /// Whether URLs have the bucket in the path and not in the host name. Absent: if there is an `endpoint`.
+    /// Whether URLs have the bucket in the path and not in the host name. Default: if there is an `endpoint`.
     pub path_style: Option<bool>,
-    /// Absent: the default of the bucket.
+    /// Default: the default of the bucket.
     pub encryption: Option<Encryption>,
     /// The object lock mode.
     pub lock: Option<Lock>,
-    /// Whether uploads have checksums (`x-amz-checksum-sha256`). Absent: if the store supports them.
+    /// Whether uploads have checksums (`x-amz-checksum-sha256`). Default: if the store supports them.
     pub checksums: Option<bool>,
-    /// Whether uploads use `If-None-Match`. Absent: if the store supports it.
+    /// Whether uploads use `If-None-Match`. Default: if the store supports it.
     pub conditional_writes: Option<bool>,
 }
