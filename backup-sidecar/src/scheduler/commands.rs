@@ -23,7 +23,7 @@ impl Scheduler {
                 if let Some(listing) = &mut self.listing {
                     listing.own.retain(|backup| backup.id != id);
                 }
-                self.publish_listing();
+                self.publish();
             }
         }
     }

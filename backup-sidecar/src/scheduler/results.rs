@@ -57,18 +57,16 @@ impl Scheduler {
         if self.failures.clear(Work::List) && !self.failures.has(Work::Backup) {
             self.context.metrics.recovered();
         }
-        self.publish_failures();
         if is_first {
             self.begin_with_listing();
         }
-        self.publish_listing();
+        self.publish();
     }
 
     fn begin_with_listing(&mut self) {
         let own = self.listing.iter().flat_map(|listing| &listing.own);
         let now = self.context.clock.now();
         self.last = last_success(own.map(|known| &**known), now);
-        self.publish_last_success();
         if self.takes_backups() {
             self.schedule_next();
         }
@@ -105,12 +103,7 @@ impl Scheduler {
         tracing::warn!(reason = problem.reason, "the attempt failed: {problem}");
         self.context.metrics.failed(problem.reason);
         self.failures.add(work, problem, self.context.clock.now());
-        self.publish_failures();
-    }
-
-    pub(super) fn publish_failures(&self) {
-        let worst = self.failures.worst().cloned();
-        self.shared.status.update(|status| status.failing = worst);
+        self.publish();
     }
 
     fn archive_deleted(&mut self, outcome: archive::Result<()>) {
@@ -125,7 +118,7 @@ impl Scheduler {
                 *status = SidecarStatus { sequence, ..SidecarStatus::default() };
             });
         }
-        self.publish_listing();
+        self.publish();
         for reply in self.deletion_replies.drain(..) {
             drop(reply.send(outcome.clone().map_err(Refusal::Failed)));
         }

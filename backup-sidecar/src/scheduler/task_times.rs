@@ -56,11 +56,10 @@ impl Scheduler {
             TaskResult::Listed(outcome) => self.listed(outcome),
             TaskResult::Failed(problem) => self.report(name, Some(&problem)),
             TaskResult::Done { deleted, problem } => {
-                self.report(name, problem.as_ref());
                 if let Some(listing) = &mut self.listing {
                     listing.own.retain(|known| !deleted.contains(&known.id));
                 }
-                self.publish_listing();
+                self.report(name, problem.as_ref());
             }
         }
         let wait = if has_failed {
@@ -80,6 +79,6 @@ impl Scheduler {
         } else {
             self.failures.clear(name);
         }
-        self.publish_failures();
+        self.publish();
     }
 }

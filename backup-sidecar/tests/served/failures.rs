@@ -20,9 +20,13 @@ async fn a_store_that_dies_is_reported_with_since_and_why_and_backups_go_on_when
     server.kill();
     cluster.client(0).await.put(b"/fig", b"leaf").await.unwrap();
 
-    let attempts = |status: &SidecarStatus| status.failing.as_ref().map(|it| it.attempts);
-    // The test waits for two attempts, because the first failed call may have been part of a cleanup.
-    let one = site.wait("it fails", |status| attempts(status) >= Some(2)).await;
+    // Retention and cleanup may fail first, and have their own count.
+    let of_tasks = ["old backups cannot", "abandoned uploads cannot"];
+    let attempts = |status: &SidecarStatus| {
+        let failing = status.failing.as_ref()?;
+        (!of_tasks.iter().any(|it| failing.message.starts_with(it))).then_some(failing.attempts)
+    };
+    let one = site.wait("it fails", |status| attempts(status).is_some()).await;
     let two = site.wait("it fails again", |status| attempts(status) > attempts(&one)).await;
 
     let [one, two] = [one, two].map(|status| status.failing.unwrap());

@@ -63,9 +63,7 @@ impl Scheduler {
         if self.failures.has(Work::List) {
             self.run_after(Work::List, Duration::ZERO);
         }
-        self.publish_failures();
-        self.publish_listing();
-        self.publish_last_success();
+        self.publish();
         self.schedule_next();
         self.answer_callers(backup.queued, known.as_deref());
     }

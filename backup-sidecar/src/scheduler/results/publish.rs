@@ -11,25 +11,24 @@ use super::super::state::Scheduler;
 const MEGABYTE: f64 = 1e6;
 
 impl Scheduler {
-    pub(super) fn publish_last_success(&self) {
-        let last = self.last.map(|last| last.finished);
-        self.context.metrics.set_last_success(last);
-        self.shared.status.update(|status| status.last_success = last);
-    }
-
-    pub(in crate::scheduler) fn publish_listing(&self) {
-        let Some(listing) = &self.listing else { return };
-        let stored: u64 = listing.own.iter().map(|known| known.stored.stored_size).sum();
-        let [own, earlier] =
-            [&listing.own, &listing.earlier].map(|list| u64::try_from(list.len()).unwrap_or(0));
-        let newest = listing.own.iter().find(|known| known.stored.damaged.is_none());
-        self.context.metrics.set_archive(own, stored, earlier);
+    /// Makes one update, because a waiting reader wakes at each: it must not see a new backup with an old time.
+    pub(in crate::scheduler) fn publish(&self) {
+        let metrics = &self.context.metrics;
         self.shared.status.update(|status| {
+            status.failing = self.failures.worst().cloned();
+            let Some(listing) = &self.listing else { return };
+            let stored: u64 = listing.own.iter().map(|known| known.stored.stored_size).sum();
+            let [own, earlier] =
+                [&listing.own, &listing.earlier].map(|list| u64::try_from(list.len()).unwrap_or(0));
+            let newest = listing.own.iter().find(|known| known.stored.damaged.is_none());
+            status.last_success = self.last.map(|last| last.finished);
             status.recent_backup = newest.map(|known| recent(known));
             status.backups = own;
             status.backup_size = megabytes(stored);
             status.earlier_backups = earlier;
             status.unlisted = false;
+            metrics.set_last_success(status.last_success);
+            metrics.set_archive(own, stored, earlier);
         });
     }
 }
