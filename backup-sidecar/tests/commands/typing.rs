@@ -60,9 +60,13 @@ async fn the_examples_in_the_help_can_be_pasted_at_any_width() {
         Run::of(archive.command(&["--help"]).env("COLUMNS", "40").spawn().unwrap()).await.stdout;
     let examples = help.split_once("Examples:").unwrap().1.split_once("Exit codes").unwrap().0;
     // The shell runs the examples with a function that only has clap check the arguments.
-    let check = r#"etcd-backup-sidecar() { "$0" "$@" --help >/dev/null && echo parsed; }"#;
+    let check = r#"etcd-backup-sidecar() { "$0" "$@" --help >/dev/null && echo parsed; }
+        etcdutl() { :; }; gunzip() { :; }; cd "$1""#;
+    let folder = tempfile::tempdir().unwrap();
     let program = env!("CARGO_BIN_EXE_etcd-backup-sidecar");
-    let parsed = crate::harness::output("bash", &["-ec", &format!("{check}\n{examples}"), program]);
+    let script = format!("{check}\n{examples}");
+    let parsed =
+        crate::harness::output("bash", &["-ec", &script, program, folder.path().to_str().unwrap()]);
     assert_eq!(
         parsed,
         "parsed\n".repeat(examples.matches("etcd-backup-sidecar").count()).as_bytes()
