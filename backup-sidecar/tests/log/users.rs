@@ -14,6 +14,7 @@ testbed::on_each_version!(
     data_that_was_behind_passwords_comes_back_behind_them,
     passwords_from_a_time_without_a_log_get_a_backup,
     a_log_that_is_locked_out_records_that_there_are_passwords,
+    a_lockout_after_the_last_change_counts_for_that_revision,
     users_that_were_changed_while_no_log_was_written_are_reported,
 );
 
@@ -64,6 +65,19 @@ async fn a_log_that_is_locked_out_records_that_there_are_passwords(version: Vers
     etcdctl(version, &cluster, "auth enable");
     let file = archive.scratch("kv.db");
     let words = ["fetch", "latest", "--force", "-o", file.to_str().unwrap()];
+    until("a restore without passwords is refused", async || {
+        archive.run(&words).await.stderr.contains("began to ask for passwords").then_some(())
+    })
+    .await;
+}
+
+async fn a_lockout_after_the_last_change_counts_for_that_revision(version: Version) {
+    let (cluster, archive) = (with_root(version).await, Archive::in_a_folder());
+    let _child = follow(&archive, &cluster).await;
+    let revision = until_noted(&archive, &cluster.client(0).await, 1).await.to_string();
+    etcdctl(version, &cluster, "auth enable");
+    let file = archive.scratch("kv.db");
+    let words = ["fetch", "--revision", &revision, "--force", "-o", file.to_str().unwrap()];
     until("a restore without passwords is refused", async || {
         archive.run(&words).await.stderr.contains("began to ask for passwords").then_some(())
     })

@@ -79,7 +79,7 @@ impl Reader {
         if plan.manifest.auth_enabled {
             return Ok(false);
         }
-        let unread = plan.since_backup.iter().filter(|step| step.piece.first > plan.revision);
+        let unread = plan.with_users.iter().filter(|step| step.piece.first > plan.revision);
         let (log, unread) = (self.source.log(&plan.archive), unread.copied().collect());
         match timeline::last_auth(&*log, unread).await {
             Ok(auth) => Ok(auth.is_some_and(|auth| auth.enabled)),

@@ -64,8 +64,8 @@ pub struct RestorePlan {
     pub(crate) pieces: Vec<Step>,
     /// A log position that the pieces must pass through.
     pub(crate) joint: Option<Position>,
-    /// All pieces that were written since the backup, if the latest data is asked for.
-    pub(crate) since_backup: Vec<Step>,
+    /// The pieces whose record of etcd's passwords may apply to this data.
+    pub(crate) with_users: Vec<Step>,
 }
 
 impl RestorePlan {
@@ -85,7 +85,7 @@ impl RestorePlan {
             namesakes: BTreeMap::new(),
             pieces: Vec::new(),
             joint: None,
-            since_backup: Vec::new(),
+            with_users: Vec::new(),
         }
     }
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use archive::{
     catalogue::Committed,
     layout::ArchivePath,
-    log,
+    log::{self, Step},
     timeline::{self, Choice, Moment, Refusal, Snapshot, Timeline},
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::backup::{Backup, State};
 use crate::catalog::{Catalog, one_cluster};
@@ -22,6 +22,9 @@ use crate::source::Row;
 
 /// Revisions in this range are probably Unix times: they span the years 2020 to 2033.
 const UNIX_TIMES: std::ops::Range<u64> = 1_577_836_800..2_000_000_000;
+
+/// A log notices within this time that it is locked out.
+const NOTICED: SignedDuration = SignedDuration::from_secs(2);
 
 /// The backups that a plan may start from.
 struct Candidates {
@@ -112,6 +115,7 @@ impl Reader {
         (plan.revision, plan.joint) = (choice.revision, choice.joint);
         plan.pieces.clone_from(&choice.pieces);
         let inexact = self.date(&mut plan, &timeline, &choice, used).await;
+        plan.with_users = with_users(&timeline, &choice, used);
         plan.is_marked =
             timeline.logs.iter().any(|log| log.uid == backup.archive.uid() && log.mark.is_some());
         plan.inexact = why.or(unread.map(|why| missing_after(plan.revision, &why))).or(inexact);
@@ -150,8 +154,7 @@ impl Reader {
     ) -> Option<String> {
         match moment {
             Moment::Latest => {
-                plan.since_backup = timeline.since(choice.snapshot);
-                let time = inexact::end_time(choice, &plan.since_backup);
+                let time = inexact::end_time(choice, &timeline.since(choice.snapshot));
                 plan.time = Some(time);
                 inexact::latest(timeline, choice, time)
             }
@@ -221,6 +224,20 @@ fn choose(
         _ => return Ok((choice?, moment, None)),
     };
     Ok((timeline.choose(instead)?, instead, Some(why)))
+}
+
+/// The log learns of passwords after the fact. It then orders a backup, which later plans prefer. A log that the
+/// passwords have locked out gets no such backup, and its last pieces are the only record.
+fn with_users(timeline: &Timeline, choice: &Choice<'_>, moment: Moment) -> Vec<Step> {
+    let mut steps = timeline.since(choice.snapshot);
+    if moment != Moment::Latest {
+        let is_newest = timeline.snapshots.iter().all(|it| it.id <= choice.snapshot.id);
+        let written = choice.pieces.last().filter(|_| is_newest).map(|step| step.piece.time);
+        let is_soon =
+            |time: Timestamp| written.is_some_and(|it| time.duration_since(it) <= NOTICED);
+        steps.retain(|step| step.piece.last == choice.revision || is_soon(step.piece.time));
+    }
+    steps
 }
 
 /// A damaged backup that is newer than the chosen one makes the plan inexact, unless the change log has all of it.
