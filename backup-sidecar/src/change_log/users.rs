@@ -13,7 +13,7 @@ use archive::{
 };
 use etcd::MemberClient;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{pack::Event, snapshots::BackupRequests};
 use crate::clock::now;
@@ -73,6 +73,8 @@ impl Users {
             if let Some(order) = due.take_if(|_| may_order) {
                 self.snapshots.order(order);
                 ordered = Some(Instant::now());
+                // An order's ID contains the second, and a second order with the same ID would count as done.
+                sleep(Duration::from_secs(1)).await;
             }
         }
     }
