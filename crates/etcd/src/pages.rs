@@ -72,9 +72,19 @@ impl MemberClient {
 impl Pages<'_> {
     /// The next keys, at least one; `None` after the last.
     pub async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
+        self.next_with_hint(None).await
+    }
+
+    /// Like [`Self::next`], for a caller that can guess where the page ends. A good guess spares etcd the counting. A
+    /// bad one does not change the keys that are read.
+    pub async fn next_with_hint(
+        &mut self,
+        hint: Option<&[u8]>,
+    ) -> Result<Option<Vec<KeyValue>>, Error> {
         let mut widening = 1;
         while let Some(from) = &self.from {
-            let end = end_of_prefix(&self.bound);
+            let hint = hint.filter(|hint| *hint > &from[..] && hint.starts_with(&self.bound));
+            let end = hint.map_or_else(|| end_of_prefix(&self.bound), <[u8]>::to_vec);
             let options = GetOptions::new().with_range(end.clone()).with_revision(self.revision);
             let largest = if self.limit > 1 { MAX_PAGE_SIZE } else { MAX_ANSWER_SIZE };
             let mut answer =
@@ -92,12 +102,13 @@ impl Pages<'_> {
             match keys.first().zip(keys.last()).filter(|_| answer.more()) {
                 Some((first, last)) => {
                     self.from = Some([&last.key[..], &[0]].concat());
-                    if answer.count() > 8 * self.limit {
+                    if hint.is_none() && answer.count() > 8 * self.limit {
                         let common = first.key.iter().zip(&last.key).take_while(|(a, b)| a == b);
                         self.bound = common.map(|(byte, _)| *byte).collect();
                     }
                     self.adapt_limit(&keys);
                 }
+                None if hint.is_some() => self.from = Some(end),
                 None if self.bound.len() <= self.prefix_length || end == [0] => self.from = None,
                 None => {
                     self.from = Some(end);

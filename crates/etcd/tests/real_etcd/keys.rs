@@ -38,9 +38,12 @@ async fn pages_have_every_key_once_whatever_the_keys_have_in_common() {
         expected.push(key);
     }
     expected.sort();
-    for prefix in [&b""[..], b"a", b"b", b"\xff"] {
+    let prefixes = [&b""[..], b"a", b"b", b"\xff"];
+    for (prefix, ahead) in prefixes.into_iter().flat_map(|it| [(it, usize::MAX), (it, 700)]) {
         let (mut pages, mut keys) = (client.pages(prefix, 0), Vec::new());
-        while let Some(page) = pages.next().await.unwrap() {
+        // The hints are right without a prefix, and mostly wrong with one.
+        let hint = |read: usize| expected.get(read.saturating_add(ahead)).map(Vec::as_slice);
+        while let Some(page) = pages.next_with_hint(hint(keys.len())).await.unwrap() {
             assert!(page.iter().map(|it| it.value.len()).sum::<usize>() <= 16 << 20);
             keys.extend(page.into_iter().map(|it| it.key));
         }

@@ -1,7 +1,7 @@
 //! Compares a running etcd with the keys at a moment. Both come in the order of the keys, so memory does not grow with
 //! their number.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ffi::OsString;
 use std::sync::Arc;
 
@@ -15,6 +15,9 @@ use crate::cli::progress::Bar;
 
 /// Leases whose state is remembered. With more, some are looked up twice.
 const MAX_LEASES: usize = 100_000;
+/// How far the keys of the moment are read ahead, to tell etcd where a page probably ends.
+const AHEAD_KEYS: usize = 1000;
+const AHEAD_BYTES: usize = 4 << 20;
 
 /// A key that differs from its state at the moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -127,6 +130,7 @@ pub(super) async fn find(
     let bar = Bar::keys("comparing", None, request.is_quiet);
     let (found, leases, has_other_history) =
         (Sorter::default(), HashMap::new(), request.live < revision);
+    let then = Ahead { rows: VecDeque::new(), rest: then };
     let mut join = Join { client, revision, request, then, found, leases, has_other_history };
     for (start, is_prefix) in selection.parts() {
         if !is_prefix {
@@ -136,7 +140,9 @@ pub(super) async fn find(
             continue;
         }
         let mut pages = client.pages(start, live);
-        while let Some(page) = pages.next().await.map_err(unreadable)? {
+        while let Some(page) =
+            pages.next_with_hint(join.then.page_end()?).await.map_err(unreadable)?
+        {
             bar.add(page.len());
             for now in page {
                 join.add(now).await?;
@@ -161,11 +167,38 @@ fn unreadable(error: etcd::Error) -> anyhow::Error {
     }
 }
 
+/// The keys of the moment, of which the next ones are in memory.
+struct Ahead {
+    rows: VecDeque<KeyRow>,
+    rest: Rows,
+}
+
+impl Ahead {
+    /// The key that comes about a page after the next one.
+    fn page_end(&mut self) -> anyhow::Result<Option<&[u8]>> {
+        let mut bytes: usize = self.rows.iter().map(|row| row.record.key.len()).sum();
+        while self.rows.len() < AHEAD_KEYS && bytes < AHEAD_BYTES {
+            let Some(row) = self.rest.next().transpose()? else { break };
+            bytes += row.record.key.len();
+            self.rows.push_back(row);
+        }
+        Ok(self.rest.next_key())
+    }
+
+    fn next_key(&self) -> Option<&[u8]> {
+        self.rows.front().map(|row| &row.record.key[..]).or_else(|| self.rest.next_key())
+    }
+
+    fn next(&mut self) -> anyhow::Result<Option<KeyRow>> {
+        Ok(self.rows.pop_front().map(Ok).or_else(|| self.rest.next()).transpose()?)
+    }
+}
+
 struct Join<'a> {
     client: &'a MemberClient,
     revision: u64,
     request: Request,
-    then: Rows,
+    then: Ahead,
     found: Sorter,
     /// Whether each lease is alive.
     leases: HashMap<i64, bool>,
@@ -210,7 +243,7 @@ impl Join<'_> {
 
     /// `None` for a deletion.
     fn next_row(&mut self) -> anyhow::Result<Option<KeyRow>> {
-        Ok(self.then.next().transpose()?.filter(|row| !row.record.is_deletion))
+        Ok(self.then.next()?.filter(|row| !row.record.is_deletion))
     }
 
     fn matched(&mut self, key: &[u8]) {
