@@ -118,7 +118,7 @@ impl ChangeLog {
         }
         let is_stored = self.flush(STOP_TIMEOUT).await.is_some();
         if !is_stored {
-            tracing::warn!("the end of the change log is not in the store");
+            tracing::warn!("the end of the change log was not stored");
         }
         is_stored
     }
@@ -195,7 +195,7 @@ impl Work {
         stages.spawn(users.run());
         stages.spawn(async move {
             if let Err(error) = packer.run().await {
-                tracing::error!("the change log cannot be packed: {error}");
+                tracing::error!("cannot encode the change log: {error}");
             }
         });
         stages.spawn(shipper.run(items));
@@ -231,7 +231,7 @@ async fn folder(archive: &ArchivePath) -> Option<PathBuf> {
         Err(error) => {
             let folder = folder.display();
             tracing::info!(
-                "the change log is queued only in memory, because {folder} cannot be created: {error}"
+                "cannot create {folder}, so the change log is queued only in memory: {error}"
             );
             None
         }

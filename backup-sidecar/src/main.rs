@@ -30,7 +30,7 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if is_broken_pipe(&error) && may_lose_output => ExitCode::SUCCESS,
         Err(error) if is_broken_pipe(&error) => {
-            eprintln!("error: the output was closed, so the command stopped before its end");
+            eprintln!("error: the output was closed, so the command stopped early");
             ExitCode::FAILURE
         }
         Err(error) => {

@@ -112,12 +112,12 @@ impl Metrics {
         registry.register("consecutive_failures", help, self.consecutive_failures.clone());
         registry.register("running", "1 while a backup is being taken", self.running.clone());
         let seconds = || Unit::Seconds;
-        let help = "Time that a stored backup took";
+        let help = "Duration of stored backups";
         registry.register_with_unit("duration", help, seconds(), self.duration.clone());
-        let help = "When the cluster was last found backed up, in Unix time; 0: never";
+        let help = "Unix time at which the cluster was last known to be backed up; 0 if never";
         let time = self.last_success_time.clone();
         registry.register_with_unit("last_success_timestamp", help, seconds(), time);
-        let help = "Age of the last success; +Inf: there was none";
+        let help = "Age of the last success; +Inf if there was none";
         let age = self.last_success_age.clone();
         registry.register_with_unit("last_success_age", help, seconds(), age);
         let bytes = || Unit::Bytes;
@@ -133,7 +133,7 @@ impl Metrics {
 
     fn register_archive(&self, registry: &mut Registry) {
         registry.register("backups", "Backups of this cluster in the store", self.backups.clone());
-        let help = "Bytes that they take in the store";
+        let help = "Total size of this cluster's backups in the store";
         registry.register_with_unit("archive", help, Unit::Bytes, self.archive.clone());
         let help = "Backups of earlier clusters of this name in the store";
         registry.register("earlier_backups", help, self.earlier.clone());
@@ -141,15 +141,15 @@ impl Metrics {
         registry.register("retention_deleted", help, self.deleted.clone());
         let help = "Backups that retention could not delete";
         registry.register("retention_failures", help, self.deletion_failures.clone());
-        let help = "Uploads and objects of backups that died, removed";
+        let help = "Leftovers of abandoned backups that were removed";
         registry.register("abandoned_removed", help, self.abandoned.clone());
     }
 
     fn register_api(&self, registry: &mut Registry) {
         registry.register("api_connections", "Open connections", self.connections.clone());
-        let help = "Connections that ended before TLS was agreed on";
+        let help = "Connections that closed before the TLS handshake completed";
         registry.register("api_handshake_failures", help, self.handshake_failures.clone());
-        registry.register("api_requests", "Answers of the API, by status", self.requests.clone());
+        registry.register("api_requests", "API responses, by status", self.requests.clone());
     }
 
     /// `None`: there was no success yet.

@@ -72,7 +72,8 @@ pub(crate) struct Options {
 pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     // Install the handlers first. The kernel drops signals for which process 1 of a container has no handler, and the
     // pod would stay until its grace period is over.
-    let stop = telemetry::stop_on_signal().context("SIGTERM and SIGINT cannot be handled")?;
+    let stop =
+        telemetry::stop_on_signal().context("cannot install handlers for SIGTERM and SIGINT")?;
     let settings = Settings::load(&args.config, args.read_only);
     let settings = settings.map_err(|sentences| Usage(sentences.join("\n")))?;
     let initial = (&settings.config).into();
@@ -199,6 +200,6 @@ fn listen(flag: &str, chosen: Option<SocketAddr>, port: u16) -> anyhow::Result<T
     let listener = telemetry::listen(chosen, port).and_then(TcpListener::from_std);
     listener.with_context(|| {
         let address = chosen.map_or_else(|| format!("port {port}"), |address| address.to_string());
-        format!("{address} cannot be listened on; choose another {flag}")
+        format!("cannot listen on {address}; choose another {flag}")
     })
 }

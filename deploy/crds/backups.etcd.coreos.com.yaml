@@ -15,19 +15,19 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: The cluster that it is of.
+    - description: The cluster that was backed up.
       jsonPath: .spec.clusterName
       name: Cluster
       type: string
-    - description: "How far it is: Stored is good enough to recover from."
+    - description: The state of the backup. Stored means that it can be restored.
       jsonPath: .status.phase
       name: Phase
       type: string
-    - description: The last revision in it.
+    - description: The last revision in the backup.
       jsonPath: .status.revision
       name: Revision
       type: integer
-    - description: Size of the database in it.
+    - description: The size of the database in the backup.
       jsonPath: .status.size
       name: Size
       type: string
@@ -35,12 +35,12 @@ spec:
       jsonPath: .status.finishTime
       name: Taken
       type: date
-    - description: Whether it is kept for good.
+    - description: Whether it is kept from retention.
       jsonPath: .status.kept
       name: Kept
       priority: 1
       type: boolean
-    - description: What happens, or why it failed.
+    - description: What is happening, or why it failed.
       jsonPath: .status.message
       name: Message
       priority: 1
@@ -52,9 +52,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          One snapshot of an etcd cluster. Create one to have a snapshot taken now; the
-          operator creates one for each that the schedule takes. It outlives its cluster, so
-          that a restore can name it.
+          A snapshot of an etcd cluster. Create one to take a backup now. The operator
+          also creates one for each scheduled backup. It outlives its cluster, so that a
+          restore can refer to it.
         properties:
           spec:
             description: "The requested backup. The cluster cannot be changed: create a new object for a new backup."
@@ -66,7 +66,7 @@ spec:
                 maxLength: 48
                 type: string
                 x-kubernetes-validations:
-                - message: clusterName must be the name of the cluster that is backed up, such as kv-store
+                - message: clusterName must be the name of the cluster to back up, such as kv-store
                   rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
               deletionPolicy:
                 default: Retain
@@ -78,7 +78,7 @@ spec:
                 - Delete
                 type: string
               keep:
-                description: "True: retention never deletes the stored snapshot, even after this object is deleted. False removes that protection. Absent: the protection is unchanged."
+                description: "True: retention never deletes the stored snapshot, even after this object is deleted. False removes that protection. If unset, the protection does not change."
                 type: boolean
             required:
             - clusterName
@@ -103,7 +103,7 @@ spec:
                 format: int64
                 type: integer
               conditions:
-                description: "Ready: the backup is stored. Reconciling: it is under way. Stalled: it failed."
+                description: "Ready: the backup is stored. Reconciling: it is in progress. Stalled: it failed."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -180,7 +180,7 @@ spec:
                 format: int64
                 type: integer
               phase:
-                description: "Pending: not begun. Uploading: under way. Stored: complete and its structure checked while it was written; good enough to recover from. Verified: read back. Proven: restored in a drill. Failed: message says why."
+                description: "Pending: not started. Uploading: in progress. Stored: complete, checked while it was written, and ready to be restored. Verified: read back. Proven: restored in a drill. Failed: see message."
                 enum:
                 - Pending
                 - Uploading

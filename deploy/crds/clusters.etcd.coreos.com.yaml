@@ -18,15 +18,15 @@ spec:
       jsonPath: .status.phase
       name: Phase
       type: string
-    - description: Voting members that are ready, of the size asked for.
+    - description: Ready voting members, out of the requested size.
       jsonPath: .status.ready
       name: Ready
       type: string
-    - description: The etcd version that runs.
+    - description: The running etcd version.
       jsonPath: .status.currentVersion
       name: Version
       type: string
-    - description: How long ago the cluster was last found backed up.
+    - description: How long ago the cluster was last known to be backed up.
       jsonPath: .status.backupServiceStatus.lastSuccess
       name: Backup
       type: date
@@ -34,7 +34,7 @@ spec:
       jsonPath: .status.backupServiceStatus.changeLog.since
       name: Restorable
       type: date
-    - description: What happens, and who acts next.
+    - description: What is happening, and whether you need to act.
       jsonPath: .status.message
       name: Message
       priority: 1
@@ -47,32 +47,32 @@ spec:
       openAPIV3Schema:
         description: >-
           An etcd cluster. The operator creates its members, keeps them healthy, and
-          grows, shrinks and heals the cluster until it is as the spec says.
+          scales, upgrades and repairs the cluster until it matches the spec.
         properties:
           spec:
             description: The desired state of the cluster.
             properties:
               TLS:
-                description: "Encrypt and authenticate the traffic. Absent: plain HTTP. The condition TLSReady reports the state of the certificates. The field cannot be added or removed once the cluster has members. The size can grow."
+                description: "TLS for members and clients. Default: plain HTTP. The condition TLSReady reports the state of the certificates. The field cannot be added or removed once the cluster has members."
                 properties:
                   auto:
-                    description: "Certificates that the operator creates and renews: write auto: {}. The certificate for clients is in the Secret CLUSTER-client-tls: ca.crt, tls.crt, tls.key."
+                    description: "Certificates that the operator generates and renews: set auto: {}. The client certificate is in the Secret CLUSTER-client-tls, as ca.crt, tls.crt and tls.key."
                     type: object
                   static:
-                    description: Certificates that you make and renew, in Secrets.
+                    description: Certificates that you issue and renew, in Secrets.
                     properties:
                       member:
                         description: Secrets of the members.
                         properties:
                           clientSecret:
-                            description: "Secret with the certificate that members show to clients, for the same names and for CLUSTER-client.NAMESPACE.svc: server.crt, server.key and server-ca.crt, or client-crt.pem, client-key.pem and client-ca-crt.pem, or tls.crt, tls.key and ca.crt. Absent: clients are served without TLS."
+                            description: "Secret with the members' server certificate, for the same names as peerSecret and for CLUSTER-client.NAMESPACE.svc: server.crt, server.key and server-ca.crt, or client-crt.pem, client-key.pem and client-ca-crt.pem, or tls.crt, tls.key and ca.crt. If unset, clients are served without TLS."
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
                             - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                               rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                           peerSecret:
-                            description: "Secret with the certificate that members show to each other, for *.CLUSTER.NAMESPACE.svc, alone or with the cluster domain behind it: peer.crt, peer.key and peer-ca.crt, or peer-crt.pem, peer-key.pem and peer-ca-crt.pem, or tls.crt, tls.key and ca.crt."
+                            description: "Secret with the members' peer certificate, for *.CLUSTER.NAMESPACE.svc with or without the cluster domain: peer.crt, peer.key and peer-ca.crt, or peer-crt.pem, peer-key.pem and peer-ca-crt.pem, or tls.crt, tls.key and ca.crt."
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
@@ -87,7 +87,7 @@ spec:
                               rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                         type: object
                       operatorSecret:
-                        description: "Secret with the certificate that the operator and the backup sidecar show to members as their client: etcd-client.crt, etcd-client.key and etcd-client-ca.crt, or etcd-crt.pem, etcd-key.pem and etcd-ca-crt.pem, or tls.crt, tls.key and ca.crt. Needed together with the Secret for clients."
+                        description: "Secret with the client certificate of the operator and the backup sidecar: etcd-client.crt, etcd-client.key and etcd-client-ca.crt, or etcd-crt.pem, etcd-key.pem and etcd-ca-crt.pem, or tls.crt, tls.key and ca.crt. Required together with member.clientSecret."
                         maxLength: 253
                         type: string
                         x-kubernetes-validations:
@@ -96,13 +96,13 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: "TLS is either auto or static: write auto: {} for certificates that the operator makes and renews, or static with yours, or leave TLS out"
+                - message: "TLS is either auto or static: set auto: {} to have the operator generate and renew certificates, or static to use your own, or omit TLS"
                   rule: has(self.auto) != has(self.static)
-                - message: "TLS needs the members' certificates: add static: {member: {peerSecret: NAME}}, or write auto: {}, or leave TLS out"
+                - message: "TLS needs the members' certificates: add static: {member: {peerSecret: NAME}}, or set auto: {}, or omit TLS"
                   rule: "!has(self.static) || has(self.static.member) && (has(self.static.member.peerSecret) || has(self.static.member.clientSecret) || has(self.static.member.serverSecret))"
-                - message: "serverSecret and clientSecret are two words for the same: write one of them"
+                - message: "serverSecret and clientSecret are aliases: set only one of them"
                   rule: "!has(self.static) || !has(self.static.member) || !has(self.static.member.clientSecret) || !has(self.static.member.serverSecret)"
-                - message: "operatorSecret and the members' clientSecret belong together: members that show clients a certificate ask them for one, and the operator is one of them"
+                - message: "operatorSecret and the members' clientSecret must be set together: members that serve TLS require a certificate from every client, including the operator"
                   rule: "!has(self.static) || !has(self.static.member) || (has(self.static.member.clientSecret) || has(self.static.member.serverSecret)) == has(self.static.operatorSecret)"
               adopt:
                 description: >-
@@ -142,37 +142,39 @@ spec:
                       rule: >-
                         self.all(url, url.matches('^https?://[^/@:]+:[0-9]+/?$') ||
                         url.matches('^https?://\\[[0-9A-Fa-f:.]+\\]:[0-9]+/?$'))
-                    - message: endpoints must all be http or all be https, as the members of one etcd are
+                    - message: endpoints must all be http or all be https
                       rule: self.all(url, url.startsWith('https:') == self[0].startsWith('https:'))
                   freeze:
-                    description: "With mode Copy: the running etcd is made to refuse writes before the snapshot, so that the copy has every write. The freeze remains when the new cluster serves. Deleting the Cluster before then ends the freeze."
+                    description: "With mode Copy: make the running etcd refuse writes before the snapshot, so that the copy has every write. It stays frozen once the new cluster is serving. Deleting the Cluster before then ends the freeze."
                     type: boolean
                   freezeTimeout:
-                    description: "With freeze: if the new cluster does not serve after this time, the running etcd accepts writes again and the copy has failed. Absent: 15m."
+                    description: "With freeze: if the new cluster is not serving after this time, the copy fails and the running etcd accepts writes again. Default: 15m."
                     maxLength: 24
                     type: string
                     x-kubernetes-validations:
-                    - message: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+                    - message: >-
+                        must be a positive duration in hours, minutes and seconds, such as 90s, 5m or
+                        1h30m
                       rule: >-
                         self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
                         self.matches('[1-9]')
                   mode:
                     default: Join
-                    description: "Join: new members join the running etcd while it serves clients. The old members are removed when all new ones vote. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
+                    description: "Join: new members join the running etcd while it serves clients, and the old members are removed once all new ones are voting. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
                     enum:
                     - Join
                     - Copy
                     type: string
                   removeOldMembers:
                     default: true
-                    description: "With mode Join: remove the old members when all new ones vote. False keeps them, so that you can check first and go back: deleting the Cluster removes the new members again."
+                    description: "With mode Join: remove the old members once all new ones are voting. False keeps them, so that you can check first and still go back: deleting the Cluster removes the new members again."
                     type: boolean
                   tls:
-                    description: "With mode Copy: the client certificate for the running etcd. Absent: no TLS. Mode Join uses spec.TLS.static."
+                    description: "With mode Copy: the client certificate for the running etcd. Default: no TLS. Mode Join uses spec.TLS.static."
                     properties:
                       operatorSecret:
                         description: >-
-                          Secret with a client certificate and the authority of the members, as in
+                          Secret with a client certificate and the members' CA, as in
                           spec.TLS.static.operatorSecret.
                         maxLength: 253
                         type: string
@@ -186,7 +188,7 @@ spec:
                 - endpoints
                 type: object
                 x-kubernetes-validations:
-                - message: "freeze needs mode Copy: members that join a running etcd let clients go on"
+                - message: "freeze needs mode Copy: in a join, clients keep writing"
                   rule: "!has(self.freeze) || !self.freeze || has(self.mode) && self.mode == 'Copy'"
                 - message: "tls and auth need mode Copy: members that join a running etcd use spec.TLS.static and spec.auth"
                   rule: "!has(self.tls) && !has(self.auth) || has(self.mode) && self.mode == 'Copy'"
@@ -196,7 +198,7 @@ spec:
                   sidecar.
                 properties:
                   enabled:
-                    description: "True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the Secret CLUSTER-connection. A change from true to false turns it off. Absent: the operator changes nothing."
+                    description: "True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the Secret CLUSTER-connection. A change from true to false turns it off. If unset, the operator does not change it."
                     type: boolean
                   rootSecret:
                     description: >-
@@ -210,7 +212,9 @@ spec:
                       rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                 type: object
               backup:
-                description: "The backup policy. Absent: no backups are taken, and existing ones stay. The condition BackupHealthy reports the state of backups."
+                description: >-
+                  The backup policy. If unset, no backups are taken, and existing ones stay. The
+                  condition BackupHealthy reports the state of backups.
                 properties:
                   azure:
                     description: The container, with storageType Azure.
@@ -226,14 +230,14 @@ spec:
                         minLength: 3
                         type: string
                       credentialsSecret:
-                        description: "A Secret in the cluster's namespace with the account's key under accountKey. Absent: the pod's own identity."
+                        description: "A Secret in the cluster's namespace with the account's key under accountKey. Default: the pod's own identity."
                         maxLength: 253
                         type: string
                         x-kubernetes-validations:
                         - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                           rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                       prefix:
-                        description: Folder in the container under which everything is kept.
+                        description: Key prefix of all objects.
                         maxLength: 256
                         type: string
                         x-kubernetes-validations:
@@ -248,38 +252,44 @@ spec:
                     - container
                     type: object
                   backupIntervalInSecond:
-                    description: "Seconds between backups. Absent or 0: 1800. A backup is skipped if nothing has changed since the last one."
+                    description: "Seconds between backups. Default, also for 0: 1800. A backup is skipped if nothing has changed since the last one."
                     format: int64
                     type: integer
                     x-kubernetes-validations:
-                    - message: "backupIntervalInSecond must not be negative: write seconds, such as 1800, or leave it out for 1800"
+                    - message: "backupIntervalInSecond must not be negative: set a number of seconds, or omit it for the default of 1800"
                       rule: self >= 0
                   changeLog:
-                    description: "Stores every change in etcd within seconds, in addition to the backups. Little data is lost, and any point in time can be restored. Absent: only backups are stored."
+                    description: >-
+                      Stores every change in etcd within seconds, in addition to the backups, so that
+                      any point in time can be restored. If unset, only backups are stored.
                     properties:
                       keep:
-                        description: "How far back any point in time can be restored. Data deleted in etcd, including Secrets, stays in the store for that long. Absent: 24h."
+                        description: "How far back any point in time can be restored. Data deleted in etcd, including Secrets, stays in the store for that long. Default: 24h."
                         maxLength: 24
                         type: string
                         x-kubernetes-validations:
-                        - message: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+                        - message: >-
+                            must be a positive duration in hours, minutes and seconds, such as 90s, 5m or
+                            1h30m
                           rule: >-
                             self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
                             self.matches('[1-9]')
                       maxLoss:
-                        description: "The time within which a change is stored, while the sidecar and the store work. While clients write, the sidecar stores one object every maxLoss/2. Absent: 2s."
+                        description: "The time within which a change is stored, while the sidecar and the store work. While clients write, the sidecar stores one object every maxLoss/2. Default: 2s."
                         maxLength: 24
                         type: string
                         x-kubernetes-validations:
-                        - message: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+                        - message: >-
+                            must be a positive duration in hours, minutes and seconds, such as 90s, 5m or
+                            1h30m
                           rule: >-
                             self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
                             self.matches('[1-9]')
                     type: object
                     x-kubernetes-validations:
                     - message: >-
-                        changeLog.maxLoss must be 10m or less, such as 2s; for more, backups do without
-                        changeLog
+                        changeLog.maxLoss must be 10m or less, such as 2s; if you can lose more, use
+                        backups without changeLog
                       rule: "!has(self.maxLoss) || duration(self.maxLoss) <= duration('10m')"
                   cleanupBackupsOnClusterDelete:
                     default: false
@@ -296,14 +306,14 @@ spec:
                         minLength: 3
                         type: string
                       credentialsSecret:
-                        description: "A Secret in the cluster's namespace with a service account's key under credentials.json. Absent: the pod's own identity."
+                        description: "A Secret in the cluster's namespace with a service account's key under credentials.json. Default: the pod's own identity."
                         maxLength: 253
                         type: string
                         x-kubernetes-validations:
                         - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                           rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                       prefix:
-                        description: Folder in the bucket under which everything is kept.
+                        description: Key prefix of all objects.
                         maxLength: 256
                         type: string
                         x-kubernetes-validations:
@@ -317,17 +327,17 @@ spec:
                     - bucket
                     type: object
                   maxBackups:
-                    description: "Number of backups to keep; older ones are deleted. Absent: 5, or only retention applies if it is set. 0: keep all."
+                    description: "Number of backups to keep; older ones are deleted. 0 keeps all. Default: 5, unless retention is set."
                     format: int64
                     type: integer
                     x-kubernetes-validations:
-                    - message: "maxBackups must not be negative: write how many to keep, such as 5, or 0 to keep all"
+                    - message: "maxBackups must not be negative: set the number to keep, such as 5, or 0 to keep all"
                       rule: self >= 0
                   pv:
                     description: The volume, with storageType PersistentVolume.
                     properties:
                       storageClassName:
-                        description: "StorageClass of the volume's claim. Absent: the default class, or that of the operator's --pv-provisioner. An existing claim keeps its class."
+                        description: "StorageClass of the volume's claim. Default: the default class, or that of the operator's --pv-provisioner. An existing claim keeps its class."
                         maxLength: 253
                         type: string
                       volumeSizeInMB:
@@ -335,13 +345,15 @@ spec:
                         format: int64
                         type: integer
                         x-kubernetes-validations:
-                        - message: volumeSizeInMB must be more than 0, such as 512, and hold maxBackups snapshots
+                        - message: >-
+                            volumeSizeInMB must be more than 0, such as 512, and large enough for
+                            maxBackups snapshots
                           rule: self > 0
                     required:
                     - volumeSizeInMB
                     type: object
                   resources:
-                    description: "CPU and memory of the backup sidecar and the pod that reads backups. Absent: requests of 10m CPU (100m with a change log) and 64Mi, limits of 1 CPU and 256Mi. If the namespace's LimitRange refuses these, its defaults apply. {}: no requests or limits."
+                    description: "CPU and memory of the backup sidecar and the pod that reads backups. Default: requests of 10m CPU (100m with a change log) and 64Mi, limits of 1 CPU and 256Mi. If the namespace's LimitRange refuses these, its defaults apply. {}: no requests or limits."
                     properties:
                       claims:
                         description: |-
@@ -370,22 +382,22 @@ spec:
                         type: array
                       limits:
                         additionalProperties:
-                          description: An amount, such as 500m for CPU or 512Mi for memory.
+                          description: A quantity, such as 500m for CPU or 512Mi for memory.
                           maxLength: 32
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
-                          - message: must be an amount, such as 500m for CPU or 512Mi for memory
+                          - message: must be a quantity, such as 500m for CPU or 512Mi for memory
                             rule: isQuantity(string(self))
                         description: "Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                         maxProperties: 16
                         type: object
                       requests:
                         additionalProperties:
-                          description: An amount, such as 500m for CPU or 512Mi for memory.
+                          description: A quantity, such as 500m for CPU or 512Mi for memory.
                           maxLength: 32
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
-                          - message: must be an amount, such as 500m for CPU or 512Mi for memory
+                          - message: must be a quantity, such as 500m for CPU or 512Mi for memory
                             rule: isQuantity(string(self))
                         description: "Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                         maxProperties: 16
@@ -426,22 +438,26 @@ spec:
                       rule: >-
                         has(self.keepLast) || has(self.keepHourly) || has(self.keepDaily) ||
                         has(self.keepWeekly) || has(self.keepMonthly)
-                    - message: "the numbers of retention must be more than 0, such as keepDaily: 7; leave out what is not wanted"
+                    - message: "retention values must be more than 0, such as keepDaily: 7; omit the ones that you do not need"
                       rule: >-
                         (!has(self.keepLast) || self.keepLast > 0) && (!has(self.keepHourly) ||
                         self.keepHourly > 0) && (!has(self.keepDaily) || self.keepDaily > 0) &&
                         (!has(self.keepWeekly) || self.keepWeekly > 0) && (!has(self.keepMonthly) || self.keepMonthly > 0)
                   rpo:
-                    description: "Recovery point objective, such as 1h. The condition BackupHealthy is False once the newest backup is older than this. Absent: three intervals, or two runs of the schedule."
+                    description: "Recovery point objective, such as 1h. The condition BackupHealthy is False once the newest backup is older than this. Default: three intervals, or two runs of the schedule."
                     maxLength: 24
                     type: string
                     x-kubernetes-validations:
-                    - message: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+                    - message: >-
+                        must be a positive duration in hours, minutes and seconds, such as 90s, 5m or
+                        1h30m
                       rule: >-
                         self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
                         self.matches('[1-9]')
                   s3:
-                    description: "The bucket, with storageType S3. Empty or absent: the bucket that the operator was started with."
+                    description: >-
+                      The bucket, with storageType S3. If empty or unset, the bucket that the
+                      operator was started with.
                     properties:
                       awsSecret:
                         description: Alias of credentialsSecret, from the etcd operator of 2017.
@@ -451,7 +467,7 @@ spec:
                         - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                           rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                       bucket:
-                        description: "Name of the bucket. Absent: the operator's --backup-s3-bucket."
+                        description: "Name of the bucket. Default: the operator's --backup-s3-bucket."
                         maxLength: 63
                         type: string
                       caConfigMap:
@@ -462,20 +478,20 @@ spec:
                         - message: must be the name of a ConfigMap in the cluster's namespace, such as company-ca
                           rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                       caSecret:
-                        description: "A Secret in the cluster's namespace with the CA certificates of the store, under ca.crt or as its only key. Absent: the public CAs."
+                        description: "A Secret in the cluster's namespace with the CA certificates of the store, under ca.crt or as its only key. Default: the public CAs."
                         maxLength: 253
                         type: string
                         x-kubernetes-validations:
                         - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                           rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                       checksums:
-                        description: "Uploads carry checksums that the store verifies (x-amz-checksum-sha256). Absent: used if the store is found to support them."
+                        description: "Send checksums that the store verifies (x-amz-checksum-sha256) with uploads. Default: true if the store supports them."
                         type: boolean
                       conditionalWrites:
-                        description: "Write an object only if its key does not exist (If-None-Match). Absent: used if the store is found to support it."
+                        description: "Write an object only if its key does not exist (If-None-Match). Default: true if the store supports it."
                         type: boolean
                       credentialsSecret:
-                        description: "A Secret in the cluster's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with the files of ~/.aws under the keys credentials and config. Nothing else is tried then. Absent: the pod's own identity."
+                        description: "A Secret in the cluster's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with the files of ~/.aws under the keys credentials and config. If it is set, no other credentials are tried. Default: the pod's own identity."
                         maxLength: 253
                         type: string
                         x-kubernetes-validations:
@@ -489,7 +505,7 @@ spec:
                         - message: endpoint must be a URL without a path, such as http://seaweedfs.storage.svc:8333
                           rule: self.matches('^https?://[^/?# ]+/?$')
                       forcePathStyle:
-                        description: "Put the bucket in the URL's path instead of the host name, as most compatible stores require. Absent: true with an endpoint, false without."
+                        description: "Put the bucket in the URL's path instead of the host name, as most compatible stores require. Default: true with an endpoint, false without."
                         type: boolean
                       objectLock:
                         description: >-
@@ -515,7 +531,7 @@ spec:
                         - mode
                         type: object
                       prefix:
-                        description: "Key prefix of all objects. Absent: the root of the bucket. Several clusters may share a prefix: each cluster has its own path below it."
+                        description: "Key prefix of all objects. Default: the root of the bucket. Several clusters may share a prefix: each cluster has its own path below it."
                         maxLength: 256
                         type: string
                         x-kubernetes-validations:
@@ -526,7 +542,7 @@ spec:
                             self.matches('^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*$') &&
                             !self.matches('(^|/)[.][.]?(/|$)')
                       region:
-                        description: "Region of the bucket. Absent: the region in the environment, or us-east-1."
+                        description: "Region of the bucket. Default: the region in the environment, or us-east-1."
                         maxLength: 64
                         type: string
                       s3Bucket:
@@ -534,10 +550,10 @@ spec:
                         maxLength: 63
                         type: string
                       sse:
-                        description: "Server-side encryption. Absent: the bucket's default."
+                        description: "Server-side encryption. Default: the bucket's default."
                         properties:
                           kmsKeyId:
-                            description: "ID or ARN of a KMS key. Absent: keys that the store manages (SSE-S3, AES256)."
+                            description: "ID or ARN of a KMS key. Default: keys that the store manages (SSE-S3, AES256)."
                             maxLength: 2048
                             type: string
                         type: object
@@ -548,17 +564,17 @@ spec:
                         has(self.bucket) || has(self.s3Bucket) || (!has(self.endpoint) &&
                         !has(self.credentialsSecret) && !has(self.awsSecret) && !has(self.region) &&
                         !has(self.caSecret) && !has(self.caConfigMap))
-                    - message: "bucket and s3Bucket are two words for the same: write one of them"
+                    - message: "bucket and s3Bucket are aliases: set only one of them"
                       rule: "!has(self.bucket) || !has(self.s3Bucket)"
-                    - message: "credentialsSecret and awsSecret are two words for the same: write one of them"
+                    - message: "credentialsSecret and awsSecret are aliases: set only one of them"
                       rule: "!has(self.credentialsSecret) || !has(self.awsSecret)"
-                    - message: "the store's authorities are in one place: write caSecret or caConfigMap, not both"
+                    - message: set either caSecret or caConfigMap for the store's CA, not both
                       rule: "!has(self.caSecret) || !has(self.caConfigMap)"
                   schedule:
                     description: >-
-                      When backups are taken, in the five fields of a Kubernetes CronJob, such as 0 3
-                      * * * for every day at three, or as one of @hourly, @daily, @weekly, @monthly
-                      and @yearly. Instead of backupIntervalInSecond.
+                      When to take backups, in the five fields of a Kubernetes CronJob, such as 0 3 *
+                      * * for every day at 03:00, or as one of @hourly, @daily, @weekly, @monthly and
+                      @yearly. Cannot be combined with backupIntervalInSecond.
                     maxLength: 128
                     type: string
                     x-kubernetes-validations:
@@ -570,7 +586,7 @@ spec:
                         self.matches('^ *([0-9A-Za-z*,/?-]+(
                         +[0-9A-Za-z*,/?-]+){4}|@(yearly|annually|monthly|weekly|daily|midnight|hourly)) *$')
                   serviceAccountName:
-                    description: "Service account of the backup sidecar and of the pod that reads backups for a restore. Without credentialsSecret, these pods access the bucket with this identity. Absent: the service account in spec.pod."
+                    description: "Service account of the backup sidecar and of the pod that reads backups for a restore. Without credentialsSecret, these pods access the bucket with this identity. Default: the service account in spec.pod."
                     maxLength: 253
                     type: string
                     x-kubernetes-validations:
@@ -585,7 +601,7 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: >-
-                        storageType must be PersistentVolume, S3, GCS or Azure; leave it out for
+                        storageType must be PersistentVolume, S3, GCS or Azure; the default is
                         PersistentVolume
                       rule: self in ['', 'PersistentVolume', 'S3', 'GCS', 'Azure']
                   suspend:
@@ -594,7 +610,7 @@ spec:
                       deletion of the cluster still triggers a backup.
                     type: boolean
                   timeZone:
-                    description: "Time zone of schedule, such as Europe/Berlin. Absent: UTC."
+                    description: "Time zone of schedule, such as Europe/Berlin. Default: UTC."
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -602,27 +618,29 @@ spec:
                       rule: self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$')
                 type: object
                 x-kubernetes-validations:
-                - message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 512}, or write storageType: S3"
+                - message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 512}, or set storageType: S3"
                   rule: self.storageType in ['S3', 'GCS', 'Azure'] || has(self.pv)
                 - message: "backups in GCS need a bucket: add gcs: {bucket: NAME}"
                   rule: self.storageType != 'GCS' || has(self.gcs)
                 - message: "backups in Azure need a container: add azure: {container: NAME, account: NAME}"
                   rule: self.storageType != 'Azure' || has(self.azure)
-                - message: write either schedule or backupIntervalInSecond, not both
+                - message: set either schedule or backupIntervalInSecond, not both
                   rule: "!has(self.schedule) || !has(self.backupIntervalInSecond) || self.backupIntervalInSecond == 0"
-                - message: "timeZone belongs to schedule: add a schedule, such as 0 3 * * *, or leave timeZone out"
+                - message: "timeZone requires schedule: add a schedule, such as 0 3 * * *, or remove timeZone"
                   rule: "!has(self.timeZone) || has(self.schedule)"
               etcd:
-                description: "Settings of etcd, such as the database quota and compaction. Absent: defaults that suit most clusters."
+                description: >-
+                  Settings of etcd, such as the database quota and compaction. The defaults suit
+                  most clusters.
                 properties:
                   autoCompactionMode:
-                    description: "The unit of autoCompactionRetention: Periodic (a duration) or Revision (a number of revisions). Absent: Periodic."
+                    description: "The unit of autoCompactionRetention: Periodic (a duration) or Revision (a number of revisions). Default: Periodic."
                     enum:
                     - Periodic
                     - Revision
                     type: string
                   autoCompactionRetention:
-                    description: "How much history of the keys is kept: a duration such as 1h or 30m, or with mode Revision a number such as 10000. Older revisions cannot be read or watched, and their space is reused. 0: keep all history until a client compacts it. Absent: 1h."
+                    description: "How much history of the keys is kept: a duration such as 1h or 30m, or with mode Revision a number such as 10000. Older revisions cannot be read or watched, and their space is reused. 0: keep all history until a client compacts it. Default: 1h."
                     maxLength: 24
                     x-kubernetes-int-or-string: true
                   jwt:
@@ -664,7 +682,9 @@ spec:
                         maxLength: 24
                         type: string
                         x-kubernetes-validations:
-                        - message: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+                        - message: >-
+                            must be a positive duration in hours, minutes and seconds, such as 90s, 5m or
+                            1h30m
                           rule: >-
                             self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
                             self.matches('[1-9]')
@@ -672,7 +692,7 @@ spec:
                     - keySecret
                     type: object
                   quotaBackendBytes:
-                    description: "Maximum size of the database, 16Mi to 100Gi. At this size etcd refuses writes until data is deleted. Absent: 2Gi, or half of a member's volume if that is less. The volume, or else the node's disk, must hold at least twice this size. etcd's authors recommend at most 8Gi."
+                    description: "Maximum size of the database, 16Mi to 100Gi. At this size etcd refuses writes until data is deleted. Default: 2Gi, or half of a member's volume if that is less. The volume, or else the node's disk, must hold at least twice this size. etcd's authors recommend at most 8Gi."
                     maxLength: 32
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -682,17 +702,17 @@ spec:
                         quantity(string(self)).compareTo(quantity('16Mi')) >= 0 &&
                         quantity(string(self)).compareTo(quantity('100Gi')) <= 0
                   snapshotCount:
-                    description: "After how many writes etcd saves its state and shortens its log, 100 to 1000000. Fewer take less memory; more let a member that was away catch up without a copy of the whole database. Absent: 10000."
+                    description: "Number of writes after which etcd saves its state and truncates its Raft log, 100 to 1000000. A lower number uses less memory; a higher one lets a lagging member catch up without a copy of the whole database. Default: 10000."
                     format: int32
                     type: integer
                     x-kubernetes-validations:
-                    - message: snapshotCount must be 100 to 1000000; leave it out for 10000
+                    - message: snapshotCount must be 100 to 1000000; the default is 10000
                       rule: self >= 100 && self <= 1000000
                 type: object
                 x-kubernetes-validations:
-                - message: "autoCompactionRetention must be a length of time, such as 1h or 30m, or 0 to keep all; for a number of revisions add autoCompactionMode: Revision"
+                - message: "autoCompactionRetention must be a duration, such as 1h or 30m, or 0 to keep all; for a number of revisions, add autoCompactionMode: Revision"
                   rule: "!has(self.autoCompactionRetention) || (has(self.autoCompactionMode) && self.autoCompactionMode == 'Revision') || string(self.autoCompactionRetention) == '0' || string(self.autoCompactionRetention).matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && string(self.autoCompactionRetention).matches('[1-9]')"
-                - message: "autoCompactionMode: Revision needs how many revisions to keep: write autoCompactionRetention: 10000"
+                - message: "autoCompactionMode: Revision needs the number of revisions to keep, such as autoCompactionRetention: 10000"
                   rule: "!has(self.autoCompactionMode) || self.autoCompactionMode != 'Revision' || (has(self.autoCompactionRetention) && string(self.autoCompactionRetention).matches('^(0|[1-9][0-9]{0,8})$'))"
               hibernated:
                 description: >-
@@ -702,9 +722,7 @@ spec:
                 type: boolean
               paused:
                 default: false
-                description: >-
-                  While true the operator changes nothing about the cluster, not even to heal it,
-                  and the status says so.
+                description: While true, the operator changes nothing about the cluster, not even to heal it.
                 type: boolean
               pod:
                 description: >-
@@ -1554,13 +1572,13 @@ spec:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations put on the pods beside the operator's own.
+                    description: Annotations added to the pods, besides the operator's own.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
                     - message: keys must be Kubernetes annotation names, such as example.com/team
                       rule: self.all(k, !format.qualifiedName().validate(k.lowerAscii()).hasValue())
-                    - message: "etcd.version and etcd.coreos.com/* are the operator's own annotations: choose other keys"
+                    - message: "the annotations etcd.version and etcd.coreos.com/* are reserved for the operator: choose other keys"
                       rule: self.all(k, k != 'etcd.version' && !k.startsWith('etcd.coreos.com/'))
                   antiAffinity:
                     default: false
@@ -1582,17 +1600,17 @@ spec:
                           type: string
                           x-kubernetes-validations:
                           - message: >-
-                              names in etcdEnv are ETCD_ and the name of one of etcd's flags in capitals,
-                              such as ETCD_HEARTBEAT_INTERVAL
+                              names in etcdEnv must be ETCD_ followed by an etcd flag in capitals, such as
+                              ETCD_HEARTBEAT_INTERVAL
                             rule: self.matches('^ETCD_[A-Z0-9_]+$')
-                          - message: "this setting has a field of its own: write quotaBackendBytes, autoCompactionMode, autoCompactionRetention or snapshotCount in spec.etcd instead"
+                          - message: "this setting has its own field: set quotaBackendBytes, autoCompactionMode, autoCompactionRetention or snapshotCount in spec.etcd instead"
                             rule: "!self.matches('^ETCD_(QUOTA_BACKEND_BYTES|AUTO_COMPACTION_(MODE|RETENTION)|SNAPSHOT_COUNT)$')"
-                          - message: "certificates are not set by etcdEnv: write them in spec.TLS, or TLS: {auto: {}} to have them made"
+                          - message: "certificates cannot be set in etcdEnv: use spec.TLS, or TLS: {auto: {}} to have the operator generate them"
                             rule: "!self.matches('^ETCD_(EXPERIMENTAL_)?(PEER_|CLIENT_)*(CERT_|KEY_FILE|TRUSTED_CA_FILE|CRL_FILE|AUTO_TLS|SKIP_CLIENT_SAN_)')"
-                          - message: "the operator itself sets names, addresses, folders and membership of members, and their data is always written through to the disk: take this variable out of etcdEnv"
+                          - message: "the operator manages the members' names, addresses, directories and membership, and does not allow fsync to be disabled: remove this variable from etcdEnv"
                             rule: "!self.matches('^ETCD_(NAME$|DATA_DIR|WAL_DIR|CONFIG_FILE|LISTEN_|ADVERTISE_|INITIAL_(ADVERTISE|CLUSTER)|DISCOVERY|PROXY|FORCE_NEW_CLUSTER|STRICT_RECONFIG_CHECK|(EXPERIMENTAL_)?MAX_LEARNERS|UNSAFE_NO_FSYNC|ENABLE_V2|EXPERIMENTAL_ENABLE_V2)')"
                         value:
-                          description: "The value, as text: write numbers and true in quotes."
+                          description: "The value, as a string: quote numbers and booleans."
                           type: string
                         valueFrom:
                           description: Where the value comes from, instead of value.
@@ -1666,7 +1684,7 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                   imagePullSecrets:
-                    description: Secrets in the cluster's namespace with which images are pulled.
+                    description: Image pull Secrets in the cluster's namespace.
                     items:
                       description: >-
                         LocalObjectReference contains enough information to let you locate the
@@ -1687,15 +1705,15 @@ spec:
                     additionalProperties:
                       maxLength: 63
                       type: string
-                    description: Labels put on the pods beside the operator's own.
+                    description: Labels added to the pods, besides the operator's own.
                     maxProperties: 32
                     type: object
                     x-kubernetes-validations:
-                    - message: "keys and values must be Kubernetes labels: at most 63 letters, digits, '-', '_' and '.', beginning and ending with a letter or digit, such as disk: ssd; write numbers and true in quotes"
+                    - message: "keys and values must be Kubernetes labels: at most 63 letters, digits, '-', '_' and '.', beginning and ending with a letter or digit, such as disk: ssd; quote numbers and booleans"
                       rule: >-
                         self.all(k, !format.qualifiedName().validate(k).hasValue() &&
                         !format.labelValue().validate(self[k]).hasValue())
-                    - message: "app, etcd_*, app.kubernetes.io/* and etcd.coreos.com/* are the operator's own labels: choose other keys"
+                    - message: "the labels app, etcd_*, app.kubernetes.io/* and etcd.coreos.com/* are reserved for the operator: choose other keys"
                       rule: >-
                         self.all(k, k != 'app' && !k.startsWith('etcd_') &&
                         !k.startsWith('app.kubernetes.io/') && !k.startsWith('etcd.coreos.com/'))
@@ -1703,21 +1721,21 @@ spec:
                     additionalProperties:
                       maxLength: 63
                       type: string
-                    description: "Labels that a node must have to run a member. Empty: any node."
+                    description: "Labels that a node must have to run a member. Default: any node."
                     maxProperties: 32
                     type: object
                     x-kubernetes-map-type: atomic
                     x-kubernetes-validations:
-                    - message: "keys and values must be Kubernetes labels: at most 63 letters, digits, '-', '_' and '.', beginning and ending with a letter or digit, such as disk: ssd; write numbers and true in quotes"
+                    - message: "keys and values must be Kubernetes labels: at most 63 letters, digits, '-', '_' and '.', beginning and ending with a letter or digit, such as disk: ssd; quote numbers and booleans"
                       rule: >-
                         self.all(k, !format.qualifiedName().validate(k).hasValue() &&
                         !format.labelValue().validate(self[k]).hasValue())
                   priorityClassName:
-                    description: "PriorityClass of the pods. Absent: the cluster's default class."
+                    description: "PriorityClass of the pods. Default: the cluster's default class."
                     maxLength: 253
                     type: string
                   resources:
-                    description: "CPU and memory of every container in the pod. Absent: requests of 50m CPU and 128Mi memory, and no limits. If the namespace's LimitRange refuses these, its defaults apply. {}: no requests or limits."
+                    description: "CPU and memory of every container in the pod. Default: requests of 50m CPU and 128Mi memory, and no limits. If the namespace's LimitRange refuses these, its defaults apply. {}: no requests or limits."
                     properties:
                       claims:
                         description: |-
@@ -1746,29 +1764,29 @@ spec:
                         type: array
                       limits:
                         additionalProperties:
-                          description: An amount, such as 500m for CPU or 512Mi for memory.
+                          description: A quantity, such as 500m for CPU or 512Mi for memory.
                           maxLength: 32
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
-                          - message: must be an amount, such as 500m for CPU or 512Mi for memory
+                          - message: must be a quantity, such as 500m for CPU or 512Mi for memory
                             rule: isQuantity(string(self))
                         description: "Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                         maxProperties: 16
                         type: object
                       requests:
                         additionalProperties:
-                          description: An amount, such as 500m for CPU or 512Mi for memory.
+                          description: A quantity, such as 500m for CPU or 512Mi for memory.
                           maxLength: 32
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
-                          - message: must be an amount, such as 500m for CPU or 512Mi for memory
+                          - message: must be a quantity, such as 500m for CPU or 512Mi for memory
                             rule: isQuantity(string(self))
                         description: "Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                         maxProperties: 16
                         type: object
                     type: object
                   securityContext:
-                    description: "Security context of the pods. Absent fields keep the operator's defaults: runAsUser, runAsGroup and fsGroup 65532, runAsNonRoot, seccompProfile RuntimeDefault. Members never run as root, and their root file system is read-only."
+                    description: "Security context of the pods. Unset fields keep the operator's defaults: runAsUser, runAsGroup and fsGroup 65532, runAsNonRoot, seccompProfile RuntimeDefault. Members never run as root, and their root file system is read-only."
                     properties:
                       appArmorProfile:
                         description: >-
@@ -1960,12 +1978,12 @@ spec:
                         type: object
                     type: object
                     x-kubernetes-validations:
-                    - message: "members do not run as root: write a runAsUser above 0, or leave it and runAsNonRoot out"
+                    - message: "members cannot run as root: set runAsUser above 0, or omit runAsUser and runAsNonRoot"
                       rule: >-
                         (!has(self.runAsNonRoot) || self.runAsNonRoot) && (!has(self.runAsUser) ||
                         self.runAsUser > 0)
                   serviceAccountName:
-                    description: "Service account of the pods, in the cluster's namespace. Its token is not mounted. Absent: default."
+                    description: "Service account of the pods, in the cluster's namespace. Its token is not mounted. Default: the account named default."
                     maxLength: 253
                     type: string
                     x-kubernetes-validations:
@@ -2140,7 +2158,7 @@ spec:
                     description: >-
                       Applies when the data of a majority of members is gone. Automatic restores the
                       data of a remaining member, or else the newest backup and its change log; it
-                      needs spec.backup. Manual changes nothing and waits for a person.
+                      needs spec.backup. Manual changes nothing until you approve the recovery.
                     enum:
                     - Automatic
                     - Manual
@@ -2155,17 +2173,19 @@ spec:
                     maxLength: 24
                     type: string
                     x-kubernetes-validations:
-                    - message: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+                    - message: >-
+                        must be a positive duration in hours, minutes and seconds, such as 90s, 5m or
+                        1h30m
                       rule: >-
                         self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
                         self.matches('[1-9]')
                 type: object
               repository:
-                description: "Image repository of etcd, without tag. Absent: quay.io/coreos/etcd. The version gives the tag: quay.io/coreos/etcd:v3.6.16. With a digest, as in quay.io/coreos/etcd@sha256:…, exactly that image is used, and version must name its etcd version. A change is rolled out like a change of version."
+                description: "Image repository of etcd, without a tag. Default: quay.io/coreos/etcd. The tag comes from the version: quay.io/coreos/etcd:v3.6.16. With a digest, as in quay.io/coreos/etcd@sha256:…, exactly that image is used, and version must match it. A change is rolled out like a change of version."
                 maxLength: 255
                 type: string
                 x-kubernetes-validations:
-                - message: "repository must be an image repository without tag, such as quay.io/coreos/etcd, since the tag is made from version; or one with a digest, such as quay.io/coreos/etcd@sha256: and 64 digits"
+                - message: "repository must be an image repository without a tag, such as quay.io/coreos/etcd, because the tag comes from version; or one with a digest, such as quay.io/coreos/etcd@sha256: and 64 digits"
                   rule: >-
                     self.matches('^([A-Za-z0-9.-]+(:[0-9]+)?/)?[a-z0-9]+([._-]+[a-z0-9]+)*(/[a-z0-9]+([._-]+[a-z0-9]+)*)*((:[A-Za-z0-9_][A-Za-z0-9_.-]*)?@sha256:[0-9a-f]{64})?$')
               restore:
@@ -2177,25 +2197,28 @@ spec:
                     type: string
                   backupClusterName:
                     description: >-
-                      The cluster whose newest backup is restored. A recreated cluster may give its
+                      The cluster whose newest backup is restored. A recreated cluster can use its
                       own name. If several clusters had the name in this namespace, the one that existed
                       at the target is used, or else the last one. If the last one has less history
-                      than an earlier one, the restore waits until you choose one by location.uid.
+                      than an earlier one, the restore waits until you choose one with location.uid.
                     maxLength: 48
                     type: string
                     x-kubernetes-validations:
                     - message: >-
-                        backupClusterName must be the name of the cluster whose backup is restored,
-                        such as kv-store
+                        backupClusterName must be the name of the cluster whose backup you want to
+                        restore, such as kv-store
                       rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
                   keepRevisions:
                     default: false
-                    description: "Continue from the backup's own revision. Absent: the revision is raised by more than a billion, so that a client that remembers an old revision misses no change. Set this only for a copy that no client of the old cluster will use."
+                    description: >-
+                      Continue from the backup's own revision. By default the revision is raised by
+                      more than a billion, so that a client that remembers an old revision does not miss
+                      changes. Set this only for a copy that no client of the old cluster will use.
                     type: boolean
                   location:
                     description: >-
-                      A location with backups. The Cluster and its Backup objects need not exist any
-                      more.
+                      A location with backups. The Cluster and its Backup objects do not have to
+                      exist any more.
                     properties:
                       azure:
                         description: A container of Azure.
@@ -2211,14 +2234,14 @@ spec:
                             minLength: 3
                             type: string
                           credentialsSecret:
-                            description: "A Secret in the cluster's namespace with the account's key under accountKey. Absent: the pod's own identity."
+                            description: "A Secret in the cluster's namespace with the account's key under accountKey. Default: the pod's own identity."
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
                             - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                               rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                           prefix:
-                            description: Folder in the container under which everything is kept.
+                            description: Key prefix of all objects.
                             maxLength: 256
                             type: string
                             x-kubernetes-validations:
@@ -2237,7 +2260,7 @@ spec:
                         maxLength: 48
                         type: string
                         x-kubernetes-validations:
-                        - message: clusterName must be the name of the cluster that is backed up, such as kv-store
+                        - message: clusterName must be the name of the cluster to back up, such as kv-store
                           rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
                       gcs:
                         description: A bucket of Google Cloud Storage.
@@ -2248,14 +2271,14 @@ spec:
                             minLength: 3
                             type: string
                           credentialsSecret:
-                            description: "A Secret in the cluster's namespace with a service account's key under credentials.json. Absent: the pod's own identity."
+                            description: "A Secret in the cluster's namespace with a service account's key under credentials.json. Default: the pod's own identity."
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
                             - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                               rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                           prefix:
-                            description: Folder in the bucket under which everything is kept.
+                            description: Key prefix of all objects.
                             maxLength: 256
                             type: string
                             x-kubernetes-validations:
@@ -2269,7 +2292,7 @@ spec:
                         - bucket
                         type: object
                       namespace:
-                        description: "The namespace of that cluster, possibly in another Kubernetes. Absent: this namespace."
+                        description: "The namespace of that cluster, possibly in another Kubernetes. Default: this namespace."
                         maxLength: 63
                         type: string
                       pv:
@@ -2287,8 +2310,8 @@ spec:
                         type: object
                       s3:
                         description: >-
-                          A bucket at Amazon or any compatible store. Credentials are only read from this
-                          namespace.
+                          A bucket in Amazon S3 or a compatible store. Credentials are only read from
+                          this namespace.
                         properties:
                           awsSecret:
                             description: Alias of credentialsSecret, from the etcd operator of 2017.
@@ -2298,7 +2321,7 @@ spec:
                             - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                               rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                           bucket:
-                            description: "Name of the bucket. Absent: the operator's --backup-s3-bucket."
+                            description: "Name of the bucket. Default: the operator's --backup-s3-bucket."
                             maxLength: 63
                             type: string
                           caConfigMap:
@@ -2309,20 +2332,20 @@ spec:
                             - message: must be the name of a ConfigMap in the cluster's namespace, such as company-ca
                               rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                           caSecret:
-                            description: "A Secret in the cluster's namespace with the CA certificates of the store, under ca.crt or as its only key. Absent: the public CAs."
+                            description: "A Secret in the cluster's namespace with the CA certificates of the store, under ca.crt or as its only key. Default: the public CAs."
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
                             - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
                               rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                           checksums:
-                            description: "Uploads carry checksums that the store verifies (x-amz-checksum-sha256). Absent: used if the store is found to support them."
+                            description: "Send checksums that the store verifies (x-amz-checksum-sha256) with uploads. Default: true if the store supports them."
                             type: boolean
                           conditionalWrites:
-                            description: "Write an object only if its key does not exist (If-None-Match). Absent: used if the store is found to support it."
+                            description: "Write an object only if its key does not exist (If-None-Match). Default: true if the store supports it."
                             type: boolean
                           credentialsSecret:
-                            description: "A Secret in the cluster's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with the files of ~/.aws under the keys credentials and config. Nothing else is tried then. Absent: the pod's own identity."
+                            description: "A Secret in the cluster's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with the files of ~/.aws under the keys credentials and config. If it is set, no other credentials are tried. Default: the pod's own identity."
                             maxLength: 253
                             type: string
                             x-kubernetes-validations:
@@ -2336,7 +2359,7 @@ spec:
                             - message: endpoint must be a URL without a path, such as http://seaweedfs.storage.svc:8333
                               rule: self.matches('^https?://[^/?# ]+/?$')
                           forcePathStyle:
-                            description: "Put the bucket in the URL's path instead of the host name, as most compatible stores require. Absent: true with an endpoint, false without."
+                            description: "Put the bucket in the URL's path instead of the host name, as most compatible stores require. Default: true with an endpoint, false without."
                             type: boolean
                           objectLock:
                             description: >-
@@ -2362,7 +2385,7 @@ spec:
                             - mode
                             type: object
                           prefix:
-                            description: "Key prefix of all objects. Absent: the root of the bucket. Several clusters may share a prefix: each cluster has its own path below it."
+                            description: "Key prefix of all objects. Default: the root of the bucket. Several clusters may share a prefix: each cluster has its own path below it."
                             maxLength: 256
                             type: string
                             x-kubernetes-validations:
@@ -2373,7 +2396,7 @@ spec:
                                 self.matches('^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*$') &&
                                 !self.matches('(^|/)[.][.]?(/|$)')
                           region:
-                            description: "Region of the bucket. Absent: the region in the environment, or us-east-1."
+                            description: "Region of the bucket. Default: the region in the environment, or us-east-1."
                             maxLength: 64
                             type: string
                           s3Bucket:
@@ -2381,10 +2404,10 @@ spec:
                             maxLength: 63
                             type: string
                           sse:
-                            description: "Server-side encryption. Absent: the bucket's default."
+                            description: "Server-side encryption. Default: the bucket's default."
                             properties:
                               kmsKeyId:
-                                description: "ID or ARN of a KMS key. Absent: keys that the store manages (SSE-S3, AES256)."
+                                description: "ID or ARN of a KMS key. Default: keys that the store manages (SSE-S3, AES256)."
                                 maxLength: 2048
                                 type: string
                             type: object
@@ -2395,11 +2418,11 @@ spec:
                             has(self.bucket) || has(self.s3Bucket) || (!has(self.endpoint) &&
                             !has(self.credentialsSecret) && !has(self.awsSecret) && !has(self.region) &&
                             !has(self.caSecret) && !has(self.caConfigMap))
-                        - message: "bucket and s3Bucket are two words for the same: write one of them"
+                        - message: "bucket and s3Bucket are aliases: set only one of them"
                           rule: "!has(self.bucket) || !has(self.s3Bucket)"
-                        - message: "credentialsSecret and awsSecret are two words for the same: write one of them"
+                        - message: "credentialsSecret and awsSecret are aliases: set only one of them"
                           rule: "!has(self.credentialsSecret) || !has(self.awsSecret)"
-                        - message: "the store's authorities are in one place: write caSecret or caConfigMap, not both"
+                        - message: set either caSecret or caConfigMap for the store's CA, not both
                           rule: "!has(self.caSecret) || !has(self.caConfigMap)"
                       uid:
                         description: "The UID of that cluster, if several clusters had the name. Default: chosen as for backupClusterName."
@@ -2409,7 +2432,7 @@ spec:
                     - clusterName
                     type: object
                     x-kubernetes-validations:
-                    - message: "location must say where the backups are, by one of pv, s3, gcs and azure, such as pv: {claimName: kv-pvc}"
+                    - message: "location must say where the backups are: set exactly one of pv, s3, gcs and azure, such as pv: {claimName: kv-pvc}"
                       rule: "(has(self.pv) ? 1 : 0) + (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1"
                   storageType:
                     default: PersistentVolume
@@ -2418,11 +2441,11 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: >-
-                        storageType must be PersistentVolume, S3, GCS or Azure; leave it out for
+                        storageType must be PersistentVolume, S3, GCS or Azure; the default is
                         PersistentVolume
                       rule: self in ['', 'PersistentVolume', 'S3', 'GCS', 'Azure']
                   target:
-                    description: "The revision or time to restore. Absent: the newest."
+                    description: "The revision or time to restore. Default: the newest."
                     properties:
                       revision:
                         description: A revision of the cluster that was backed up.
@@ -2430,21 +2453,19 @@ spec:
                         type: integer
                       time:
                         description: >-
-                          A time, such as 2026-11-24T03:00:00Z. Without a change log it means the last
-                          backup that was complete by then. A time in the future is refused.
+                          A time, such as 2026-11-24T03:00:00Z. Without a change log, it selects the last
+                          backup that had finished by then. A time in the future is refused.
                         format: date-time
                         type: string
                     type: object
                     x-kubernetes-validations:
-                    - message: target must be a revision or a time; leave it out for the newest backup
+                    - message: target must be a revision or a time; omit it to restore the newest data
                       rule: has(self.revision) != has(self.time)
                 type: object
                 x-kubernetes-validations:
-                - message: >-
-                    restore must say what to restore, by one of backupClusterName, backup (the name
-                    of a Backup) and location
+                - message: "restore must say what to restore: set exactly one of backupClusterName, backup (the name of a Backup) and location"
                   rule: "(has(self.backupClusterName) ? 1 : 0) + (has(self.backup) ? 1 : 0) + (has(self.location) ? 1 : 0) == 1"
-                - message: "backup names one backup already: leave target out"
+                - message: "backup already selects one backup: remove target"
                   rule: "!has(self.backup) || !has(self.target)"
               selfHosted:
                 description: >-
@@ -2455,14 +2476,14 @@ spec:
                 properties:
                   bootMemberClientEndpoint:
                     default: ""
-                    description: "Client URL of the one-member etcd to move from. Empty: a new cluster."
+                    description: "Client URL of the one-member etcd to move from. Default: a new cluster."
                     maxLength: 2048
                     type: string
                 type: object
               service:
                 description: >-
-                  How clients outside of Kubernetes reach the cluster. A change needs no restart
-                  of members.
+                  How clients outside Kubernetes reach the cluster. A change does not restart the
+                  members.
                 properties:
                   annotations:
                     additionalProperties:
@@ -2473,13 +2494,13 @@ spec:
                     x-kubernetes-validations:
                     - message: keys must be Kubernetes annotation names, such as example.com/team
                       rule: self.all(k, !format.qualifiedName().validate(k.lowerAscii()).hasValue())
-                    - message: "etcd.version and etcd.coreos.com/* are the operator's own annotations: choose other keys"
+                    - message: "the annotations etcd.version and etcd.coreos.com/* are reserved for the operator: choose other keys"
                       rule: self.all(k, k != 'etcd.version' && !k.startsWith('etcd.coreos.com/'))
                   names:
                     description: >-
-                      DNS names and IP addresses by which clients outside of Kubernetes reach the
-                      cluster. With TLS.auto the members' certificate is valid for them; your own
-                      certificates must contain them already.
+                      DNS names and IP addresses that clients outside Kubernetes use to reach the
+                      cluster. With TLS.auto they are added to the members' certificate; your own
+                      certificates must already contain them.
                     items:
                       maxLength: 253
                       type: string
@@ -2509,10 +2530,15 @@ spec:
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: size must be 1 to 7; write 3 to outlive the loss of one member, 5 of two
+                - message: >-
+                    size must be 1 to 7; use 3 to survive the loss of one member, or 5 to survive
+                    the loss of two
                   rule: self >= 1 && self <= 7
               storage:
-                description: "Gives each member its own volume, so that its data outlives its pod. Absent: the data is deleted with the pod. The field cannot change once the cluster has members."
+                description: >-
+                  Gives each member its own volume, so that its data outlives its pod. If unset,
+                  the data is deleted with the pod. The field cannot be added or removed once the
+                  cluster has members, but the size can grow.
                 properties:
                   keep:
                     default: false
@@ -2522,7 +2548,7 @@ spec:
                     description: Template of each member's PersistentVolumeClaim, named data-MEMBER.
                     properties:
                       metadata:
-                        description: Labels and annotations of the claims, beside the operator's own.
+                        description: Labels and annotations added to the claims, besides the operator's own.
                         properties:
                           annotations:
                             additionalProperties:
@@ -2533,7 +2559,7 @@ spec:
                             x-kubernetes-validations:
                             - message: keys must be Kubernetes annotation names, such as example.com/team
                               rule: self.all(k, !format.qualifiedName().validate(k.lowerAscii()).hasValue())
-                            - message: "etcd.version and etcd.coreos.com/* are the operator's own annotations: choose other keys"
+                            - message: "the annotations etcd.version and etcd.coreos.com/* are reserved for the operator: choose other keys"
                               rule: self.all(k, k != 'etcd.version' && !k.startsWith('etcd.coreos.com/'))
                           labels:
                             additionalProperties:
@@ -2543,11 +2569,11 @@ spec:
                             maxProperties: 32
                             type: object
                             x-kubernetes-validations:
-                            - message: "keys and values must be Kubernetes labels: at most 63 letters, digits, '-', '_' and '.', beginning and ending with a letter or digit, such as disk: ssd; write numbers and true in quotes"
+                            - message: "keys and values must be Kubernetes labels: at most 63 letters, digits, '-', '_' and '.', beginning and ending with a letter or digit, such as disk: ssd; quote numbers and booleans"
                               rule: >-
                                 self.all(k, !format.qualifiedName().validate(k).hasValue() &&
                                 !format.labelValue().validate(self[k]).hasValue())
-                            - message: "app, etcd_*, app.kubernetes.io/* and etcd.coreos.com/* are the operator's own labels: choose other keys"
+                            - message: "the labels app, etcd_*, app.kubernetes.io/* and etcd.coreos.com/* are reserved for the operator: choose other keys"
                               rule: >-
                                 self.all(k, k != 'app' && !k.startsWith('etcd_') &&
                                 !k.startsWith('app.kubernetes.io/') && !k.startsWith('etcd.coreos.com/'))
@@ -2556,7 +2582,7 @@ spec:
                         description: Size, storage class and access modes.
                         properties:
                           accessModes:
-                            description: "Access modes of the volumes. Empty: ReadWriteOnce. The field cannot change once the cluster has served."
+                            description: "Access modes of the volumes. Default: ReadWriteOnce. The field cannot change once the cluster has served."
                             items:
                               maxLength: 32
                               type: string
@@ -2568,29 +2594,29 @@ spec:
                             properties:
                               limits:
                                 additionalProperties:
-                                  description: An amount, such as 500m for CPU or 512Mi for memory.
+                                  description: A quantity, such as 500m for CPU or 512Mi for memory.
                                   maxLength: 32
                                   x-kubernetes-int-or-string: true
                                   x-kubernetes-validations:
-                                  - message: must be an amount, such as 500m for CPU or 512Mi for memory
+                                  - message: must be a quantity, such as 500m for CPU or 512Mi for memory
                                     rule: isQuantity(string(self))
                                 description: "Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                                 maxProperties: 16
                                 type: object
                               requests:
                                 additionalProperties:
-                                  description: An amount, such as 500m for CPU or 512Mi for memory.
+                                  description: A quantity, such as 500m for CPU or 512Mi for memory.
                                   maxLength: 32
                                   x-kubernetes-int-or-string: true
                                   x-kubernetes-validations:
-                                  - message: must be an amount, such as 500m for CPU or 512Mi for memory
+                                  - message: must be a quantity, such as 500m for CPU or 512Mi for memory
                                     rule: isQuantity(string(self))
                                 description: "Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                                 maxProperties: 16
                                 type: object
                             type: object
                           storageClassName:
-                            description: "The StorageClass. Absent: the default class. The field cannot change once the cluster has served."
+                            description: "The StorageClass. Default: the default class. The field cannot change once the cluster has served."
                             maxLength: 253
                             type: string
                         type: object
@@ -2605,11 +2631,11 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: >-
-                    storage needs a volumeClaimTemplate with a size; leave storage out to keep the
-                    data in the pods
+                    storage needs a volumeClaimTemplate with a size; omit storage to keep the data
+                    in the pods
                   rule: has(self.volumeClaimTemplate)
               version:
-                description: "etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. Absent: chosen when the cluster is created, recorded in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to any patch, or one minor version up, never down. The condition UnsupportedVersion reports a version that cannot be run or reached."
+                description: "etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. If unset, a version is chosen when the cluster is created, recorded in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to any patch, or one minor version up, never down. The condition UnsupportedVersion reports a version that cannot be run or reached."
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
@@ -2620,15 +2646,15 @@ spec:
             - size
             type: object
             x-kubernetes-validations:
-            - message: "adopt and restore exclude each other, since a new cluster gets its data from one place: leave one of them out"
+            - message: "adopt and restore are mutually exclusive, because a new cluster gets its data from one place: remove one of them"
               rule: "!has(self.adopt) || !has(self.restore)"
-            - message: "version must be set if repository has a digest: write the version of etcd that this image holds, such as 3.6.16"
+            - message: "version must be set if repository has a digest: set it to the etcd version in that image, such as 3.6.16"
               rule: "!has(self.repository) || !self.repository.contains('@') || has(self.version)"
-            - message: "etcd.quotaBackendBytes must be smaller than the volumes of storage, since a full disk stops a member: write half of their size or less"
+            - message: "etcd.quotaBackendBytes must be smaller than the volumes of storage, because a full disk stops a member: set it to half of their size or less"
               rule: "!has(self.etcd) || !has(self.etcd.quotaBackendBytes) || !isQuantity(string(self.etcd.quotaBackendBytes)) || !has(self.storage) || !has(self.storage.volumeClaimTemplate) || !has(self.storage.volumeClaimTemplate.spec.resources) || !has(self.storage.volumeClaimTemplate.spec.resources.requests) || !('storage' in self.storage.volumeClaimTemplate.spec.resources.requests) || quantity(string(self.etcd.quotaBackendBytes)).isLessThan(quantity(string(self.storage.volumeClaimTemplate.spec.resources.requests['storage'])))"
-            - message: "backup policy must be set if restore policy is set: add spec.backup with the storage where the backups are"
+            - message: "backup policy must be set if restore policy is set: add spec.backup with the storage that holds the backups"
               rule: "!has(self.restore) || has(self.backup)"
-            - message: "restore.storageType and backup.storageType must be the same: write both as PersistentVolume or both as S3"
+            - message: "restore.storageType and backup.storageType must be the same: set both to PersistentVolume or both to S3"
               rule: "!has(self.restore) || !has(self.backup) || !has(self.restore.backupClusterName) || self.restore.storageType == self.backup.storageType || self.restore.storageType in ['', 'PersistentVolume'] && self.backup.storageType in ['', 'PersistentVolume']"
           status:
             default:
@@ -2636,7 +2662,7 @@ spec:
             description: The state of the cluster, as the operator last observed it.
             properties:
               adoption:
-                description: "The running etcd that is being taken over. Absent: no adoption."
+                description: The running etcd that is being taken over, if any.
                 properties:
                   endpoints:
                     default: []
@@ -2685,37 +2711,39 @@ spec:
                               rule: >-
                                 self.all(url, url.matches('^https?://[^/@:]+:[0-9]+/?$') ||
                                 url.matches('^https?://\\[[0-9A-Fa-f:.]+\\]:[0-9]+/?$'))
-                            - message: endpoints must all be http or all be https, as the members of one etcd are
+                            - message: endpoints must all be http or all be https
                               rule: self.all(url, url.startsWith('https:') == self[0].startsWith('https:'))
                           freeze:
-                            description: "With mode Copy: the running etcd is made to refuse writes before the snapshot, so that the copy has every write. The freeze remains when the new cluster serves. Deleting the Cluster before then ends the freeze."
+                            description: "With mode Copy: make the running etcd refuse writes before the snapshot, so that the copy has every write. It stays frozen once the new cluster is serving. Deleting the Cluster before then ends the freeze."
                             type: boolean
                           freezeTimeout:
-                            description: "With freeze: if the new cluster does not serve after this time, the running etcd accepts writes again and the copy has failed. Absent: 15m."
+                            description: "With freeze: if the new cluster is not serving after this time, the copy fails and the running etcd accepts writes again. Default: 15m."
                             maxLength: 24
                             type: string
                             x-kubernetes-validations:
-                            - message: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+                            - message: >-
+                                must be a positive duration in hours, minutes and seconds, such as 90s, 5m or
+                                1h30m
                               rule: >-
                                 self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
                                 self.matches('[1-9]')
                           mode:
                             default: Join
-                            description: "Join: new members join the running etcd while it serves clients. The old members are removed when all new ones vote. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
+                            description: "Join: new members join the running etcd while it serves clients, and the old members are removed once all new ones are voting. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
                             enum:
                             - Join
                             - Copy
                             type: string
                           removeOldMembers:
                             default: true
-                            description: "With mode Join: remove the old members when all new ones vote. False keeps them, so that you can check first and go back: deleting the Cluster removes the new members again."
+                            description: "With mode Join: remove the old members once all new ones are voting. False keeps them, so that you can check first and still go back: deleting the Cluster removes the new members again."
                             type: boolean
                           tls:
-                            description: "With mode Copy: the client certificate for the running etcd. Absent: no TLS. Mode Join uses spec.TLS.static."
+                            description: "With mode Copy: the client certificate for the running etcd. Default: no TLS. Mode Join uses spec.TLS.static."
                             properties:
                               operatorSecret:
                                 description: >-
-                                  Secret with a client certificate and the authority of the members, as in
+                                  Secret with a client certificate and the members' CA, as in
                                   spec.TLS.static.operatorSecret.
                                 maxLength: 253
                                 type: string
@@ -2729,7 +2757,7 @@ spec:
                         - endpoints
                         type: object
                         x-kubernetes-validations:
-                        - message: "freeze needs mode Copy: members that join a running etcd let clients go on"
+                        - message: "freeze needs mode Copy: in a join, clients keep writing"
                           rule: "!has(self.freeze) || !self.freeze || has(self.mode) && self.mode == 'Copy'"
                         - message: "tls and auth need mode Copy: members that join a running etcd use spec.TLS.static and spec.auth"
                           rule: "!has(self.tls) && !has(self.auth) || has(self.mode) && self.mode == 'Copy'"
@@ -2747,7 +2775,7 @@ spec:
                       description: A member that an adopted etcd had before.
                       properties:
                         id:
-                          description: etcd's own ID of the member, in hexadecimal as etcdctl prints it.
+                          description: etcd's ID of the member, in hexadecimal as etcdctl prints it.
                           type: string
                         name:
                           description: The name of the member.
@@ -2760,12 +2788,12 @@ spec:
                   raftIndex:
                     default: 0
                     description: >-
-                      The lowest raft index of the members at the beginning. A member below that has
-                      lost its data.
+                      The lowest Raft index of the members when the adoption began. A member below it
+                      has lost its data.
                     format: int64
                     type: integer
                   timedOut:
-                    description: The copy has failed, since it did not serve within freezeTimeout.
+                    description: True if the copy failed because it was not serving within freezeTimeout.
                     type: boolean
                 required:
                 - oldMembers
@@ -2780,7 +2808,7 @@ spec:
                     type: number
                   backups:
                     default: 0
-                    description: How many stored backups there are of this cluster.
+                    description: Number of stored backups of this cluster.
                     format: int64
                     type: integer
                   changeLog:
@@ -2819,7 +2847,9 @@ spec:
                         format: date-time
                         type: string
                       until:
-                        description: Changes after this time are not in the store yet. Absent while the log keeps up.
+                        description: >-
+                          Changes after this time are not in the store yet. Unset while the log is
+                          keeping up.
                         format: date-time
                         type: string
                     type: object
@@ -2827,7 +2857,7 @@ spec:
                     default: 0
                     description: >-
                       Number of backups in the same location from earlier clusters of this name. They
-                      stay until a person prunes them.
+                      stay until you prune them.
                     format: int64
                     type: integer
                   finalBackup:
@@ -2840,7 +2870,7 @@ spec:
                         type: integer
                       lastProgress:
                         description: >-
-                          When the backup or clean-up began or last made progress. The deletion waits at
+                          When the backup or cleanup began or last made progress. The deletion waits at
                           most a minute beyond this time.
                         format: date-time
                         type: string
@@ -2850,7 +2880,7 @@ spec:
                         format: int64
                         type: integer
                       remaining:
-                        description: Backups that a clean-up has still to remove.
+                        description: Number of backups that the cleanup still has to remove.
                         format: int64
                         type: integer
                     required:
@@ -2897,8 +2927,8 @@ spec:
                     type: object
                   suspended:
                     description: >-
-                      No scheduled backups are taken, since spec.backup.suspend is true or no member
-                      runs.
+                      True if no scheduled backups are taken, because spec.backup.suspend is true or
+                      no member is running.
                     type: boolean
                 type: object
               clientPort:
@@ -2906,13 +2936,12 @@ spec:
                 format: int32
                 type: integer
               clusterId:
-                description: etcd's own ID of the cluster, in hexadecimal as etcdctl prints it.
+                description: etcd's ID of the cluster, in hexadecimal as etcdctl prints it.
                 type: string
               conditions:
                 description: >-
-                  Ready, Reconciling, Stalled, Available, Progressing, Degraded, Paused,
-                  BackupHealthy, Recovering, Unrecoverable, StorageReady, TLSReady, AuthReady,
-                  UnsupportedVersion and UnsupportedField, in Kubernetes' customary form.
+                  Standard Kubernetes conditions, such as Ready, Available, Degraded and
+                  BackupHealthy. The manual lists them all in docs/status.md.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -2964,8 +2993,8 @@ spec:
                 x-kubernetes-list-type: map
               currentVersion:
                 description: >-
-                  The etcd version that the members run, without v; during an upgrade the one
-                  from which it began.
+                  The etcd version that the members run, without a leading v. During an upgrade,
+                  the version that it started from.
                 type: string
               failedPods:
                 description: >-
@@ -2983,7 +3012,7 @@ spec:
                 - policy
                 type: object
               hibernation:
-                description: "The progress of the hibernation, and the backup that holds the data. Absent: no hibernation."
+                description: The progress of the hibernation, if any, and the backup that holds the data.
                 properties:
                   authRevision:
                     description: >-
@@ -2995,7 +3024,7 @@ spec:
                     description: The backup with all data, from which members without volumes return.
                     properties:
                       etcdClusterId:
-                        description: etcd's own ID of the cluster that it was taken from.
+                        description: etcd's ID of the cluster that it was taken from.
                         type: string
                       finishTime:
                         description: When the backup finished.
@@ -3008,7 +3037,7 @@ spec:
                         description: The location of the backup.
                         type: string
                       manifestDigest:
-                        description: SHA-256 of its manifest, by which it is pinned.
+                        description: SHA-256 of its manifest, which pins the backup.
                         type: string
                       raftAppliedIndex:
                         description: >-
@@ -3056,8 +3085,8 @@ spec:
                 properties:
                   asked:
                     description: >-
-                      A hash of the spec.restore that the cluster was created from. The operator
-                      reports a spec.restore that differs, because it is not carried out.
+                      A hash of the spec.restore that the cluster was created from. A spec.restore
+                      that differs from it is ignored, and the operator reports that.
                     type: string
                   backedUp:
                     description: >-
@@ -3068,7 +3097,7 @@ spec:
                     description: The backup that was restored.
                     properties:
                       etcdClusterId:
-                        description: etcd's own ID of the cluster that it was taken from.
+                        description: etcd's ID of the cluster that it was taken from.
                         type: string
                       finishTime:
                         description: When the backup finished.
@@ -3081,7 +3110,7 @@ spec:
                         description: The location of the backup.
                         type: string
                       manifestDigest:
-                        description: SHA-256 of its manifest, by which it is pinned.
+                        description: SHA-256 of its manifest, which pins the backup.
                         type: string
                       raftAppliedIndex:
                         description: >-
@@ -3151,14 +3180,16 @@ spec:
                       format: int64
                       type: integer
                     health:
-                      description: "Healthy: serves clients. Unhealthy: does not, and message says why. Unknown: it could not be asked."
+                      description: "Healthy: serves clients. Unhealthy: does not, and message says why. Unknown: could not be contacted."
                       enum:
                       - Healthy
                       - Unhealthy
                       - Unknown
                       type: string
                     id:
-                      description: "etcd's own ID of the member, in hexadecimal as etcdctl prints it. Absent: etcd does not list the member."
+                      description: >-
+                        etcd's ID of the member, in hexadecimal as etcdctl prints it. Unset if etcd
+                        does not list the member.
                       type: string
                     lastError:
                       description: >-
@@ -3175,7 +3206,9 @@ spec:
                       description: Node on which the member's pod runs.
                       type: string
                     raftLag:
-                      description: "By how many raft entries the member is behind the leader, in powers of two. Absent: by fewer than 1,024."
+                      description: >-
+                        Number of Raft entries that the member is behind the leader, rounded to a power
+                        of two. Unset if it is fewer than 1,024.
                       format: int64
                       type: integer
                     role:
@@ -3222,7 +3255,7 @@ spec:
                     type: array
                 type: object
               message:
-                description: The current activity, and whether the operator or a person acts next.
+                description: What is happening, and whether you need to act.
                 type: string
               nextMember:
                 default: 0
@@ -3241,7 +3274,7 @@ spec:
                 description: |-
                   The state in one word.
 
-                  Creating: has not served yet. Running: as the spec says. Scaling: members are being added or removed. Upgrading: members are brought to another version or image. Healing: a member is down or being replaced; clients are served. NoQuorum: no majority of members answers, but their data is not known to be gone. QuorumLost: the data of a majority is gone, and a person has to act. Recovering: the cluster is restored from a backup. Unrecoverable: the data of a majority is gone, and there is no backup to restore. Hibernated: the spec says so, and no member runs. Paused: the spec says so. Failed: a person has to change something.
+                  Creating: has not served yet. Running: matches the spec. Scaling: members are being added or removed. Upgrading: members are being moved to another version or image. Healing: a member is down or being replaced; clients are served. NoQuorum: no majority of members answers, but their data is not known to be gone. QuorumLost: the data of a majority is gone, and you have to act. Recovering: the cluster is being restored from a backup. Unrecoverable: the data of a majority is gone, and there is no backup to restore. Hibernated: spec.hibernated is true, and no member is running. Paused: spec.paused is true. Failed: you have to change something.
                 enum:
                 - Creating
                 - Running
@@ -3270,14 +3303,14 @@ spec:
                 format: int32
                 type: integer
               ready:
-                description: "Voting members that are ready, a slash, and spec.size: 3/3."
+                description: Ready voting members out of spec.size, such as 3/3.
                 type: string
               recoveries:
-                description: How many recoveries from a lost quorum were begun.
+                description: Number of recoveries from a lost quorum that were started.
                 format: int32
                 type: integer
               restore:
-                description: "The backup and progress of the running restore. Absent: no restore."
+                description: The backup and stage of the restore in progress, if any.
                 properties:
                   asked:
                     description: >-
@@ -3288,7 +3321,7 @@ spec:
                     description: The backup that is restored.
                     properties:
                       etcdClusterId:
-                        description: etcd's own ID of the cluster that it was taken from.
+                        description: etcd's ID of the cluster that it was taken from.
                         type: string
                       finishTime:
                         description: When the backup finished.
@@ -3301,7 +3334,7 @@ spec:
                         description: The location of the backup.
                         type: string
                       manifestDigest:
-                        description: SHA-256 of its manifest, by which it is pinned.
+                        description: SHA-256 of its manifest, which pins the backup.
                         type: string
                       raftAppliedIndex:
                         description: >-
@@ -3341,23 +3374,27 @@ spec:
                     format: int32
                     type: integer
                   raisedBy:
-                    description: "The amount added to the backup's last revision. Absent: the cluster continues from that revision."
+                    description: >-
+                      The amount added to the backup's last revision. If unset, the cluster continues
+                      from that revision.
                     format: int64
                     type: integer
                   refused:
-                    description: Backups that were refused, since they are damaged.
+                    description: Backups that were refused because they are damaged.
                     items:
                       type: string
                     type: array
                   revision:
-                    description: "The revision up to which data is restored, with spec.restore.target. Absent: as far as the backup and the change log after it reach."
+                    description: >-
+                      The revision up to which data is restored, with spec.restore.target. If unset,
+                      the backup and all of the change log after it are restored.
                     format: int64
                     type: integer
                   saved:
                     description: The backup of the surviving member's data.
                     properties:
                       etcdClusterId:
-                        description: etcd's own ID of the cluster that it was taken from.
+                        description: etcd's ID of the cluster that it was taken from.
                         type: string
                       finishTime:
                         description: When the backup finished.
@@ -3370,7 +3407,7 @@ spec:
                         description: The location of the backup.
                         type: string
                       manifestDigest:
-                        description: SHA-256 of its manifest, by which it is pinned.
+                        description: SHA-256 of its manifest, which pins the backup.
                         type: string
                       raftAppliedIndex:
                         description: >-
@@ -3417,14 +3454,14 @@ spec:
                 description: The Service that clients connect to, in the cluster's namespace.
                 type: string
               size:
-                description: Number of members that etcd lists, learners and unstarted ones too.
+                description: Number of members that etcd lists, including learners and unstarted members.
                 format: int32
                 type: integer
               targetVersion:
-                description: "The etcd version that the running upgrade leads to. Absent: no upgrade."
+                description: The target version of the upgrade in progress, if any.
                 type: string
               upgrade:
-                description: "The target and progress of the running upgrade. Absent: no upgrade."
+                description: The target and progress of the upgrade in progress, if any.
                 properties:
                   again:
                     description: Members that were rolled back and are tried once more.
@@ -3432,7 +3469,9 @@ spec:
                       type: string
                     type: array
                   backup:
-                    description: "The backup that was stored before the first member was changed. Absent: not yet, or there is no backup policy."
+                    description: >-
+                      The backup that was stored before the first member was changed. Unset until
+                      then, or without a backup policy.
                     type: string
                   began:
                     description: When the upgrade began.
@@ -3506,17 +3545,20 @@ spec:
         title: Cluster
         type: object
         x-kubernetes-validations:
-        - message: "metadata.name must be at most 48 lower-case letters, digits and dashes, begin with a letter and not end with a dash, such as kv-store: host names are made of it"
+        - message: >-
+            metadata.name must be at most 48 lower-case letters, digits and dashes, begin
+            with a letter and not end with a dash, such as kv-store, because it is used in
+            host names
           rule: >-
             self.metadata.name.size() <= 48 &&
             self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: "version cannot go down to a lower minor version, since etcd's data has another form by now: write the one in status.currentVersion or a later one, or restore a backup from before into a new cluster"
+        - message: "version cannot go down to a lower minor version, because etcd has migrated its data: set it to status.currentVersion or later, or restore an earlier backup into a new cluster"
           rule: "!has(self.spec.version) || !has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || (has(oldSelf.spec.version) && oldSelf.spec.version == self.spec.version) || int(self.spec.version.replace('v', '').split('.')[1]) >= int((has(oldSelf.status.currentVersion) ? oldSelf.status.currentVersion : has(oldSelf.spec.version) ? oldSelf.spec.version : self.spec.version).replace('v', '').split('.')[1])"
-        - message: "TLS cannot be turned on or off, or be changed, once the cluster has members: leave it as it was; for other certificates put them into the same Secrets, and for other TLS make a new cluster with it from a backup of this one, by spec.restore"
+        - message: "TLS cannot be turned on or off, or be changed, once the cluster has members: revert the change; to replace certificates, update the same Secrets; for other TLS settings, restore a backup into a new cluster with spec.restore"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0 || (has(self.spec.TLS) == has(oldSelf.spec.TLS) && (!has(self.spec.TLS) || self.spec.TLS == oldSelf.spec.TLS))"
-        - message: "storage cannot be added or taken away once the cluster has members, since their data lies where it lies: make a new cluster with the storage that is wanted from a backup of this one, by spec.restore"
+        - message: "storage cannot be added or removed once the cluster has members: revert the change, or restore a backup into a new cluster with spec.restore"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0 || has(self.spec.storage) == has(oldSelf.spec.storage)"
-        - message: "of volumes with data only the size may change, and labels and annotations: put storageClassName and accessModes back, or make a new cluster from a backup of this one"
+        - message: "storageClassName and accessModes cannot be changed once the cluster holds data, only the size, labels and annotations: revert the change, or restore a backup into a new cluster"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || !has(self.spec.storage) || !has(self.spec.storage.volumeClaimTemplate) || !has(oldSelf.spec.storage) || !has(oldSelf.spec.storage.volumeClaimTemplate) || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && (!has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || self.spec.storage.volumeClaimTemplate.spec.storageClassName == oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && has(self.spec.storage.volumeClaimTemplate.spec.accessModes) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes) && (!has(self.spec.storage.volumeClaimTemplate.spec.accessModes) || self.spec.storage.volumeClaimTemplate.spec.accessModes == oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)"
         - message: "etcd.jwt and the variable ETCD_AUTH_TOKEN configure the same thing: remove ETCD_AUTH_TOKEN from pod.etcdEnv"
           rule: "!has(self.spec.etcd) || !has(self.spec.etcd.jwt) || !has(self.spec.pod) || !has(self.spec.pod.etcdEnv) || self.spec.pod.etcdEnv.all(v, v.name != 'ETCD_AUTH_TOKEN')"

@@ -1,4 +1,4 @@
-# The definitions and the operator with the image that `cargo xtask images` builds.
+# The CRDs and the operator with the image that `cargo xtask images` builds.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,5 @@
 # What Prometheus scrapes, its alerts, and a dashboard. For the Prometheus Operator, whose
-# definitions (monitoring.coreos.com) must be there. Without it, take the groups out of alerts.yaml.
+# CRDs (monitoring.coreos.com) must be there. Without it, take the groups out of alerts.yaml.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: etcd-operator

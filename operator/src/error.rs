@@ -20,7 +20,7 @@ pub enum Error {
         limit: Duration,
     },
     /// The object has changed since it was read, so the decision is out of date.
-    #[error("the object was changed meanwhile ({what}); the operator reads it again")]
+    #[error("the object was changed in the meantime ({what}); the operator will read it again")]
     Conflict {
         /// The purpose of the call.
         what: &'static str,
@@ -58,10 +58,10 @@ pub enum Error {
     },
     /// The `PersistentVolumeClaim` of the backup volume is being deleted. Kubernetes keeps it while a pod uses it.
     #[error(
-        "PersistentVolumeClaim {claim} is being deleted, and the backups on it go with it as soon as the \
-         backup sidecar's pod ends: leave that pod alone, and keep the volume with `kubectl patch pv \
-         {volume} -p '{{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}'`; docs/backups.md says how \
-         the backups come back (A deleted volume)"
+        "PersistentVolumeClaim {claim} is being deleted, and the backups on it will be lost as soon as the backup \
+         sidecar's pod terminates: leave that pod alone, and keep the volume with `kubectl patch pv {volume} -p \
+         '{{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}'`; then see \
+         docs/runbook.md#the-backup-volume-is-being-deleted"
     )]
     BackupsGoing {
         /// Name of the `PersistentVolumeClaim`.
@@ -91,8 +91,7 @@ pub enum Error {
     },
     /// The API server dropped a field that the operator must store: the `CustomResourceDefinition` is too old.
     #[error(
-        "the definition of Cluster in this Kubernetes is older than the operator and drops {field}; \
-         apply deploy/crds"
+        "the installed Cluster CRD is older than the operator and drops {field}; apply deploy/crds"
     )]
     OldDefinition {
         /// The field.
@@ -187,7 +186,7 @@ pub enum CertificateError {
     Make(#[from] rcgen::Error),
     /// A Secret holds no certificate, or another key.
     #[error(
-        "{what} cannot be read: {detail}; delete its Secret, and the operator creates it again"
+        "{what} cannot be read: {detail}; delete its Secret, and the operator will recreate it"
     )]
     Read {
         /// What was read.

@@ -154,7 +154,7 @@ impl Metrics {
         };
         registry.register_with_unit(
             "reconcile_duration",
-            "Time of one reconcile of a cluster, with its step",
+            "Duration of one reconcile of a cluster, including its step",
             Unit::Seconds,
             metrics.reconcile_duration.clone(),
         );
@@ -189,7 +189,7 @@ impl Metrics {
         registry.register("cluster_last_backup_revision", help, self.last_backup_revision.clone());
         registry.register("cluster_backups", "Stored backups of the cluster", self.backups.clone());
         let seconds = || Unit::Seconds;
-        let help = "When the cluster was last found backed up, as Unix time";
+        let help = "Unix time at which the cluster was last known to be backed up";
         let name = "cluster_last_backup_timestamp";
         registry.register_with_unit(name, help, seconds(), self.last_backup.clone());
         let help = "When the newest backup becomes older than the policy allows, as Unix time";

@@ -22,40 +22,40 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Lets etcd start on a data directory with a write-ahead log. With an empty one etcd starts only if no data can be
-    /// lost: never in a pod that has served, and for a joiner not before the existing members list it.
+    /// Decide whether etcd may start. It may on a data directory with a write-ahead log, and on an empty one only if no
+    /// data can be lost: never in a pod that has served, and for a joining member not until the existing members list
+    /// it.
     #[command(after_help = GUARD_EXIT_CODES)]
     Guard(Box<GuardArgs>),
 
-    /// Copies this program and the trusted CA certificates into a folder that an init container of
-    /// another image shares.
+    /// Copy this binary and the trusted CA certificates into a folder that is shared with an init container of another
+    /// image.
     Install(InstallArgs),
 
-    /// Restores a backup into a new etcd data directory, with the etcdutl of its image.
+    /// Restore a backup into a new etcd data directory, using etcdutl.
     #[command(after_help = restore::args::AFTER_HELP, help_template = restore::args::HELP_TEMPLATE)]
     Run(Box<RunArgs>),
 
-    /// Writes the version of the etcd in this image, as `etcd --version` prints it, into the container's termination
-    /// message.
+    /// Write the output of `etcd --version` to the container's termination message.
     #[command(name = "claim")]
     EtcdVersion(EtcdVersionArgs),
 
-    /// The preStop hook of etcd's container: waits until this member's etcd may stop.
+    /// Wait until this member's etcd may stop; this is the preStop hook of etcd's container.
     #[command(name = "leave")]
     PreStop(PreStopArgs),
 
-    /// Prints a completion script for a shell.
+    /// Print a completion script for a shell.
     Completions(CompletionsArgs),
 
-    /// Ends etcd a moment after the preStop hook.
+    /// Stop etcd shortly after the preStop hook.
     #[command(hide = true)]
     EndEtcd(EndEtcdArgs),
 
-    /// The startup probe for versions of etcd that report learners as ready: fails while this member is a learner.
+    /// Fail while this member is a learner; this is the startup probe for etcd versions that report learners as ready.
     #[command(name = "vote")]
     StartupProbe(StartupProbeArgs),
 
-    /// Runs another program that ends when the parent of this process ends.
+    /// Run a command that exits when the parent of this process exits.
     #[command(name = "accompany", hide = true)]
     ChildProcess(ChildProcessArgs),
 }

@@ -20,7 +20,7 @@ pub(crate) fn config(authorities: &Path, chain: &Path, key: &Path) -> Result<Cli
         found.and_then(Iterator::collect::<Result<_, pem::Error>>).map_err(|e| failed(file, &e))
     };
     let trusted = trust::Bundle::new(read(authorities)?)
-        .map_err(|_| failed(authorities, &"it holds no certificate"))?;
+        .map_err(|_| failed(authorities, &"it contains no certificate"))?;
     let own_key = PrivateKeyDer::from_pem_file(key).map_err(|error| failed(key, &error))?;
     let own = read(chain)?;
     ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))

@@ -7,11 +7,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HttpError {
-    #[error("no HTTP answer: {0}")]
+    #[error("no HTTP response: {0}")]
     Http(#[from] hyper::Error),
-    #[error("it answered {0}")]
+    #[error("it responded with {0}")]
     Status(StatusCode),
-    #[error("its answer was cut off or larger than {0} bytes: {1}")]
+    #[error("its response was truncated or larger than {0} bytes: {1}")]
     Body(usize, Box<dyn std::error::Error + Send + Sync>),
     #[error("the request could not be made: {0}")]
     Request(#[from] hyper::http::Error),

@@ -63,7 +63,7 @@ fn guard(args: GuardArgs) -> ExitCode {
     let termination_log = args.termination_log.clone();
     // Not fatal: etcd does not need this program, and reports a full disk itself.
     if let Some(Err(error)) = args.install_to.as_deref().map(install::into) {
-        eprintln!("the program for the other containers is missing: {error:#}");
+        eprintln!("the binary for the other containers is missing: {error:#}");
     }
     let outcome = Config::try_from(args).and_then(|config| {
         let runtime = runtime()?;
@@ -95,8 +95,8 @@ fn restore(args: RunArgs) -> ExitCode {
 /// Always succeeds: if the hook fails, the kubelet reports that and stops etcd all the same.
 fn pre_stop(args: &PreStopArgs) -> ExitCode {
     match block_on(async { Ok(pre_stop::run(args).await) }) {
-        Ok(why) => eprintln!("etcd may end: {why}"),
-        Err(error) => eprintln!("etcd may end: {error:#}"),
+        Ok(why) => eprintln!("etcd may stop: {why}"),
+        Err(error) => eprintln!("etcd may stop: {error:#}"),
     }
     ExitCode::SUCCESS
 }

@@ -17,26 +17,26 @@ pub(crate) enum RestoreError {
     #[error("{0}")]
     Vanished(String),
     #[error(
-        "the manifest of backup {backup} is not the one that was asked for: its SHA-256 is {found}; it was \
-         replaced, or the digest is of another backup"
+        "the manifest of backup {backup} is not the requested one: its SHA-256 is {found}; it was replaced, or the \
+         digest belongs to another backup"
     )]
     OtherManifest { backup: String, found: String },
     /// The revision cannot be rebuilt from the backup and the change log.
     #[error(
-        "{0}. To restore up to there, pass --allow-inexact. A later backup may have the revision, too; name that with \
+        "{0}. To restore up to there, pass --allow-inexact. A later backup may also have the revision; select it with \
          --backup"
     )]
     RebuildFailed(String),
     #[error("{why}. To restore {instead}, pass --allow-inexact")]
     Inexact { why: String, instead: String },
     #[error(
-        "etcd began to ask for passwords after backup {0}, so anybody could read the restored data. Name a later backup \
-         by --backup. To restore it all the same, give --without-passwords; for a Cluster, set spec.auth.enabled to false and \
-         delete this pod"
+        "authentication was enabled after backup {0} was taken, so anybody could read the restored data. Select a \
+         later backup with --backup. To restore this one anyway, pass --without-passwords; for a Cluster, set \
+         spec.auth.enabled to false and delete this pod"
     )]
     WithoutPasswords(String),
     /// An earlier run has found the backup damaged, see `restore::refused`.
-    #[error("{said} (this was found at {last}; the backup is read again after {again})")]
+    #[error("{said} (found at {last}; the backup will be read again after {again})")]
     KnownDamaged { said: String, last: jiff::Timestamp, again: jiff::Timestamp },
     #[error("{0}")]
     Incompatible(String),
@@ -47,8 +47,8 @@ pub(crate) enum RestoreError {
     #[error("another restore is running in {}; wait until it has finished", .0.display())]
     Busy(PathBuf),
     #[error(
-        "{needed} MB are needed at {} and {free} MB are free; make room: a restore holds the \
-         database twice for a while", .at.display()
+        "{needed} MB are needed at {} but only {free} MB are free; free up space: a restore temporarily needs twice \
+         the size of the database", .at.display()
     )]
     NoRoom { at: PathBuf, needed: u64, free: u64 },
     #[error("{doing}: {source}")]
@@ -56,10 +56,10 @@ pub(crate) enum RestoreError {
     #[error("etcdutl failed ({status}): {words}")]
     Etcdutl { status: ExitStatus, words: String },
     #[error(
-        "etcdutl made no progress for {0} s and was stopped; check whether the disk still answers"
+        "etcdutl made no progress for {0} s and was stopped; check that the disk is responding"
     )]
     Stalled(u64),
-    #[error("no write to the disk has finished for {0} s; check whether the disk still answers")]
+    #[error("no write to the disk has finished for {0} s; check that the disk is responding")]
     DiskStalled(u64),
     #[error("stopped by a signal before the data directory was restored")]
     Signal(u8),

@@ -28,7 +28,7 @@ pub(crate) fn report_guard(outcome: anyhow::Result<Verdict>, log: &Path) -> Exit
             ExitCode::from(3)
         }
         Ok(Verdict::Ended(signal)) => {
-            eprintln!("ended by a signal before etcd could start");
+            eprintln!("terminated by a signal before etcd could start");
             ExitCode::from(128 + signal)
         }
         Err(error) => {
@@ -79,7 +79,7 @@ fn line(message: &impl Serialize) -> Option<String> {
     match serde_json::to_string(message) {
         Ok(line) => Some(line + "\n"),
         Err(error) => {
-            eprintln!("the termination message could not be made: {error}");
+            eprintln!("the termination message could not be created: {error}");
             None
         }
     }

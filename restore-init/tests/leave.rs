@@ -68,9 +68,9 @@ async fn it_stays_as_long_as_an_operator_asks_and_ends_when_it_may(version: Vers
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
     assert!(!client.has_service(END).await.unwrap(), "etcd has a service of this name");
-    assert!(end(hook).await.contains("the operator says that it may"));
+    assert!(end(hook).await.contains("the operator allows it"));
     // The signal came before the hook, so the hook ends at once.
-    assert!(end(leave(&cluster, "60")).await.contains("the operator says that it may"));
+    assert!(end(leave(&cluster, "60")).await.contains("the operator allows it"));
 }
 
 async fn it_ends_when_no_operator_asks_it_to_stay(version: Version) {
@@ -79,17 +79,17 @@ async fn it_ends_when_no_operator_asks_it_to_stay(version: Version) {
     // A signal to stay that came before the hook began does not count.
     client.has_service(STAY).await.unwrap();
     let said = end(leave(&cluster, "60")).await;
-    assert!(said.contains("no operator asks it to stay"), "{said}");
+    assert!(said.contains("no operator has asked it to stay"), "{said}");
 }
 
 async fn it_ends_with_etcd_and_when_its_time_is_over(version: Version) {
     let mut cluster = Cluster::start(version, 1).await;
     let said = end(leave(&cluster, "1")).await;
-    assert!(said.contains("the time is over"), "{said}");
+    assert!(said.contains("the time is up"), "{said}");
     let hook = leave(&cluster, "60");
     cluster.members[0].kill();
     let said = end(hook).await;
-    assert!(said.contains("it does not answer any more"), "{said}");
+    assert!(said.contains("it no longer answers"), "{said}");
 }
 
 #[tokio::test]
@@ -118,7 +118,7 @@ async fn a_failed_request_for_metrics_does_not_end_the_hook() {
         said = end(hook) => said,
         () = serving => panic!("the server has ended"),
     };
-    assert!(said.contains("the operator says that it may"), "{said}");
+    assert!(said.contains("the operator allows it"), "{said}");
 }
 
 /// The test sends no SIGTERM. After SIGTERM etcd would keep running for seconds while a client watches.
@@ -132,7 +132,7 @@ async fn a_member_of_a_deleted_cluster_ends_at_once_and_keeps_what_it_acknowledg
     for _ in 0..AT_ONCE {
         client.has_service(END).await.unwrap();
     }
-    assert!(end(leave(&cluster, "60")).await.contains("its cluster is deleted"));
+    assert!(end(leave(&cluster, "60")).await.contains("its cluster is being deleted"));
     until("etcd has ended", async || memory(etcd, "VmRSS:").is_none().then_some(())).await;
     cluster.members[0].restart();
     let client = cluster.client(0).await;

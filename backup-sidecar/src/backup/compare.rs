@@ -42,7 +42,8 @@ pub(super) async fn hash(source: &ReachableMember, revision: u64) -> Option<u32>
     let revision = i64::try_from(revision).ok()?;
     let hash = source.client.hash_of_keys(revision, HASH_TIMEOUT).await;
     if let Err(error) = &hash {
-        tracing::warn!(%error, "etcd gives no hash of its keys, so the next scheduled backup is stored even if nothing has changed");
+        tracing::warn!(%error, "etcd did not return a hash of its keys, so the next scheduled backup is stored even \
+                                if nothing has changed");
     }
     hash.ok().map(|keys| keys.hash)
 }
@@ -71,7 +72,8 @@ pub(super) fn why_lower_revision(newest: &Manifest, all: &[ReachableMember]) -> 
 }
 
 fn went_back(newest: &Manifest, what: &str, now: u64, before: u64) -> Option<String> {
-    let sentence = || format!("the newest backup, {}, has {what} {before}, etcd {now}", newest.id);
+    let sentence =
+        || format!("the newest backup, {}, has {what} {before}, but etcd has {now}", newest.id);
     (now < before).then(sentence)
 }
 

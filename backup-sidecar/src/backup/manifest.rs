@@ -85,7 +85,7 @@ pub(super) async fn place(
     let reading = log::place(store, archive, manifest.cluster.etcd_cluster_id, manifest.revision);
     let late = |_| Err(Error::Timeout("reading the change log".into()).into());
     timeout(PLACE_TIMEOUT, reading).await.unwrap_or_else(late).unwrap_or_else(|error| {
-        tracing::info!("the manifest names no place in a change log: {error}");
+        tracing::info!("the manifest will not record a position in the change log: {error}");
         None
     })
 }

@@ -34,8 +34,8 @@ impl Owner {
                 Ok(Self::ByEtcd { cluster: cluster.to_owned() })
             }
             None => Err(Usage(format!(
-                "--namespace {namespace} is one of Kubernetes; give the Cluster's --uid too, or leave \
-                 the namespace out"
+                "--namespace {namespace} refers to a Kubernetes namespace; also pass the Cluster's --uid, or omit the \
+                 namespace"
             ))),
         }
     }

@@ -45,7 +45,7 @@ pub(crate) struct Streamed {
 pub(crate) enum StreamError {
     #[error("the snapshot is incomplete: {0}")]
     Etcd(#[from] etcd::Error),
-    #[error("the snapshot that etcd sent is damaged: {0}; see that the member's disk is good")]
+    #[error("the snapshot that etcd sent is damaged: {0}; check the member's disk")]
     Damaged(#[from] snapshot::Error),
     /// The store or the compression failed.
     #[error("{0}")]
@@ -53,7 +53,7 @@ pub(crate) enum StreamError {
     #[error("the backup was stopped")]
     Stopped,
     /// A bug: a thread ended too early.
-    #[error("the check of the snapshot ended too early ({0}); please report this")]
+    #[error("the snapshot check stopped unexpectedly ({0}); please report this as a bug")]
     Thread(String),
 }
 

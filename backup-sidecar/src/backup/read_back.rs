@@ -28,7 +28,7 @@ pub(super) async fn run(
     };
     let gone = || {
         let sentence = format!(
-            "backup {id} was stored, but is not there any more; see who deletes in the store"
+            "backup {id} was stored but has disappeared; check what else deletes objects in the store"
         );
         BackupError::new("NotFound", sentence)
     };
@@ -37,7 +37,7 @@ pub(super) async fn run(
         Finding::Good { .. } => find().await?.and_then(|it| it.verified).ok_or_else(gone),
         Finding::Damaged(problem) => Err(BackupError::new(
             "Damaged",
-            format!("the backup was stored, but is damaged when it is read back: {problem}"),
+            format!("the backup was stored, but was damaged when it was read back: {problem}"),
         )),
         Finding::Unknown(error) => Err(error.into()),
         _ => Err(gone()),

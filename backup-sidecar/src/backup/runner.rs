@@ -75,7 +75,7 @@ impl BackupRunner for EtcdBackup {
             tracing::warn!(
                 member = chosen.name(),
                 other = other.name(),
-                "the backup is taken from another member: {error}"
+                "taking the backup from another member: {error}"
             );
             chosen = other;
         };
@@ -113,18 +113,18 @@ impl EtcdBackup {
         if let Some(why) =
             compare::why_lower_revision(&newest, all).filter(|_| has_no_operator && !is_by_etcd)
         {
-            let advice = "was it restored from an earlier backup? Give it another --uid NAME, so that its backups count as \
+            let advice = "was it restored from an earlier backup? Pass a new --uid NAME, so that its backups count as \
                           the newer ones";
             return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
         }
         match compare::why_other_cluster(&newest, all) {
             Some(why) if is_by_etcd && job.reason != Reason::BeforeRecovery => {
-                let advice = "another etcd with the same cluster ID, or one that was restored? Give \
-                              --uid NAME, which keeps its backups apart from those that are there";
+                let advice = "is this another etcd with the same cluster ID, or a restored one? Pass --uid NAME to \
+                              keep its backups separate from the existing ones";
                 Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")))
             }
             Some(why) => {
-                tracing::warn!("etcd has gone back: {why}");
+                tracing::warn!("etcd is behind its own backups: {why}");
                 Ok(false)
             }
             None if !is_scheduled || !compare::is_unchanged(&newest, all) => Ok(false),
@@ -264,7 +264,7 @@ impl EtcdBackup {
             }
             Err(error) => {
                 if let Err(left) = upload.abort().await {
-                    tracing::warn!(%left, "the failed upload cannot be removed now; it is removed after a day");
+                    tracing::warn!(%left, "cannot remove the failed upload now; it will be removed after a day");
                 }
                 Err(error)
             }

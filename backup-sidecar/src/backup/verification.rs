@@ -41,7 +41,7 @@ pub(crate) async fn run(
         Ok(_) => finding,
         Err(error) if is_good => Finding::Unknown(error),
         Err(error) => {
-            tracing::warn!(%error, "the result of the verification cannot be stored");
+            tracing::warn!(%error, "cannot store the result of the verification");
             finding
         }
     }

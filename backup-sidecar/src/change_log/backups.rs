@@ -91,7 +91,7 @@ impl Backups {
             }
             let _turn = turn.lock().await;
             while let Err(problem) = self.take(id.clone()).await {
-                let message = format!("the backup that the change log needs fails: {problem}");
+                let message = format!("the backup that the change log needs is failing: {problem}");
                 if finish.is_cancelled() || problem.is_final && self.cluster.is_none() {
                     return Err(BackupError { message, ..problem });
                 }
@@ -118,7 +118,7 @@ impl Backups {
             sleep(pause).await;
             let Ok(_turn) = turn.try_lock() else { continue };
             if let Err(problem) = self.renew_once(&mut foreign).await {
-                tracing::warn!("the change log cannot be shortened: {problem}");
+                tracing::warn!("cannot shorten the change log: {problem}");
             }
         }
     }

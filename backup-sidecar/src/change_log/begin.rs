@@ -28,19 +28,19 @@ pub(super) struct Present {
 pub(super) enum RestartReason {
     #[error("there is no change log yet")]
     First,
-    #[error("etcd has another cluster ID than before")]
+    #[error("etcd's cluster ID has changed")]
     OtherCluster,
-    #[error("etcd has gone back, as after a restore")]
+    #[error("etcd's history has gone backwards, as after a restore")]
     WentBack,
-    #[error("etcd has other changes than those in the log, as after a restore")]
+    #[error("etcd's changes differ from those in the log, as after a restore")]
     OtherChanges,
     #[error("etcd is too many revisions ahead of the log")]
     TooFar,
-    #[error("etcd has compacted what the log does not have")]
+    #[error("etcd has compacted revisions that the log does not have")]
     Compacted,
     #[error("a revision has more than 32 MiB of changes")]
     TooLarge,
-    #[error("etcd has passed over revisions")]
+    #[error("etcd has skipped revisions")]
     Missing,
 }
 

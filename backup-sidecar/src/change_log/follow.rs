@@ -115,7 +115,7 @@ impl Follower {
         while at.revision < written.end.revision {
             // etcd first has to read the changes from its database.
             let Ok(next) = timeout(late.0 * 2, watch.next()).await else {
-                return Err(late.exceeded("etcd does not resend the end of the log".to_owned()));
+                return Err(late.exceeded("etcd did not resend the end of the log".to_owned()));
             };
             for revision in next? {
                 if revision.revision > written.end.revision {
@@ -220,7 +220,7 @@ impl Follower {
                 if came.max(self.delivered).elapsed() <= late.0 {
                     return Ok(());
                 }
-                let what = format!("the watch does not deliver revision {}", mark.revision);
+                let what = format!("the watch did not deliver revision {}", mark.revision);
                 return Err(End::Watch(late.exceeded(what)));
             }
             output.events.send(Event::Mark(mark)).await.map_err(|_| End::Closed)?;

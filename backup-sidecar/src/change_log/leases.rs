@@ -71,7 +71,7 @@ async fn answer(
             Ok(Some(ttl)) => drop(events.send(Event::Lease(Lease { id, ttl })).await),
             // The lease has already expired or been revoked.
             Ok(None) => {}
-            Err(error) => tracing::debug!("the time of lease {id:x} cannot be read: {error}"),
+            Err(error) => tracing::debug!("cannot read the TTL of lease {id:x}: {error}"),
         }
         asked.0.fetch_sub(1, Ordering::Relaxed);
         sleep(PAUSE).await;

@@ -59,7 +59,7 @@ impl Maintenance {
             if let Err(error) = &done {
                 tracing::warn!(
                     reason = error.reason(),
-                    "the change log cannot be tidied up: {error}"
+                    "maintenance of the change log failed: {error}"
                 );
             }
             // Retry soon after a failure, or if the backup that the log starts from does not exist yet.
@@ -119,7 +119,7 @@ impl Maintenance {
     async fn compare(&self, runs: &[Run]) {
         match log::conflict(&*self.store, &self.archive, runs).await {
             Ok(conflict) => self.state.set_conflict(conflict.inspect(|it| tracing::error!("{it}"))),
-            Err(error) => tracing::warn!("the runs of the change log are not compared: {error}"),
+            Err(error) => tracing::warn!("cannot compare the runs of the change log: {error}"),
         }
     }
 
@@ -168,7 +168,8 @@ impl Maintenance {
         if theirs.duration_since(first) > REPLACED {
             let writer = other.info.as_ref().map_or("", |info| info.writer.as_str());
             let run = other.id;
-            tracing::warn!(%run, writer, "another process writes a change log of this cluster, too; end one of them");
+            tracing::warn!(%run, writer, "another process is also writing a change log for this cluster; stop one of \
+                 them");
         }
     }
 
@@ -197,7 +198,7 @@ impl Maintenance {
                 // One damaged piece must not stop the other groups from merging.
                 match merging.await {
                     Err(error) if !matches!(&error, log::Error::Store(it) if it.is_retryable()) => {
-                        tracing::warn!(run = %run.id, "pieces of the change log are not merged: {error}");
+                        tracing::warn!(run = %run.id, "cannot merge pieces of the change log: {error}");
                     }
                     merged => gone.extend(merged?),
                 }

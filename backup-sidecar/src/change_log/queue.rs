@@ -110,7 +110,7 @@ impl Queue {
             Err(error) => {
                 let file = file.display();
                 tracing::warn!(
-                    "{file} cannot be written, so the change log waits in memory: {error}"
+                    "cannot write {file}, so the change log is queued in memory: {error}"
                 );
                 None
             }

@@ -30,7 +30,8 @@ pub(super) async fn run(state: State, max_loss: Duration, clock: Clock) {
         let age = now.duration_since(until.unwrap_or(Timestamp::MIN).max(working_since));
         let limit = IDLE.saturating_add(max_loss).saturating_add(TOLERANCE);
         if Duration::try_from(age).is_ok_and(|age| age > limit) {
-            let problem = "the change log does not keep up with etcd; check the CPU and the network of this process";
+            let problem =
+                "the change log is not keeping up with etcd; check this process's CPU and network";
             state.fails(Stage::Progress, problem.to_owned());
         } else {
             state.works(Stage::Progress);
@@ -64,7 +65,7 @@ mod tests {
             state.status().problem
         };
         assert_eq!(problem_after(71).await, None, "an idle log stores a piece once a minute");
-        assert!(problem_after(15).await.unwrap().contains("does not keep up"));
+        assert!(problem_after(15).await.unwrap().contains("is not keeping up"));
         state.stored(RunId::new(clock.now(), 7), 5, clock.now(), 100);
         assert_eq!(problem_after(10).await, None);
 

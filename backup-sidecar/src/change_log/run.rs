@@ -68,8 +68,8 @@ impl Run {
                 Ok(_) => false,
                 Err(Error::NotFound(_)) => {
                     tracing::warn!(
-                        "{key} was deleted and is written again; check the store's lifecycle rules, which may also \
-                         delete backups that the change log needs"
+                        "{key} was deleted and is being written again; check the store's lifecycle rules, which may \
+                         also delete backups that the change log needs"
                     );
                     true
                 }

@@ -105,7 +105,10 @@ impl Shipper {
             match attempt {
                 Ok(bytes) => break bytes,
                 Err(error) => {
-                    tracing::warn!(reason = error.reason(), "the change log waits: {error}");
+                    tracing::warn!(
+                        reason = error.reason(),
+                        "the change log is waiting for the store: {error}"
+                    );
                     self.state.fails(Stage::Store, error.to_string());
                 }
             }
@@ -129,7 +132,8 @@ impl Shipper {
     async fn report_slow<T>(&self) -> T {
         sleep(SLOW).await;
         let (store, seconds) = (self.store.name(), SLOW.as_secs());
-        self.state.fails(Stage::Store, format!("{store} takes more than {seconds} s for a write"));
+        self.state
+            .fails(Stage::Store, format!("a write to {store} is taking more than {seconds} s"));
         pending().await
     }
 
@@ -170,7 +174,7 @@ impl Shipper {
         if put.await? == Put::AlreadyThere {
             let key = step.run.piece(&self.archive, &step.piece)?;
             // No other writer uses this run ID, so the existing piece has the same changes.
-            tracing::warn!(%key, "the piece is in the store already, with other bytes");
+            tracing::warn!(%key, "the piece is already in the store, with different bytes");
         }
         Ok(())
     }

@@ -41,7 +41,7 @@ pub(crate) struct LogStatus {
     /// Two writers have stored different changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) conflict: Option<String>,
-    /// How many seconds the sidecar's clock is ahead of the store's. All times in the log have the same offset. Absent:
+    /// How many seconds the sidecar's clock is ahead of the store's. All times in the log have the same offset. Unset:
     /// the difference is negligible.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) clock_ahead: Option<i64>,

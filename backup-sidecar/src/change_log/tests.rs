@@ -268,7 +268,7 @@ async fn when_too_much_waits_the_watch_is_closed_until_the_store_is_back() {
     until("the watch is closed", async || {
         last = client.put(b"fig", &fastrand::u128(..).to_be_bytes()).await.unwrap();
         let problem = log.state.status().problem.unwrap_or_default();
-        problem.contains("the queue for the store is full").then_some(())
+        problem.contains("the upload queue is full").then_some(())
     })
     .await;
     std::fs::rename(&away, &backups).unwrap();

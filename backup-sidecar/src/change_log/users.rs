@@ -67,7 +67,7 @@ impl Users {
                 Err(error) if source::refusal(&error).is_some() => {
                     self.note_refusal(last.as_ref()).await;
                 }
-                Err(error) => tracing::debug!("the state of etcd's users cannot be read: {error}"),
+                Err(error) => tracing::debug!("cannot read etcd's authentication state: {error}"),
             }
             let may_order = ordered.is_none_or(|time| time.elapsed() > BACKUP_INTERVAL);
             if let Some(order) = due.take_if(|_| may_order) {

@@ -96,7 +96,7 @@ enum Interruption {
     Watch(#[from] WatchEnd),
     #[error(transparent)]
     Log(#[from] archive::log::Error),
-    #[error("the queue for the store is full; the watch is closed until the queue is empty")]
+    #[error("the upload queue is full; the watch is closed until the queue is empty")]
     Full,
     #[error("{0}")]
     Overload(RestartReason, Duration),
@@ -159,7 +159,7 @@ impl Watcher {
     }
 
     fn fails(&self, problem: String) {
-        tracing::warn!("the change log is not written: {problem}");
+        tracing::warn!("the change log is not being written: {problem}");
         self.output.state.fails(Stage::Watch, problem);
     }
 
@@ -175,8 +175,8 @@ impl Watcher {
         self.snapshots.order_now("overload");
         let until = now().saturating_add(pause).unwrap_or_else(|_| now());
         self.fails(format!(
-            "{why}, for the third time or more in a row; a backup is taken now, and the change log pauses until \
-             {until:.0} to spare etcd"
+            "{why}, at least three times in a row; taking a backup now, and pausing the change log until {until:.0} \
+             to reduce the load on etcd"
         ));
         sleep(pause).await;
     }
@@ -240,7 +240,7 @@ impl Watcher {
                 tracing::warn!(
                     member = chosen.name(),
                     other = other.name(),
-                    "another member is watched: {why}"
+                    "switching the watch to another member: {why}"
                 );
                 return Ok(other.clone());
             }

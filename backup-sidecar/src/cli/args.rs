@@ -4,9 +4,8 @@ use std::path::PathBuf;
 
 use super::user::UserArgs;
 
-const STORE: &str = "\
-Where the backups are: s3://BUCKET/PREFIX?endpoint=URL, a folder, gs://BUCKET/PREFIX or \
-az://ACCOUNT/CONTAINER/PREFIX. Credentials are never in this URL; they come from the environment";
+const STORE: &str = "Location of the backups: s3://BUCKET/PREFIX?endpoint=URL, a folder, gs://BUCKET/PREFIX or \
+                     az://ACCOUNT/CONTAINER/PREFIX. Credentials come from the environment, never from this URL";
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct StoreArgs {
@@ -29,7 +28,7 @@ pub(crate) struct ScopeArgs {
     #[arg(long, value_name = "NAMESPACE", env = "ETCD_BACKUP_NAMESPACE", value_parser = credentials::argument)]
     pub namespace: Option<String>,
 
-    /// Only backups of the cluster with this UID; after a restore a cluster has another one
+    /// Only backups of the cluster with this UID. A restored cluster has a new UID
     #[arg(long, value_name = "UID", env = "ETCD_BACKUP_UID", value_parser = credentials::argument)]
     pub uid: Option<String>,
 }
@@ -37,14 +36,13 @@ pub(crate) struct ScopeArgs {
 /// The connection to etcd. The flags have the same names as in etcdctl.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct EtcdArgs {
-    /// Client URLs of members, separated by commas; the others are found by the member list. Default: in a
-    /// sidecar's pod its cluster, with the sidecar's credentials; elsewhere the etcd of this machine at port 2379, by
-    /// https if certificates are given
+    /// Client URLs of members, separated by commas; the other members are discovered. Default: in a sidecar's pod, its
+    /// cluster with the sidecar's credentials; elsewhere, port 2379 of this machine, with https if certificates are set
     #[arg(long, value_name = "URLS", value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
     pub endpoints: Vec<String>,
 
-    /// The CA certificates of the members (PEM). Absent on a control-plane node of kubeadm: the CA and client
-    /// certificates in /etc/kubernetes/pki/etcd
+    /// CA certificates of the members (PEM). Default on a kubeadm control-plane node: the CA and client certificates in
+    /// /etc/kubernetes/pki/etcd
     #[arg(long, value_name = "FILE", env = "ETCDCTL_CACERT")]
     pub cacert: Option<PathBuf>,
 

@@ -75,35 +75,35 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Takes backups by schedule and on demand, and answers the operator
+    /// Run the backup scheduler and the HTTP API
     Serve(serve::ServeArgs),
-    /// Takes one backup now and prints its ID
+    /// Take one backup now and print its ID
     Once(once::OnceArgs),
-    /// Lists the time ranges that change logs cover, then the backups, newest first
+    /// List the time ranges that change logs cover, then the backups, newest first
     List(list::ListArgs),
-    /// Shows the details of one backup, or the changes around a revision or a time
+    /// Show the details of one backup, or the changes around a revision or a time
     Show(show::ShowArgs),
-    /// Reads backups and the change log, checks every byte and records the result
+    /// Read backups and the change log, check every byte and record the result
     Verify(verify::VerifyArgs),
-    /// Deletes backups that no rule keeps, and unfinished ones that are older than a day
+    /// Delete backups that no rule keeps, and unfinished ones that are older than a day
     Prune(prune::PruneArgs),
-    /// Writes the database of a backup or a moment into a file, for etcdutl
+    /// Write the database of a backup or a moment to a file, for etcdutl
     Fetch(fetch::FetchArgs),
-    /// Lists the keys as they were at a revision or a time
+    /// List the keys as they were at a revision or a time
     Keys(keys::KeysArgs),
-    /// Prints a key's value as it was at a revision or a time
+    /// Print a key's value as it was at a revision or a time
     Get(get::GetArgs),
-    /// Lists the keys that differ between two moments, each with its last change
+    /// List the keys that differ between two moments, each with its last change
     Diff(diff::DiffArgs),
-    /// Lists every change of a key or a prefix with its revision and time. Use it to find a deletion
+    /// List every change of a key or a prefix with its revision and time. Use it to find a deletion
     History(history::HistoryArgs),
-    /// Compares the keys of a running etcd with those at a revision or a time. With --yes, restores the earlier keys
+    /// Compare the keys of a running etcd with those at a revision or a time. With --yes, restore the earlier keys
     PutBack(put_back::PutBackArgs),
-    /// Writes every change of an etcd into the store, until it is stopped
+    /// Write every change of an etcd to the store, until stopped
     Follow(follow::FollowArgs),
-    /// Brings back deleted backups and change logs that a bucket with versioning or object lock still holds
+    /// Bring back deleted backups and change logs that a bucket with versioning or object lock still holds
     Undelete(undelete::UndeleteArgs),
-    /// Prints a completion script for a shell
+    /// Print a completion script for a shell
     Completions(completions::CompletionsArgs),
 }
 
@@ -121,7 +121,7 @@ impl Command {
 
 /// The error is a [`crate::error::Usage`] if the command line is wrong.
 pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
-    let unchanged = "nothing of it is left";
+    let unchanged = "nothing was left behind";
     match command {
         Command::Serve(args) => serve::run(args).await,
         Command::Once(args) => once::run(args).await,
@@ -137,7 +137,8 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
         Command::Diff(args) => until_interrupted(diff::run(args), unchanged).await,
         Command::History(args) => until_interrupted(history::run(args), unchanged).await,
         Command::PutBack(args) => {
-            let state = "what was put back until now stays so, and a new preview shows the rest";
+            let state =
+                "the keys that were already put back stay, and a new preview shows the rest";
             until_interrupted(Box::pin(put_back::run(args)), state).await
         }
         Command::Undelete(args) => undelete::run(args).await,

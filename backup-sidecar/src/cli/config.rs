@@ -64,7 +64,7 @@ impl EtcdConnection {
             urls.collect::<Result<Vec<_>, _>>()?
         };
         if endpoints.is_empty() {
-            return Err(Usage("--endpoints is empty; write it as http://HOST:2379".into()));
+            return Err(Usage("--endpoints is empty; use the form http://HOST:2379".into()));
         }
         let user = args.user.try_into()?;
         Ok(Self { endpoints, tls, user, user_folder: None, server_name: None })
@@ -96,10 +96,10 @@ pub(crate) fn client_url(flag: &str, url: &str, is_tls: bool) -> Result<String, 
     let bad = |what: &str| Err(Usage(format!("{flag} {url}: {what}")));
     let parsed = url::Url::parse(&url).ok().filter(url::Url::has_host);
     match parsed.as_ref().map(url::Url::scheme) {
-        Some("https") if !is_tls => bad("https needs the CA certificate; give --cacert FILE"),
+        Some("https") if !is_tls => bad("https needs a CA certificate; pass --cacert FILE"),
         Some("http") if is_tls => bad("with --cacert it must begin with https://"),
         Some("http" | "https") => Ok(url),
-        _ => bad("it cannot be used; write it as http://HOST:PORT or https://HOST:PORT"),
+        _ => bad("invalid endpoint; use the form http://HOST:PORT or https://HOST:PORT"),
     }
 }
 
@@ -192,10 +192,10 @@ mod tests {
     #[test]
     fn an_endpoint_that_cannot_be_used_is_named_with_what_to_do() {
         for (url, cacert, advice) in [
-            ("https://kv:2379", None, "give --cacert FILE"),
+            ("https://kv:2379", None, "pass --cacert FILE"),
             ("http://kv:2379", Some("ca.crt"), "it must begin with https://"),
-            ("ftp://kv", None, "write it as http://HOST:PORT"),
-            ("http://", None, "write it as http://HOST:PORT"),
+            ("ftp://kv", None, "http://HOST:PORT"),
+            ("http://", None, "http://HOST:PORT"),
         ] {
             let error = members(&[url], cacert).unwrap_err().to_string();
             assert!(error.contains(url) && error.contains(advice), "{error}");

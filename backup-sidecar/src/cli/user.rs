@@ -8,8 +8,8 @@ use crate::error::Usage;
 /// With a client certificate these are not needed: its common name is the user.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct UserArgs {
-    /// An etcd user, NAME or NAME:PASSWORD, if authentication is on; only root may take snapshots. Without quorum a
-    /// password is not enough: use a client certificate for root
+    /// An etcd user, NAME or NAME:PASSWORD, if authentication is on; only root may take snapshots. Without a quorum,
+    /// passwords do not work: use a client certificate for root
     #[arg(long, value_name = "NAME[:PASSWORD]", env = "ETCDCTL_USER", hide_env_values = true)]
     pub user: Option<Secret<String>>,
 
@@ -26,17 +26,23 @@ impl TryFrom<UserArgs> for Option<User> {
         let given = |text: Secret<String>| Some(text).filter(|text| !text.expose().is_empty());
         let (user, password) = (user.and_then(given), password.and_then(given));
         let Some(user) = user else {
-            let needs = "--password needs to know whose it is; give --user NAME too";
+            let needs = "--password needs a user; also pass --user NAME";
             return if password.is_some() { Err(Usage(needs.into())) } else { Ok(None) };
         };
         // As etcdctl: with --password the name is all of --user.
         let (name, password) = match (&password, user.expose().split_once(':')) {
             (Some(password), _) => (user.expose().as_str(), password.expose().as_str()),
             (None, Some((name, password))) => (name, password),
-            (None, None) => return Err(Usage("--user has no password; write NAME:PASSWORD, or give --password or ETCDCTL_PASSWORD".into())),
+            (None, None) => {
+                return Err(Usage(
+                    "--user has no password; use NAME:PASSWORD, or set --password or \
+                 ETCDCTL_PASSWORD"
+                        .into(),
+                ));
+            }
         };
         if name.is_empty() {
-            return Err(Usage("--user has no name; write NAME:PASSWORD".into()));
+            return Err(Usage("--user has no name; use NAME:PASSWORD".into()));
         }
         Ok(Some(User::new(name, password)))
     }

@@ -42,8 +42,8 @@ impl Pins {
         if let Err(error) = self.record(store, archive, id).await {
             tracing::warn!(
                 backup = %id,
-                "the pin cannot be written into the store, so others who prune there may delete the \
-                 backup: {error}"
+                "cannot mark the backup as being read, so another process that prunes this store may delete it: \
+                 {error}"
             );
         }
     }

@@ -91,9 +91,7 @@ fn flaw(one: &MemberStatus, all: &[&MemberStatus], purpose: Purpose) -> Option<&
     } else if all.iter().any(|other| has_corrupt_alarm(other, one.member_id)) {
         Some("has a CORRUPT alarm")
     } else if purpose == Purpose::Regular && is_disputed(all) {
-        Some(
-            "may be the one whose data is wrong: another has a CORRUPT alarm, and no majority holds the same",
-        )
+        Some("may have the wrong data: another member has a CORRUPT alarm, and no majority agrees")
     } else if is_alone
         && (purpose == Purpose::Regular || purpose != Purpose::LastCopy && has_leader(all))
     {
@@ -141,7 +139,7 @@ fn refusal(
     let has_no_leader = all.iter().all(|one| one.leader.is_none());
     let advice = match purpose {
         Purpose::NamedMember if has_leader(all) => {
-            "others have a leader: name one of them with --member, or leave it out"
+            "other members have a leader: select one of them with --member, or omit that flag"
         }
         Purpose::Regular if has_no_leader => {
             "bring the majority back, or back up a surviving member with --reason before-recovery"

@@ -37,7 +37,7 @@ impl ClusterInfoSource {
             Err(error) => {
                 let file = path.display();
                 tracing::warn!(
-                    "{file} cannot be read; its content at the start of this process is used: {error}"
+                    "cannot read {file}; using the content that it had at startup: {error}"
                 );
                 initial.clone()
             }
@@ -58,7 +58,7 @@ impl From<&SidecarConfig> for ClusterInfo {
 /// Parses the ID that etcd has for a cluster.
 pub(crate) fn parse_cluster_id(text: &str) -> Result<ClusterId, String> {
     let id = u64::from_str_radix(text, 16).map(ClusterId);
-    id.map_err(|_| format!("{text:?} is no ID of etcd's: up to 16 hexadecimal digits"))
+    id.map_err(|_| format!("invalid etcd ID {text:?}; expected up to 16 hexadecimal digits"))
 }
 
 async fn read(path: &Path) -> anyhow::Result<SidecarConfig> {

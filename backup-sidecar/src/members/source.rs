@@ -32,22 +32,22 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SourceError {
     /// No member answered, or all refused.
-    #[error("no member of etcd can be reached: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
+    #[error("no etcd member can be reached: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     Unreachable(Vec<Error>),
     /// No member answered, and one has refused the user.
     #[error(
-        "etcd refuses the login ({0}); check the user name and the password of a user that may read all keys"
+        "etcd refuses the login ({0}); check the user name and password, and that the user may read all keys"
     )]
     LoginRefused(String),
     /// The endpoints are of several clusters.
     #[error(
-        "the endpoints belong to different etcd clusters ({one} and {other}); give those of one"
+        "the endpoints belong to different etcd clusters ({one} and {other}); pass the endpoints of only one"
     )]
     SeveralClusters { one: ClusterId, other: ClusterId },
     /// All members that answered belong to another cluster.
     #[error(
-        "{} and these are the backups of etcd cluster {expected}, so nothing was stored; see why its \
-         address leads there",
+        "{} but these are the backups of etcd cluster {expected}, so nothing was stored; find out why the address \
+         leads to another cluster",
         .found.iter().map(|(url, id)| format!("{url} is etcd cluster {id},")).collect::<Vec<_>>().join(" ")
     )]
     OtherCluster {
@@ -56,7 +56,7 @@ pub(crate) enum SourceError {
         found: Vec<(String, ClusterId)>,
     },
     /// All members that answered are unsuitable.
-    #[error("no member of etcd can be backed up: {}; {advice}", .unfit.join(", "))]
+    #[error("no etcd member can be backed up: {}; {advice}", .unfit.join(", "))]
     Unfit {
         /// Each member with the reason.
         unfit: Vec<String>,
@@ -64,8 +64,8 @@ pub(crate) enum SourceError {
     },
     /// Neither the chosen member nor the leader is in contact with a majority.
     #[error(
-        "no member can confirm that it has all writes; see that a majority is up \
-         and that --member, if given, names none that lags behind"
+        "no member can confirm that it has all writes; check that a majority is up, and that --member (if set) is not \
+         lagging behind"
     )]
     Behind,
 }

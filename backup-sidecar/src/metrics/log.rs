@@ -29,20 +29,21 @@ impl LogMetrics {
     pub fn register(&self, registry: &mut Registry) {
         let seconds = || Unit::Seconds;
         let help =
-            "Age of the last moment up to which all changes are in the store; +Inf: there is none";
+            "Age of the last moment up to which all changes are stored; +Inf if there is none";
         registry.register_with_unit("log_age", help, seconds(), self.age.clone());
         let help = "1 while changes are not being stored, or a backup for the change log fails";
         registry.register("log_failing", help, self.failing.clone());
         let help = "The last revision of the change log in the store";
         registry.register("log_revision", help, self.revision.clone());
-        let help = "Since when every revision can be restored, in Unix time; 0: none can";
+        let help = "Unix time since which every revision can be restored; 0 if none can";
         registry.register_with_unit("log_since_timestamp", help, seconds(), self.since.clone());
         let bytes = || Unit::Bytes;
         let help = "Bytes of the change log that are not in the store yet";
         registry.register_with_unit("log_waiting", help, bytes(), self.waiting.clone());
         let help = "Bytes of the change log that were stored";
         registry.register_with_unit("log_stored", help, bytes(), self.stored.clone());
-        let help = "How often another member was watched or the log restarted, by reason";
+        let help =
+            "Times that the watch switched to another member or the log restarted, by reason";
         registry.register("log_breaks", help, self.breaks.clone());
     }
 

@@ -156,7 +156,7 @@ impl Scheduler {
             let Some(backup) = self.queue.remove(place) else { return };
             let order = backup.job.request.as_ref().and_then(|id| self.shared.status.order(id));
             let why = order.and_then(|order| order.message);
-            let why = why.unwrap_or_else(|| "other backups took all the time".to_owned());
+            let why = why.unwrap_or_else(|| "it timed out behind other backups".to_owned());
             self.refuse(backup, &Refusal::Failed(BackupError::new("Timeout", why)));
         }
     }

@@ -32,13 +32,13 @@ pub(crate) enum Command {
 /// Why the scheduler refuses a command, or why the command failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("this sidecar only reads; ask the one that was started without --read-only")]
+    #[error("this sidecar is read-only; use the one that was started without --read-only")]
     ReadOnly,
-    #[error("the sidecar is stopping; ask again in a moment")]
+    #[error("the sidecar is stopping; retry in a moment")]
     Stopping,
-    #[error("{MAX_ORDERS} backups are waiting; ask again when some are done")]
+    #[error("{MAX_ORDERS} backups are already queued; retry when some have finished")]
     TooMany,
-    #[error("the archive of this cluster was deleted; no backups are taken any more")]
+    #[error("the archive of this cluster was deleted, so no more backups are taken")]
     ArchiveDeleted,
     #[error("{0}")]
     BadOrder(String),

@@ -71,8 +71,7 @@ fn parse_reason(text: &str) -> Result<Reason, Refusal> {
         "before-hibernation" => Ok(Reason::BeforeHibernation),
         "final" => Ok(Reason::Final),
         _ => Err(Refusal::BadOrder(format!(
-            "{text:?} is no reason for a backup; write on-demand, before-recovery, before-upgrade or \
-             final"
+            "invalid backup reason {text:?}; use on-demand, before-recovery, before-upgrade, before-hibernation or final"
         ))),
     }
 }
@@ -81,7 +80,7 @@ fn check_member_url(text: &str) -> Result<String, Refusal> {
     let url = url::Url::parse(text).ok();
     let is_good = url.is_some_and(|url| matches!(url.scheme(), "http" | "https") && url.has_host());
     is_good.then(|| text.to_owned()).ok_or_else(|| {
-        let sentence = "is no client URL of a member; write one such as http://10.0.0.7:2379";
+        let sentence = "is not a member's client URL; use one such as http://10.0.0.7:2379";
         Refusal::BadOrder(format!("{text:?} {sentence}"))
     })
 }

@@ -109,7 +109,7 @@ impl Scheduler {
     fn archive_deleted(&mut self, outcome: archive::Result<()>) {
         let outcome = outcome.map_err(BackupError::from);
         if let (Ok(()), Some(listing)) = (&outcome, &mut self.listing) {
-            tracing::info!("the archive is deleted");
+            tracing::info!("the archive was deleted");
             listing.own.clear();
             self.last = None;
             self.failures = Failures::default();

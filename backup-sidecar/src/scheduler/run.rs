@@ -44,7 +44,7 @@ impl Scheduler {
     fn begin_to_stop(&mut self) {
         match &mut self.running {
             Some(running) if running.is_backup() => {
-                tracing::info!("a backup is running; the sidecar stops when it is finished");
+                tracing::info!("a backup is running; the sidecar will stop when it finishes");
                 running.set_stall_timeout(STALL_TIMEOUT_AT_STOP);
             }
             _ => self.running = None,

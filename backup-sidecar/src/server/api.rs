@@ -50,7 +50,7 @@ impl Api {
                 Failure::new(StatusCode::NOT_FOUND, "NoRoute", "there is no such path")
             })
             .method_not_allowed_fallback(async || {
-                let sentence = "this path does not take that method; see docs/backup-api.md";
+                let sentence = "this method is not allowed on this path; see docs/backup-api.md";
                 Failure::new(StatusCode::METHOD_NOT_ALLOWED, "Method", sentence)
             })
             .layer(map_response_with_state(self.metrics.clone(), count))
@@ -60,8 +60,8 @@ impl Api {
     /// Answers all clients whose certificates are for another name.
     pub(crate) fn refusal(&self) -> Router {
         let refuse = async || {
-            let sentence = "this certificate is not for the backups of this cluster; take the one in \
-                            the Secret CLUSTER-backup-client-tls of its namespace";
+            let sentence = "this certificate is not valid for this cluster's backups; use the one in the Secret \
+                            CLUSTER-backup-client-tls in its namespace";
             Failure::new(StatusCode::FORBIDDEN, "OtherClient", sentence)
         };
         Router::new().fallback(refuse).layer(map_response_with_state(self.metrics.clone(), count))

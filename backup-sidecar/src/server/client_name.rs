@@ -27,7 +27,7 @@ impl FromStr for ClientName {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let name = ServerName::try_from(text.to_owned()).map_err(|_| {
-            format!("{text:?} is no DNS name; write one such as kv-backup-client.shop.svc")
+            format!("invalid DNS name {text:?}; use one such as kv-backup-client.shop.svc")
         })?;
         Ok(Self(name))
     }

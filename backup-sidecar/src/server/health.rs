@@ -36,7 +36,7 @@ async fn readyz(State(health): State<Health>) -> impl IntoResponse {
     if health.ready.is_cancelled() {
         (StatusCode::OK, "ok\n")
     } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "starting: waiting for the first answer of the store\n")
+        (StatusCode::SERVICE_UNAVAILABLE, "starting: waiting for the store to respond\n")
     }
 }
 

@@ -99,14 +99,14 @@ impl Server {
                     });
                 }
                 (_, outcome) => {
-                    tracing::warn!("no connection can be accepted: {:?}", outcome.err());
+                    tracing::warn!("cannot accept connections: {:?}", outcome.err());
                     sleep(ACCEPT_PAUSE).await;
                 }
             }
         }
         let ended = async { while connections.join_next().await.is_some() {} };
         if timeout(this.limits.drain, ended).await.is_err() {
-            tracing::warn!("some answers did not finish in time and are aborted");
+            tracing::warn!("aborting responses that did not finish in time");
         }
     }
 
@@ -137,7 +137,7 @@ impl Server {
     fn routes_for(&self, peer: SocketAddr, chain: Option<&[CertificateDer<'_>]>) -> Router {
         match &self.clients {
             Some(clients) if !clients.name.matches(chain) => {
-                tracing::warn!(%peer, "refused: the client's certificate is of another cluster");
+                tracing::warn!(%peer, "refused: the client's certificate belongs to another cluster");
                 clients.refusal.clone()
             }
             _ => self.routes.clone(),
@@ -166,7 +166,7 @@ impl Server {
             }
         };
         if let Err(error) = ended {
-            tracing::debug!("a connection broke: {error}");
+            tracing::debug!("a connection failed: {error}");
         }
     }
 }

@@ -75,7 +75,7 @@ async fn order(
         }
         match answer.await {
             Ok(Err(refusal)) => {
-                tracing::warn!("the backup that the change log needs is not taken: {refusal}");
+                tracing::warn!("the backup that the change log needs was not taken: {refusal}");
             }
             _ => awaited = Some(id),
         }
@@ -96,8 +96,10 @@ fn report(id: &str, shared: &SharedState) -> bool {
         return false;
     };
     if let Some(why) = order.message {
-        log.state
-            .fails(Stage::Backup, format!("the backup that the change log needs fails: {why}"));
+        log.state.fails(
+            Stage::Backup,
+            format!("the backup that the change log needs is failing: {why}"),
+        );
     }
     true
 }

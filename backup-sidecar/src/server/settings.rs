@@ -54,10 +54,9 @@ impl Settings {
     pub(crate) fn load(path: &Path, is_read_only: bool) -> Result<Self, Vec<String>> {
         let name = path.display();
         let text = std::fs::read(path)
-            .map_err(|error| vec![format!("{name} cannot be read ({error}); see --config")])?;
-        let config: SidecarConfig = serde_json::from_slice(&text).map_err(|error| {
-            vec![format!("{name} is no configuration of this program: {error}")]
-        })?;
+            .map_err(|error| vec![format!("cannot read {name} ({error}); see --config")])?;
+        let config: SidecarConfig = serde_json::from_slice(&text)
+            .map_err(|error| vec![format!("invalid configuration in {name}: {error}")])?;
         Self::check(config, is_read_only)
             .map_err(|all| all.into_iter().map(|one| format!("{name}: {one}")).collect())
     }
@@ -110,14 +109,14 @@ fn opener(url: &str) -> anyhow::Result<Open> {
 
 fn endpoints(endpoints: &[String], problems: &mut Vec<String>) {
     if endpoints.is_empty() {
-        problems.push("endpoints is empty; name at least one client URL of etcd".to_owned());
+        problems.push("endpoints is empty; set at least one etcd client URL".to_owned());
     }
     for endpoint in endpoints {
         let url = Url::parse(endpoint).ok();
         let is_good =
             url.is_some_and(|url| matches!(url.scheme(), "http" | "https") && url.has_host());
         if !is_good {
-            let sentence = "is no client URL; write one such as http://kv.shop.svc:2379";
+            let sentence = "is not a client URL; use one such as http://kv.shop.svc:2379";
             problems.push(format!("endpoints: {endpoint:?} {sentence}"));
         }
     }
@@ -127,15 +126,14 @@ fn retention(policy: &BackupPolicy, problems: &mut Vec<String>) -> retention::Po
     let max_backups = policy.max_backups.map(u32::try_from);
     if let (Some(Err(_)), Some(number)) = (max_backups, policy.max_backups) {
         problems.push(format!(
-            "policy: maxBackups is {number}; write how many to keep, such as 5, or 0 to keep all"
+            "policy: maxBackups is {number}; set the number to keep, such as 5, or 0 to keep all"
         ));
     }
     let mut keep = |name: &str, number: Option<i32>| {
         let number = number?;
         let good = u32::try_from(number).ok().filter(|number| *number > 0);
         if good.is_none() {
-            problems
-                .push(format!("policy: {name} is {number}; write more than 0, or leave it out"));
+            problems.push(format!("policy: {name} is {number}; set it to more than 0, or omit it"));
         }
         good
     };
@@ -209,13 +207,15 @@ mod tests {
         let (_folder, path) = file(&value);
         let problems = Settings::load(&path, false).err().unwrap();
         let all = problems.join("\n");
-        for words in ["\"../x\" cannot be", "is no hour", "maxBackups is -1", "keepDaily is 0"] {
+        for words in
+            ["\"../x\" cannot be", "is not a valid hour", "maxBackups is -1", "keepDaily is 0"]
+        {
             assert!(all.contains(words), "{words}: {all}");
         }
-        assert!(all.contains("\"kv:2379\" is no client URL"), "{all}");
+        assert!(all.contains("\"kv:2379\" is not a client URL"), "{all}");
         assert!(all.contains("store: "), "{all}");
-        assert!(all.contains("clientName: \"kv backup\" is no DNS name"), "{all}");
-        assert!(all.contains("etcdClusterId: \"kv\" is no ID"), "{all}");
+        assert!(all.contains("clientName: invalid DNS name \"kv backup\""), "{all}");
+        assert!(all.contains("etcdClusterId: invalid etcd ID \"kv\""), "{all}");
         assert_eq!(problems.len(), 8, "{all}");
     }
 
@@ -233,9 +233,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("config.json");
         let missing = Settings::load(&path, false).err().unwrap();
-        assert!(missing[0].contains("config.json cannot be read"), "{missing:?}");
+        assert!(missing[0].contains("config.json (No such file"), "{missing:?}");
         std::fs::write(&path, "store: s3").unwrap();
         let yaml = Settings::load(&path, false).err().unwrap();
-        assert!(yaml[0].contains("is no configuration"), "{yaml:?}");
+        assert!(yaml[0].contains("invalid configuration"), "{yaml:?}");
     }
 }

@@ -80,7 +80,7 @@ async fn read(folder: &Path) -> anyhow::Result<[Vec<u8>; 3]> {
     for (name, file) in FILES.iter().zip(&mut files) {
         let path = folder.join(name);
         *file = tokio::fs::read(&path).await.with_context(|| {
-            format!("{} cannot be read; the API needs it, see --tls-dir", path.display())
+            format!("cannot read {}, which the API needs; see --tls-dir", path.display())
         })?;
     }
     Ok(files)
@@ -92,19 +92,19 @@ fn config(folder: &Path, files: &[Vec<u8>; 3]) -> anyhow::Result<Arc<ServerConfi
     let mut roots = RootCertStore::empty();
     for certificate in certificates(&path("ca.crt"), authorities)? {
         let add = roots.add(certificate);
-        add.with_context(|| format!("{} is no CA certificate", path("ca.crt")))?;
+        add.with_context(|| format!("{} is not a CA certificate", path("ca.crt")))?;
     }
     let provider = Arc::new(aws_lc_rs::default_provider());
     let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone())
         .build()
         .with_context(|| format!("{} cannot be used", path("ca.crt")))?;
     let key = PrivateKeyDer::from_pem_slice(key)
-        .with_context(|| format!("{} holds no private key in PEM", path("tls.key")))?;
+        .with_context(|| format!("{} does not contain a PEM private key", path("tls.key")))?;
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(clients)
         .with_single_cert(certificates(&path("tls.crt"), chain)?, key)
-        .with_context(|| format!("{} does not fit its key", path("tls.crt")))?;
+        .with_context(|| format!("{} does not match its key", path("tls.crt")))?;
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     // No session resumption: after a rotation of the CA every connection needs a new certificate.
     config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -115,6 +115,6 @@ fn config(folder: &Path, files: &[Vec<u8>; 3]) -> anyhow::Result<Arc<ServerConfi
 fn certificates(path: &str, pem: &[u8]) -> anyhow::Result<Vec<CertificateDer<'static>>> {
     let all = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
     let all = all.with_context(|| format!("{path} is damaged"))?;
-    anyhow::ensure!(!all.is_empty(), "{path} holds no certificate in PEM");
+    anyhow::ensure!(!all.is_empty(), "{path} does not contain a PEM certificate");
     Ok(all)
 }

@@ -29,6 +29,7 @@ async fn with_a_password_only_root_takes_backups(version: Version) {
     ctl(&["user", "grant-role", "root", "root"]);
     ctl(&["user", "add", "gardener:plums"]);
     ctl(&["auth", "enable"]);
+    let remedies = ["check the user name and password", "use a user that has permission"];
     for (more, words) in [
         (&[][..], "user name is empty"),
         (&["--user", "root:guessed"], "authentication failed"),
@@ -36,7 +37,10 @@ async fn with_a_password_only_root_takes_backups(version: Version) {
     ] {
         let run = Run::of(archive.once(&cluster, more).spawn().unwrap()).await;
         let sentence = run.fails(1);
-        assert!(sentence.contains(words) && sentence.contains("a user that may"), "{sentence}");
+        assert!(
+            sentence.contains(words) && remedies.iter().any(|it| sentence.contains(it)),
+            "{sentence}"
+        );
         assert!(!sentence.contains("guessed") && !sentence.contains("plums"), "{sentence}");
     }
     assert_eq!(archive.ids().await.len(), 1);

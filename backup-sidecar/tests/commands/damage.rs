@@ -40,7 +40,7 @@ async fn a_flipped_bit_is_found_recorded_and_refused() {
         .map(|entry| entry.unwrap().file_name())
         .filter(|name| name.to_string_lossy().contains("kv.db"))
         .collect();
-    assert_eq!(left, [""; 0], "nothing of it is left");
+    assert_eq!(left, [""; 0], "nothing was left behind");
 }
 
 #[tokio::test]
@@ -50,7 +50,7 @@ async fn data_that_is_gone_or_cut_is_a_finding_too() {
     let bytes = std::fs::read(&data).unwrap();
     std::fs::write(&data, &bytes[..bytes.len() - 1]).unwrap();
     let run = archive.run(&["verify", "--all"]).await;
-    assert!(run.stdout.contains("where its manifest says"), "{}", run.stdout);
+    assert!(run.stdout.contains("but its manifest says"), "{}", run.stdout);
     std::fs::remove_file(&data).unwrap();
     let run = archive.run(&["verify", "--all"]).await;
     assert!(run.code == Some(1) && run.stdout.contains("is not in the store"), "{}", run.stdout);
@@ -69,9 +69,9 @@ async fn a_damaged_manifest_is_shown_beside_the_good_ones() {
     let list = archive.json(&["list"]).await;
     assert_eq!(list[0]["id"], good.id.to_string());
     assert_eq!(list[1]["id"], damaged.id.to_string());
-    assert!(list[1]["damaged"].as_str().unwrap().contains("no JSON"), "{list}");
+    assert!(list[1]["damaged"].as_str().unwrap().contains("not valid JSON"), "{list}");
     let run = archive.run(&["show", &damaged.id.to_string()]).await;
-    assert!(run.fails(1).contains("its manifest is no JSON"), "{}", run.stderr);
+    assert!(run.fails(1).contains("its manifest is not valid JSON"), "{}", run.stderr);
 }
 
 #[tokio::test]

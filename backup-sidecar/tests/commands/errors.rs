@@ -9,15 +9,15 @@ async fn what_cannot_be_used_is_reported_with_code_2() {
     let archive = Archive::in_a_folder();
     for (words, advice) in [
         (&["list", "--store", "ftp://x"][..], "s3://BUCKET"),
-        (&["show", "12"], "as the list shows it"),
-        (&["once", "--cluster", "kv", "--endpoints", "https://kv:2379"], "give --cacert FILE"),
+        (&["show", "12"], "run `list` to see the IDs"),
+        (&["once", "--cluster", "kv", "--endpoints", "https://kv:2379"], "pass --cacert FILE"),
         (&["once", "--cluster", "../kv"], "cluster"),
-        (&["once", "--cluster", "kv", "--member", "ftp://kv"], "write it as http://HOST:PORT"),
+        (&["once", "--cluster", "kv", "--member", "ftp://kv"], "http://HOST:PORT"),
         (&["once", "--cluster", "kv", "--user", "root"], "ETCDCTL_PASSWORD"),
-        (&["list", "--store", "s3://key:plums@bucket"], "by the environment"),
+        (&["list", "--store", "s3://key:plums@bucket"], "in the environment"),
         (&["once", "--cluster", "kv", "--namespace", "shop"], "--uid"),
-        (&["list", "--log", "x=loud"], "write error, warn, info"),
-        (&["list", "--log", "verbose"], "write error, warn, info"),
+        (&["list", "--log", "x=loud"], "use error, warn, info"),
+        (&["list", "--log", "verbose"], "use error, warn, info"),
     ] {
         let run = archive.run(words).await;
         let sentence = run.fails(2);
@@ -42,14 +42,14 @@ async fn what_fails_is_reported_with_code_1() {
     let archive = Archive::in_a_folder();
     for (words, advice) in [
         (&["list", "--store", "file:///nowhere/at/all"][..], "create it, or correct its name"),
-        (&["list", "--store", "file:///etc/passwd"], "is a file; name the folder"),
+        (&["list", "--store", "file:///etc/passwd"], "is a file; specify the folder"),
         (&["show", ID], "holds no backup"),
         (&["fetch", ID, "-o", "/tmp/never.db"], "holds no backup"),
         // With a wrong prefix there are no backups, so none is damaged.
         (&["verify", "--all"], "nothing was verified"),
         (
             &["once", "--cluster", "kv", "--endpoints", "http://127.0.0.1:1"],
-            "check that the member runs",
+            "check that the member is running",
         ),
         (
             &[

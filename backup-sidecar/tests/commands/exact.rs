@@ -125,7 +125,7 @@ async fn a_damaged_backup_makes_latest_inexact_unless_the_log_has_its_changes() 
     let used = "revision 4 as of";
     let refused = run(&archive, "fetch latest -o kv.db").await;
     assert!(
-        refused.fails(1).contains("is passed over") && refused.stderr.contains(used),
+        refused.fails(1).contains("was skipped") && refused.stderr.contains(used),
         "{refused:?}"
     );
 }
@@ -158,7 +158,7 @@ async fn verify_reads_the_log_to_its_end_and_list_then_shows_what_is_left() {
     {
         let verified = run(&archive, command).await;
         assert!(
-            verified.fails(1).starts_with("the change log could not be found good"),
+            verified.fails(1).starts_with("the change log failed verification"),
             "{verified:?}"
         );
         assert!(verified.stdout.contains("good only up to revision 7"), "{verified:?}");

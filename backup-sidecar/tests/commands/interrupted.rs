@@ -124,6 +124,6 @@ async fn an_interrupted_backup_is_reported_and_nothing_of_it_is_left() {
     send_signal(child.id().unwrap(), "CONT");
 
     let run = Run::of(child).await;
-    assert_eq!(run.fails(1), "interrupted; nothing of the backup is left");
+    assert_eq!(run.fails(1), "interrupted; the partial backup was removed");
     assert_eq!(archive.files(), [""; 0].map(std::path::PathBuf::from));
 }

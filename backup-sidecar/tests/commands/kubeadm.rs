@@ -106,19 +106,19 @@ async fn a_missing_certificate_is_distinguished_from_a_member_that_is_dead() {
     };
     let here = "https://127.0.0.1:2379";
     for (given, words) in [
-        (&["--cacert", ca][..], "runs and asks for a client certificate"),
+        (&["--cacert", ca][..], "requires a client certificate"),
         (
             &["--cacert", ca, "--cert", &chain, "--key", &key],
-            "check the CA, the client's certificate",
+            "check the CA, the client certificate",
         ),
         (&["--endpoints", here, "--cacert", &other_ca], "check the CA"),
-        (&["--endpoints", "http://127.0.0.1:2379"], "the member speaks TLS there"),
+        (&["--endpoints", "http://127.0.0.1:2379"], "the member uses TLS on that port"),
     ] {
         let sentence = said(given).await;
         assert!(sentence.contains(words), "{given:?}: {sentence}");
-        assert!(!sentence.contains("check that the member runs"), "{given:?}: {sentence}");
+        assert!(!sentence.contains("check that the member is running"), "{given:?}: {sentence}");
     }
     etcd.kill().await.unwrap();
     let sentence = said(&["--endpoints", here]).await;
-    assert!(sentence.contains("check that the member runs"), "{sentence}");
+    assert!(sentence.contains("check that the member is running"), "{sentence}");
 }

@@ -78,7 +78,7 @@ async fn a_named_member_that_is_cut_off_is_refused_while_others_have_a_leader(ve
 
     let by_name = ["--member", &places[lone].client_url];
     let run = Run::of(archive.once(&cluster, &by_name).spawn().unwrap()).await;
-    let refusal = format!("{} sees no leader; others have a leader", places[lone].name);
+    let refusal = format!("{} sees no leader; other members have a leader", places[lone].name);
     assert!(run.code == Some(1) && run.stderr.contains(&refusal), "{run:?}");
     let manifest = archive.take(&cluster, &[]).await;
     assert_ne!(manifest.source.member, places[lone].name);

@@ -80,5 +80,5 @@ async fn a_damaged_piece_and_another_history_are_refused(version: Version) {
         log.client.put(key.as_bytes(), b"other").await.unwrap();
     }
     log.archive.take(&log.cluster, &["--reason=before-recovery"]).await;
-    assert!(is_refused(&log, last, &[sound + 1]).await.contains("is not of this backup"));
+    assert!(is_refused(&log, last, &[sound + 1]).await.contains("does not belong to this backup"));
 }

@@ -260,7 +260,11 @@ async fn the_changes_around_a_moment_are_shown_without_values() {
     let log = Followed::in_a_folder().await;
     log.archive.take(&log.cluster, &[]).await;
     assert!(
-        log.archive.run(&["show", "--revision=2"]).await.fails(1).contains("`diff` find those")
+        log.archive
+            .run(&["show", "--revision=2"])
+            .await
+            .fails(1)
+            .contains("`diff` to search the backups")
     );
     let _child = log.begin().await;
     for number in 10..22 {
@@ -308,8 +312,11 @@ async fn a_change_that_the_log_lacks_is_found_by_the_next_backup() {
 
     let run = log.archive.run(&words).await;
 
-    assert!(run.fails(1).starts_with("the change log could not be found good"), "{run:?}");
-    assert!(run.stdout.contains("other rows, first at revision 3"), "{run:?}");
+    assert!(run.fails(1).starts_with("the change log failed verification"), "{run:?}");
+    assert!(
+        run.stdout.contains("differs from the result of the change log, first at revision 3"),
+        "{run:?}"
+    );
     let child = log.archive.command(&words).env("TMPDIR", log.archive.scratch("none")).spawn();
     let run = crate::harness::Run::of(child.unwrap()).await;
     assert!(run.fails(1).starts_with("the change log was not checked"), "{run:?}");

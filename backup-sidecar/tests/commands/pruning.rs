@@ -111,7 +111,7 @@ async fn an_etcd_that_has_gone_back_does_not_go_on_under_its_uid() {
     let restored = Cluster::start(Version::V3_6, 1).await;
     let once = archive.once(&restored, &["--uid", "prod"]).spawn().unwrap();
     let sentence = Run::of(once).await.fails(1).to_owned();
-    assert!(sentence.contains("another --uid"), "{sentence}");
+    assert!(sentence.contains("a new --uid"), "{sentence}");
     let newest = archive.take(&restored, &["--uid", "prod-2"]).await;
     assert_eq!(archive.ids().await[0], newest.id.to_string());
 }
@@ -162,7 +162,7 @@ async fn abandoned_uploads_in_an_archive_without_backups_are_deleted() {
     }
     let run = archive.run(&["prune", "--cluster", "kv", "--keep-last", "1"]).await;
     assert_eq!(run.code, Some(0), "{}", run.stderr);
-    assert!(run.stdout.contains("2 objects of uploads that were abandoned"), "{run:?}");
+    assert!(run.stdout.contains("2 objects from uploads that were abandoned"), "{run:?}");
     assert_eq!(archive.files(), [""; 0].map(std::path::PathBuf::from));
 }
 
@@ -227,7 +227,7 @@ async fn a_backup_that_is_fetched_is_left_alone_for_a_day() {
     let file = archive.scratch("kv.db");
     archive.json(&["fetch", &ids[0], "-o", file.to_str().unwrap()]).await;
     let pruned = archive.run(&["prune", "--keep-last", "1"]).await;
-    assert!(pruned.stdout.contains("a person or a restore keeps it"), "{}", pruned.stdout);
+    assert!(pruned.stdout.contains("kept by a user or for a restore"), "{}", pruned.stdout);
     assert_eq!(archive.ids().await, [ids[2].clone(), ids[0].clone()]);
 }
 

@@ -92,7 +92,7 @@ async fn what_is_changed_after_the_preview_is_left_alone_and_named() {
     assert!(run.fails(1).starts_with("2 keys were changed since the comparison"), "{run:?}");
     for number in [7, 307] {
         let name = String::from_utf8(name(number)).unwrap();
-        assert!(said.contains(&format!("changed meanwhile: {name}\n")), "{name}");
+        assert!(said.contains(&format!("changed in the meantime: {name}\n")), "{name}");
     }
     assert!(said.ends_with("598 keys were written and 0 deleted\n"));
     assert_eq!(client.get(&name(7)).await.unwrap().unwrap().value, b"mended");
@@ -109,7 +109,7 @@ async fn another_etcd_is_distinguished() {
     archive.take(&cluster, &[]).await;
     let other = Cluster::start(V, 1).await;
     let run = archive.run(&words(&other, "latest", &[])).await;
-    assert!(run.stderr.contains("is another one"), "{run:?}");
+    assert!(run.stderr.contains("is a different cluster"), "{run:?}");
     assert!(run.stdout.contains("write   /fig\n"), "{run:?}");
     assert_eq!(other.client(0).await.get(b"/fig").await.unwrap(), None);
 }

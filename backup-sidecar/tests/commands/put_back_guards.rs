@@ -72,7 +72,10 @@ async fn yes_does_what_the_preview_showed_and_nothing_else() {
             // The token wins over a later preview.
             shop.put_back("--prefix /p/").await;
             let other = shop.put_back(&format!("--prefix /p/b --yes --preview {token}")).await;
-            assert!(other.fails(1).starts_with("the preview showed other changes"), "{other:?}");
+            assert!(
+                other.fails(1).starts_with("the changes are no longer those of the preview"),
+                "{other:?}"
+            );
             tied = format!("{tied} --preview {token}");
         }
         assert_eq!(shop.put_back(&tied).await.code, Some(0));

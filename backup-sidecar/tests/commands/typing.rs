@@ -25,7 +25,10 @@ async fn every_command_takes_the_same_moments() {
             );
         }
         let relative = at("-5200w").await;
-        assert!(relative.fails(1).contains("no backup is from 19"), "{command:?}: {relative:?}");
+        assert!(
+            relative.fails(1).contains("there is no backup from 19"),
+            "{command:?}: {relative:?}"
+        );
         let local = at("2026-12-26 18:21:35").await;
         assert!(
             local.code == Some(2) && local.stderr.contains("2026-12-26T18:21:35Z for UTC"),

@@ -9,7 +9,7 @@ use crate::{
 
 type Meant = fn(&str) -> bool;
 
-const CHECK: &str = "check the key, its secret and region";
+const CHECK: &str = "check the access key, the secret key and the region";
 
 #[tokio::test]
 async fn a_bucket_that_was_removed_is_named_with_what_to_do() {
@@ -68,7 +68,11 @@ async fn credentials_that_are_revoked_in_mid_backup_leave_nothing_in_the_list() 
     let cases: [(Meant, _, _); 3] = [
         (is_part, Deed::Refuse(403, "InvalidAccessKeyId"), CHECK),
         (is_part, Deed::Refuse(400, "ExpiredToken"), CHECK),
-        (is_manifest, Deed::Refuse(403, "AccessDenied"), "allow it to these credentials"),
+        (
+            is_manifest,
+            Deed::Refuse(403, "AccessDenied"),
+            "grant the permission to these credentials",
+        ),
     ];
     for (meant, deed, words) in cases {
         let proxy = Proxy::start(&server, move |head| if meant(head) { deed } else { Deed::Pass });

@@ -30,7 +30,7 @@ async fn where_there_is_no_other_member_it_is_reported_and_the_next_backup_works
         let words = ["once", "--cluster", "kv", "--endpoints", &url, "--json"];
         Run::of(archive.command(&words).spawn().unwrap()).await
     };
-    assert!(once().await.fails(1).contains("look at the disk of that member"));
+    assert!(once().await.fails(1).contains("check that member's disk"));
     assert_eq!(archive.files(), [""; 0].map(std::path::PathBuf::from));
     assert_eq!(once().await.code, Some(0));
 }

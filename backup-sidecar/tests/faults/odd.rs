@@ -58,7 +58,7 @@ async fn a_store_with_an_authority_of_its_own_is_trusted_by_the_variable_of_ever
         let run = Run::of(once.spawn().unwrap()).await;
         assert_eq!(run.code, Some(code), "{}", run.stderr);
         assert_eq!(
-            run.stderr.contains("by AWS_CA_BUNDLE, or in a Cluster by s3.caSecret"),
+            run.stderr.contains("with AWS_CA_BUNDLE, or with s3.caSecret in a Cluster"),
             code == 1,
             "{run:?}"
         );
@@ -87,5 +87,5 @@ async fn variables_with_line_ends_are_understood() {
     list.env("AWS_ACCESS_KEY_ID", "plums\nfigs");
     let run = Run::of(list.spawn().unwrap()).await;
     let sentence = run.fails(1);
-    assert!(sentence.contains("AWS_ACCESS_KEY_ID holds a line end"), "{sentence}");
+    assert!(sentence.contains("AWS_ACCESS_KEY_ID contains a line break"), "{sentence}");
 }

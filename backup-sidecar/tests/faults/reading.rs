@@ -59,7 +59,9 @@ impl Place {
 #[tokio::test]
 async fn what_cannot_be_read_is_no_finding_and_no_file() {
     let place = Place::new().await;
-    place.fails(Deed::Refuse(403, "AccessDenied"), "allow it to these credentials").await;
+    place
+        .fails(Deed::Refuse(403, "AccessDenied"), "grant the permission to these credentials")
+        .await;
 }
 
 #[tokio::test]

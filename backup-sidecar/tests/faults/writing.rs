@@ -71,8 +71,8 @@ fn is_manifest(head: &str) -> bool {
     is(head, "put", "manifest")
 }
 
-const CANNOT: &str = "the store fails or cannot be reached";
-const SLOWER: &str = "the store asks to slow down";
+const CANNOT: &str = "the store is failing or cannot be reached";
+const SLOWER: &str = "the store is throttling requests";
 
 #[tokio::test]
 async fn an_upload_of_parts_that_fails_is_no_backup() {
@@ -91,7 +91,7 @@ async fn a_success_for_what_is_not_stored_is_no_success() {
     let place = Place::with(0).await;
     place.fails(is_data, Deed::Lie, "data.db.gz is not in the store").await;
     place.fails(is_data, Deed::CutRequest, CANNOT).await;
-    place.fails(is_look_at_data, Deed::Shorten, "bytes were written, the store shows").await;
+    place.fails(is_look_at_data, Deed::Shorten, "bytes were written, but the store shows").await;
     place.fails(is_manifest, Deed::Lie, "is not in the store").await;
     place.fails(is_manifest, Deed::Refuse(500, "InternalError"), CANNOT).await;
     place.works().await;
@@ -126,7 +126,7 @@ async fn a_store_that_stands_still_in_mid_upload_times_out() {
     place.server.signal("STOP");
     let run = Run::of(child).await;
     place.server.signal("CONT");
-    assert!(run.fails(1).contains("came to no end in time"), "{}", run.stderr);
+    assert!(run.fails(1).contains("timed out"), "{}", run.stderr);
     assert_eq!(place.archive.ids().await, [""; 0]);
     place.works().await;
 }

@@ -12,7 +12,7 @@ async fn a_wrong_password_ends_follow(version: Version) {
     scene.enable_auth();
     for flags in [&["--user=root:wrong", "--uid=u1"][..], &["--user=root:wrong"]] {
         let message = scene.spawn(flags).fails().await;
-        assert!(message.contains("check the user name and the password"), "{message}");
+        assert!(message.contains("check the user name and password"), "{message}");
     }
 }
 
@@ -26,7 +26,7 @@ async fn an_expired_token_is_no_failure() {
     scene.enable_auth();
     let follow = scene.follow(&["--user=root:secret", "--log=etcd_backup_sidecar=debug"]).await;
     follow.says("logging in again").await;
-    assert!(!follow.said().contains("the change log is not written"), "{}", follow.said());
+    assert!(!follow.said().contains("the change log is not being written"), "{}", follow.said());
 }
 
 #[tokio::test]
@@ -38,7 +38,7 @@ async fn follow_fails_if_its_last_changes_are_not_stored() {
     std::fs::rename(&run, scene.archive.scratch("away")).unwrap();
     std::fs::write(&run, "a file in place of the folder").unwrap();
     scene.put("lost").await;
-    follow.says("the change log waits").await;
+    follow.says("the change log is waiting").await;
     follow.signal("TERM");
     let message = follow.fails().await;
     assert!(message.starts_with("the last changes were not stored"), "{message}");
@@ -57,10 +57,10 @@ async fn follow_fails_if_its_log_has_no_backup() {
     let scene = Scene::new().await;
     block_backups(&scene, "_/kv/u1");
     let follow = scene.spawn(&["--uid=u1"]);
-    follow.says("the backup that the change log needs fails").await;
+    follow.says("the backup that the change log needs is failing").await;
     follow.signal("TERM");
     let message = follow.fails().await;
-    assert!(message.starts_with("the backup that the change log needs fails"), "{message}");
+    assert!(message.starts_with("the backup that the change log needs is failing"), "{message}");
 }
 
 #[tokio::test]
@@ -81,11 +81,11 @@ async fn the_status_and_the_metric_show_a_failing_first_backup_and_an_unreachabl
         })
         .await;
     };
-    shows(Some("the backup that the change log needs fails")).await;
+    shows(Some("the backup that the change log needs is failing")).await;
     std::fs::remove_file(blocker).unwrap();
     shows(None).await;
     scene.cluster.members[0].kill();
-    shows(Some("no member of etcd can be reached")).await;
+    shows(Some("no etcd member can be reached")).await;
 }
 
 #[tokio::test]

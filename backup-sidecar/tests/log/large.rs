@@ -36,7 +36,7 @@ async fn the_log_restarts_after_huge_revisions_and_takes_a_backup_before_it_paus
 
     scene.etcdctl("del --prefix c");
     let revision = scene.client.status().await.unwrap().revision.unsigned_abs();
-    follow.says("the change log pauses until 2").await;
+    follow.says("pausing the change log until 2").await;
     assert_eq!(scene.has_backups(4).await[0].id.revision(), revision);
     follow.says("new changes are not protected: a revision has more than 32 MiB").await;
     follow.stop().await;

@@ -66,7 +66,7 @@ async fn a_log_that_is_locked_out_records_that_there_are_passwords(version: Vers
     let file = archive.scratch("kv.db");
     let words = ["fetch", "latest", "--force", "-o", file.to_str().unwrap()];
     until("a restore without passwords is refused", async || {
-        archive.run(&words).await.stderr.contains("began to ask for passwords").then_some(())
+        archive.run(&words).await.stderr.contains("authentication was enabled after").then_some(())
     })
     .await;
 }
@@ -79,7 +79,7 @@ async fn a_lockout_after_the_last_change_counts_for_that_revision(version: Versi
     let file = archive.scratch("kv.db");
     let words = ["fetch", "--revision", &revision, "--force", "-o", file.to_str().unwrap()];
     until("a restore without passwords is refused", async || {
-        archive.run(&words).await.stderr.contains("began to ask for passwords").then_some(())
+        archive.run(&words).await.stderr.contains("authentication was enabled after").then_some(())
     })
     .await;
 }

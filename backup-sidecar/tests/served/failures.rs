@@ -33,7 +33,7 @@ async fn a_store_that_dies_is_reported_with_since_and_why_and_backups_go_on_when
     assert_eq!(one.since, two.since);
     assert!(one.since >= good.last_success.unwrap());
     assert_eq!(two.reason, "Unavailable");
-    assert!(two.message.contains("check that it runs"), "{}", two.message);
+    assert!(two.message.contains("check that it is running"), "{}", two.message);
     assert!(site.metrics().await.contains("etcd_backup_failures_total{reason=\"Unavailable\"}"));
     let now = site.get("/v1/backupnow").await;
     assert_eq!(now.status, 500, "{}", now.text());
@@ -74,7 +74,10 @@ async fn a_sidecar_that_starts_without_store_and_etcd_waits_for_both() {
 
     server.restart().await;
     let is_of_etcd = |status: &SidecarStatus| {
-        status.failing.as_ref().is_some_and(|it| it.message.contains("check that the member runs"))
+        status
+            .failing
+            .as_ref()
+            .is_some_and(|it| it.message.contains("check that the member is running"))
     };
     site.wait("it is etcd that fails", is_of_etcd).await;
     cluster.members[0].restart();
@@ -97,7 +100,7 @@ async fn an_etcd_with_another_id_than_configured_is_backed_up_only_if_the_order_
     let status = site.wait("the failure is reported", |status| status.failing.is_some()).await;
     let failing = status.failing.unwrap();
     let sentence =
-        format!("{url} is etcd cluster {id}, and these are the backups of etcd cluster beef");
+        format!("{url} is etcd cluster {id}, but these are the backups of etcd cluster beef");
     assert_eq!(failing.reason, "OtherCluster");
     assert!(failing.message.contains(&sentence), "{}", failing.message);
     assert_eq!(site.get("/v1/backupnow").await.status, 500);

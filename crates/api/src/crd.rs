@@ -58,7 +58,8 @@ fn check_quantities(schema: &mut JSONSchemaProps) {
     if let Some(JSONSchemaPropsOrBool::Schema(value)) = schema.additional_properties.as_mut()
         && value.x_kubernetes_int_or_string == Some(true)
     {
-        value.description = Some("An amount, such as 500m for CPU or 512Mi for memory.".to_owned());
+        value.description =
+            Some("A quantity, such as 500m for CPU or 512Mi for memory.".to_owned());
         value.max_length = Some(32);
         value.x_kubernetes_validations = Some(rules::QUANTITY.map(ValidationRule::from).into());
         schema.max_properties = Some(16);

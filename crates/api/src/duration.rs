@@ -20,10 +20,10 @@ pub struct Duration(SignedDuration);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
     /// jiff cannot read the text.
-    #[error("{0:?} is not a duration: write hours, minutes and seconds, such as 90s, 5m or 1h30m")]
+    #[error("{0:?} is not a duration: use hours, minutes and seconds, such as 90s, 5m or 1h30m")]
     Form(String),
     /// The text is zero or less.
-    #[error("{0:?} is not a length of time: write more than zero, such as 90s, 5m or 1h30m")]
+    #[error("{0:?} is not a positive duration: use a value such as 90s, 5m or 1h30m")]
     NotPositive(String),
 }
 

@@ -10,7 +10,7 @@
   spec: {size: 7}
 - case: no members
   spec: {size: 0}
-  refused: size must be 1 to 7; write 3 to outlive the loss of one member, 5 of two
+  refused: "size must be 1 to 7; use 3 to survive the loss of one member, or 5 to survive the loss of two"
 - case: too many members
   spec: {size: 8}
   refused: size must be 1 to 7
@@ -46,10 +46,10 @@
   spec: {size: 3, repository: etcd}
 - case: an empty repository
   spec: {size: 3, repository: ""}
-  refused: repository must be an image repository without tag
+  refused: "repository must be an image repository without a tag"
 - case: a repository with a tag
   spec: {size: 3, repository: "quay.io/coreos/etcd:v3.6.16"}
-  refused: repository must be an image repository without tag
+  refused: "repository must be an image repository without a tag"
 - case: a repository with a digest
   spec: {size: 3, version: 3.6.16, repository: "quay.io/coreos/etcd@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"}
 - case: a repository with a tag and a digest
@@ -72,16 +72,16 @@
       resources: {requests: {cpu: 1, memory: 512Mi}, limits: {memory: "1.5Gi"}}
 - case: a label of the operator's
   spec: {size: 3, pod: {labels: {etcd_cluster: other}}}
-  refused: "app, etcd_*, app.kubernetes.io/* and etcd.coreos.com/* are the operator's own labels: choose other keys"
+  refused: "app, etcd_*, app.kubernetes.io/* and etcd.coreos.com/* are reserved for the operator: choose other keys"
 - case: the label that all objects share
   spec: {size: 3, pod: {labels: {app: mine}}}
-  refused: are the operator's own labels
+  refused: "are reserved for the operator"
 - case: a recommended label
   spec: {size: 3, pod: {labels: {app.kubernetes.io/name: mine}}}
-  refused: are the operator's own labels
+  refused: "are reserved for the operator"
 - case: the label that tells a cluster from an earlier one
   spec: {size: 3, pod: {labels: {etcd.coreos.com/cluster-uid: mine}}}
-  refused: are the operator's own labels
+  refused: "are reserved for the operator"
 - case: a label with a space in its value
   spec: {size: 3, pod: {labels: {team: our own}}}
   refused: keys and values must be Kubernetes labels
@@ -90,13 +90,13 @@
   refused: keys and values must be Kubernetes labels
 - case: an annotation that tells the guard a lie
   spec: {size: 3, pod: {annotations: {etcd.coreos.com/served: "true"}}}
-  refused: "etcd.version and etcd.coreos.com/* are the operator's own annotations: choose other keys"
+  refused: "etcd.version and etcd.coreos.com/* are reserved for the operator: choose other keys"
 - case: an annotation without a proper name
   spec: {size: 3, pod: {annotations: {a b: c}}}
   refused: keys must be Kubernetes annotation names, such as example.com/team
 - case: memory in a unit that is none
   spec: {size: 3, pod: {resources: {limits: {memory: 512mb}}}}
-  refused: must be an amount, such as 500m for CPU or 512Mi for memory
+  refused: "must be a quantity, such as 500m for CPU or 512Mi for memory"
 
 - case: settings of etcd's without a field, with values from elsewhere
   spec:
@@ -110,30 +110,30 @@
           valueFrom: {configMapKeyRef: {name: etcd, key: level}}
 - case: a variable that is not etcd's
   spec: {size: 3, pod: {etcdEnv: [{name: PATH, value: /bin}]}}
-  refused: "names in etcdEnv are ETCD_ and the name of one of etcd's flags in capitals, such as ETCD_HEARTBEAT_INTERVAL"
+  refused: "names in etcdEnv must be ETCD_ followed by an etcd flag in capitals, such as ETCD_HEARTBEAT_INTERVAL"
 - case: a variable for what has a field
   spec: {size: 3, pod: {etcdEnv: [{name: ETCD_AUTO_COMPACTION_RETENTION, value: "1"}]}}
-  refused: "this setting has a field of its own: write quotaBackendBytes, autoCompactionMode, autoCompactionRetention or snapshotCount in spec.etcd instead"
+  refused: "this setting has its own field: set quotaBackendBytes, autoCompactionMode, autoCompactionRetention or snapshotCount in spec.etcd instead"
 - case: certificates by variables
   spec: {size: 3, pod: {etcdEnv: [{name: ETCD_PEER_CLIENT_CERT_AUTH, value: "false"}]}}
-  refused: certificates are not set by etcdEnv
+  refused: certificates cannot be set in etcdEnv
 - case: another member's name
   spec: {size: 3, pod: {etcdEnv: [{name: ETCD_NAME, value: other}]}}
-  refused: take this variable out of etcdEnv
+  refused: "remove this variable from etcdEnv"
 - case: a member of its own, by force
   spec: {size: 3, pod: {etcdEnv: [{name: ETCD_FORCE_NEW_CLUSTER, value: "true"}]}}
-  refused: take this variable out of etcdEnv
+  refused: "remove this variable from etcdEnv"
 - case: a file instead of all flags
   spec: {size: 3, pod: {etcdEnv: [{name: ETCD_CONFIG_FILE, value: /etc/etcd.yaml}]}}
-  refused: take this variable out of etcdEnv
+  refused: "remove this variable from etcdEnv"
 - case: members that run as another user
   spec: {size: 3, pod: {securityContext: {runAsNonRoot: true, runAsUser: 9000, fsGroup: 9000}}}
 - case: members that run as root
   spec: {size: 3, pod: {securityContext: {runAsUser: 0}}}
-  refused: "members do not run as root: write a runAsUser above 0, or leave it and runAsNonRoot out"
+  refused: "members cannot run as root: set runAsUser above 0, or omit runAsUser and runAsNonRoot"
 - case: members that may run as root
   spec: {size: 3, pod: {securityContext: {runAsNonRoot: false}}}
-  refused: members do not run as root
+  refused: "members cannot run as root"
 - case: users that Kubernetes assigns, and service accounts
   spec:
     size: 3
@@ -167,7 +167,7 @@
     size: 3
     etcd: {quotaBackendBytes: 8Gi}
     storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 8Gi}}}}}
-  refused: "etcd.quotaBackendBytes must be smaller than the volumes of storage, since a full disk stops a member"
+  refused: "etcd.quotaBackendBytes must be smaller than the volumes of storage, because a full disk stops a member"
 - case: a database that leaves room on its volume
   spec:
     size: 3
@@ -175,19 +175,19 @@
     storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 20Gi}}}}}
 - case: a number for a length of time
   spec: {size: 3, etcd: {autoCompactionRetention: "10000"}}
-  refused: "autoCompactionRetention must be a length of time, such as 1h or 30m, or 0 to keep all; for a number of revisions add autoCompactionMode: Revision"
+  refused: "autoCompactionRetention must be a duration, such as 1h or 30m, or 0 to keep all; for a number of revisions, add autoCompactionMode: Revision"
 - case: history of no length
   spec: {size: 3, etcd: {autoCompactionMode: Periodic, autoCompactionRetention: 0h}}
-  refused: autoCompactionRetention must be a length of time
+  refused: "autoCompactionRetention must be a duration"
 - case: a length of time for a number of revisions
   spec: {size: 3, etcd: {autoCompactionMode: Revision, autoCompactionRetention: 1h}}
-  refused: "autoCompactionMode: Revision needs how many revisions to keep: write autoCompactionRetention: 10000"
+  refused: "autoCompactionMode: Revision needs the number of revisions to keep, such as autoCompactionRetention: 10000"
 - case: an unknown number of revisions
   spec: {size: 3, etcd: {autoCompactionMode: Revision}}
-  refused: "autoCompactionMode: Revision needs how many revisions to keep"
+  refused: "autoCompactionMode: Revision needs the number of revisions to keep, such as"
 - case: a snapshot at every write
   spec: {size: 3, etcd: {snapshotCount: 1}}
-  refused: snapshotCount must be 100 to 1000000; leave it out for 10000
+  refused: "snapshotCount must be 100 to 1000000; the default is 10000"
 
 - case: backups on a volume, as the seed writes them
   spec:
@@ -226,7 +226,7 @@
   spec: {size: 3, backup: {storageType: Azure, azure: {container: shop, account: acme}}}
 - case: an unknown store
   spec: {size: 3, backup: {storageType: Tape, pv: {volumeSizeInMB: 512}}}
-  refused: storageType must be PersistentVolume, S3, GCS or Azure; leave it out for PersistentVolume
+  refused: "storageType must be PersistentVolume, S3, GCS or Azure; the default is PersistentVolume"
 - case: no bucket in GCS
   spec: {size: 3, backup: {storageType: GCS}}
   refused: "backups in GCS need a bucket: add gcs: {bucket: NAME}"
@@ -240,15 +240,15 @@
   spec: {size: 3, backup: {storageType: S3, s3: {s3Bucket: shop, awsSecret: keys}}}
 - case: a bucket by two names
   spec: {size: 3, backup: {storageType: S3, s3: {bucket: shop, s3Bucket: shop}}}
-  refused: "bucket and s3Bucket are two words for the same"
+  refused: "bucket and s3Bucket are aliases: set only"
 - case: credentials by two names
   spec: {size: 3, backup: {storageType: S3, s3: {bucket: b, credentialsSecret: keys, awsSecret: keys}}}
-  refused: "credentialsSecret and awsSecret are two words for the same"
+  refused: "credentialsSecret and awsSecret are aliases: set only"
 - case: a store with an authority of its own
   spec: {size: 3, backup: {storageType: S3, s3: {bucket: b, caConfigMap: company-ca}}}
 - case: authorities in two places
   spec: {size: 3, backup: {storageType: S3, s3: {bucket: b, caSecret: one, caConfigMap: two}}}
-  refused: "write caSecret or caConfigMap, not both"
+  refused: "set either caSecret or caConfigMap for the store's CA, not both"
 - case: a ConfigMap that cannot be
   spec: {size: 3, backup: {storageType: S3, s3: {bucket: b, caConfigMap: Company CA}}}
   refused: "must be the name of a ConfigMap in the cluster's namespace"
@@ -273,10 +273,10 @@
   spec: {size: 3, backup: {storageType: S3, schedule: "@daily", backupIntervalInSecond: 0}}
 - case: a schedule and an interval
   spec: {size: 3, backup: {storageType: S3, schedule: "0 3 * * *", backupIntervalInSecond: 60}}
-  refused: "write either schedule or backupIntervalInSecond, not both"
+  refused: "set either schedule or backupIntervalInSecond, not both"
 - case: a time zone for an interval
   spec: {size: 3, backup: {storageType: S3, timeZone: Europe/Berlin}}
-  refused: "timeZone belongs to schedule: add a schedule, such as 0 3 * * *"
+  refused: "timeZone requires schedule: add a schedule, such as 0 3 * * *"
 - case: an offset for a time zone
   spec: {size: 3, backup: {storageType: S3, schedule: "0 3 * * *", timeZone: "+02:00"}}
   refused: "timeZone must be the name of a time zone, such as Europe/Berlin or UTC"
@@ -285,7 +285,7 @@
   refused: "retention must say what to keep, such as keepDaily: 7"
 - case: none of each day is kept
   spec: {size: 3, backup: {storageType: S3, retention: {keepDaily: 0}}}
-  refused: "the numbers of retention must be more than 0, such as keepDaily: 7"
+  refused: "retention values must be more than 0, such as keepDaily: 7"
 - case: a change log that is hardly faster than backups
   spec: {size: 3, backup: {storageType: S3, changeLog: {maxLoss: 1h}}}
   refused: "changeLog.maxLoss must be 10m or less, such as 2s"
@@ -294,13 +294,13 @@
   refused: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 512}"
 - case: a volume of no size
   spec: {size: 3, backup: {pv: {volumeSizeInMB: 0}}}
-  refused: volumeSizeInMB must be more than 0, such as 512, and hold maxBackups snapshots
+  refused: "volumeSizeInMB must be more than 0, such as 512, and large enough for maxBackups snapshots"
 - case: a negative interval
   spec: {size: 3, backup: {storageType: S3, backupIntervalInSecond: -1}}
-  refused: "backupIntervalInSecond must not be negative: write seconds, such as 1800"
+  refused: "backupIntervalInSecond must not be negative: set a number of seconds"
 - case: a negative number of backups
   spec: {size: 3, backup: {storageType: S3, maxBackups: -1}}
-  refused: "maxBackups must not be negative: write how many to keep, such as 5, or 0 to keep all"
+  refused: "maxBackups must not be negative: set the number to keep, such as 5, or 0 to keep all"
 
 - case: restore from a cluster's own backup
   spec:
@@ -326,37 +326,37 @@
     size: 3
     backup: {storageType: S3}
     restore: {backupClusterName: "", storageType: S3}
-  refused: backupClusterName must be the name of the cluster whose backup is restored
+  refused: "backupClusterName must be the name of the cluster whose backup you want to restore"
 - case: restore of nothing
   spec:
     size: 3
     backup: {storageType: S3}
     restore: {storageType: S3}
-  refused: "restore must say what to restore, by one of backupClusterName, backup"
+  refused: "restore must say what to restore: set exactly one of backupClusterName, backup"
 - case: restore of one backup at another time
   spec:
     size: 3
     backup: {storageType: S3}
     restore: {backup: monday, target: {revision: 7}}
-  refused: "backup names one backup already: leave target out"
+  refused: "backup already selects one backup: remove target"
 - case: restore to a revision and a time
   spec:
     size: 3
     backup: {storageType: S3}
     restore: {backupClusterName: kv, storageType: S3, target: {revision: 7, time: "2026-11-24T03:00:00Z"}}
-  refused: "target must be a revision or a time; leave it out for the newest backup"
+  refused: "target must be a revision or a time; omit it to restore the newest data"
 - case: restore from a location without a place
   spec:
     size: 3
     backup: {storageType: S3}
     restore: {location: {clusterName: kv}}
-  refused: "location must say where the backups are, by one of pv, s3, gcs and azure"
+  refused: "location must say where the backups are: set exactly one of pv, s3, gcs and azure"
 - case: restore from a location of no cluster
   spec:
     size: 3
     backup: {storageType: S3}
     restore: {location: {clusterName: KV, pv: {claimName: kv-pvc}}}
-  refused: "clusterName must be the name of the cluster that is backed up, such as kv-store"
+  refused: "clusterName must be the name of the cluster to back up, such as kv-store"
 
 - case: adopt a running etcd
   spec: {size: 3, adopt: {endpoints: ["http://etcd-0.etcd.shop.svc:2379", "http://[fd00::5]:2379/"]}}
@@ -367,7 +367,7 @@
 
 - case: adopt members with and without TLS
   spec: {size: 3, adopt: {endpoints: ["http://10.0.0.1:2379", "https://10.0.0.2:2379"]}}
-  refused: "endpoints must all be http or all be https, as the members of one etcd are"
+  refused: "endpoints must all be http or all be https"
 
 - case: adopt a frozen copy
   spec:
@@ -381,7 +381,7 @@
 
 - case: adopt with a freeze and without a copy
   spec: {size: 3, adopt: {endpoints: ["http://10.0.0.1:2379"], freeze: true}}
-  refused: "freeze needs mode Copy: members that join a running etcd let clients go on"
+  refused: "freeze needs mode Copy: in a join, clients keep writing"
 
 - case: adopt with a user of its own and without a copy
   spec: {size: 3, adopt: {endpoints: ["http://10.0.0.1:2379"], mode: Join, auth: {rootSecret: old-root}}}
@@ -393,8 +393,7 @@
     backup: {pv: {volumeSizeInMB: 512}}
     restore: {backupClusterName: kv}
     adopt: {endpoints: ["http://10.0.0.1:2379"]}
-  refused: "adopt and restore exclude each other, since a new cluster gets its data from one place: leave one of
-    them out"
+  refused: "adopt and restore are mutually exclusive, because a new cluster gets its data from one place: remove one of them"
 
 - case: a new self-hosted etcd
   spec: {size: 3, selfHosted: {}}
@@ -413,16 +412,16 @@
   spec: {size: 3, TLS: {auto: {}}}
 - case: TLS of both kinds
   spec: {size: 3, TLS: {auto: {}, static: {member: {peerSecret: p}}}}
-  refused: "TLS is either auto or static: write auto: {}"
+  refused: "TLS is either auto or static: set auto: {}"
 - case: TLS of no kind
   spec: {size: 3, TLS: {}}
-  refused: "TLS is either auto or static: write auto: {}"
+  refused: "TLS is either auto or static: set auto: {}"
 - case: clients with certificates and an operator without
   spec: {size: 3, TLS: {static: {member: {serverSecret: s}}}}
-  refused: operatorSecret and the members' clientSecret belong together
+  refused: "operatorSecret and the members' clientSecret must be set together"
 - case: the same Secret under two words
   spec: {size: 3, TLS: {static: {member: {serverSecret: s, clientSecret: c}, operatorSecret: o}}}
-  refused: "serverSecret and clientSecret are two words for the same: write one of them"
+  refused: "serverSecret and clientSecret are aliases: set only one of them"
 - case: a user of etcd's for the operator
   spec: {size: 3, auth: {rootSecret: etcd-root}}
 - case: authentication that the operator switches on
@@ -449,7 +448,7 @@
   refused: names must be DNS names
 - case: a Service with one of the operator's annotations
   spec: {size: 3, service: {annotations: {etcd.coreos.com/from-spec: mine}}}
-  refused: are the operator's own annotations
+  refused: "are reserved for the operator"
 
 - case: TLS turned on once there are members
   old: {size: 3}
@@ -483,15 +482,15 @@
       volumeClaimTemplate:
         metadata: {labels: {app: mine}}
         spec: {resources: {requests: {storage: 2Gi}}}
-  refused: are the operator's own labels
+  refused: "are reserved for the operator"
 - case: volumes for members that have none
   old: {size: 3}
   spec: {size: 3, storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 2Gi}}}}}}
-  refused: storage cannot be added or taken away once the cluster has members
+  refused: "storage cannot be added or removed once the cluster has members: revert the change, or restore a backup into"
 - case: no volumes for members that have some
   old: {size: 3, storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 2Gi}}}}}}
   spec: {size: 3}
-  refused: storage cannot be added or taken away once the cluster has members
+  refused: "storage cannot be added or removed once the cluster has members: revert the change, or restore a backup into"
 - case: larger volumes, with other labels
   old: {size: 3, storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 2Gi}}}}}}
   spec:
@@ -515,7 +514,7 @@
     storage:
       volumeClaimTemplate:
         spec: {storageClassName: fast, resources: {requests: {storage: 2Gi}}}
-  refused: of volumes with data only the size may change
+  refused: "storageClassName and accessModes cannot be changed once the cluster holds data, only the size"
 - case: volumes of another class before anything was on them
   unserved: true
   old:
@@ -535,22 +534,22 @@
     storage:
       volumeClaimTemplate:
         spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 2Gi}}}
-  refused: of volumes with data only the size may change
+  refused: "storageClassName and accessModes cannot be changed once the cluster holds data, only the size"
 
 - case: another time to replace
   spec: {size: 3, recovery: {quorumLoss: Manual, replaceAfter: 1h30m}}
 - case: replaced at once
   spec: {size: 3, recovery: {replaceAfter: 0s}}
-  refused: must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m
+  refused: "must be a positive duration in hours, minutes and seconds, such as 90s, 5m or 1h30m"
 - case: replaced before it fails
   spec: {size: 3, recovery: {replaceAfter: -5m}}
-  refused: must be more than zero, in hours, minutes and seconds
+  refused: "must be a positive duration in hours, minutes and seconds"
 - case: a number without a unit
   spec: {size: 3, recovery: {replaceAfter: "300"}}
-  refused: must be more than zero, in hours, minutes and seconds
+  refused: "must be a positive duration in hours, minutes and seconds"
 - case: no time at all
   spec: {size: 3, recovery: {replaceAfter: ""}}
-  refused: must be more than zero, in hours, minutes and seconds
+  refused: "must be a positive duration in hours, minutes and seconds"
 
 - case: a name of one letter
   name: k

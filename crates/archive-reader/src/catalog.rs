@@ -30,7 +30,7 @@ impl Catalog {
             (Some(one), None) => Ok(one),
             (None, _) => Err(archive::Error::NotFound(format!("the backup {id}"))),
             (Some(one), Some(other)) => Err(archive::Error::BadInput(format!(
-                "{id} is in the archives of the UIDs {} and {}; say which UID is meant",
+                "{id} exists under both UID {} and UID {}; specify the UID",
                 one.archive.uid(),
                 other.archive.uid()
             ))),

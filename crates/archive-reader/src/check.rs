@@ -24,7 +24,7 @@ pub(crate) fn in_full(manifest: &Manifest, checked: &Checked) -> Result<()> {
     same(manifest, "compact revision", contents.compact_revision, manifest.compact_revision)?;
     same(manifest, "raft index", contents.raft_applied_index, manifest.raft_applied_index)?;
     if contents.buckets != manifest.counts.buckets {
-        return Err(damaged(manifest, "its content is not what its manifest says"));
+        return Err(damaged(manifest, "its content does not match its manifest"));
     }
     Ok(())
 }
@@ -38,5 +38,5 @@ fn same<T: Copy + PartialEq + std::fmt::Display>(
     if found == said {
         return Ok(());
     }
-    Err(damaged(manifest, format!("its {name} is {found} where its manifest says {said}")))
+    Err(damaged(manifest, format!("its {name} is {found}, but its manifest says {said}")))
 }

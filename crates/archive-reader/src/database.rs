@@ -44,7 +44,7 @@ impl Reader {
             && let Err(error) = self.source.pin(&archive, id).await
         {
             plan.warnings.push(format!(
-                "backup {id} could not be marked as being read, so do not prune there now: {error}"
+                "backup {id} could not be marked as being read, so do not prune this store now: {error}"
             ));
         }
         let log = to.folder.join(Destination::LOG);
@@ -123,7 +123,7 @@ impl Reader {
 pub(crate) fn log_error(error: archive::Error) -> Error {
     match error {
         archive::Error::NotFound(piece) => Error::Stopped(format!(
-            "{piece} of the change log was merged with other pieces meanwhile; try again"
+            "{piece} of the change log was merged with other pieces in the meantime; try again"
         )),
         archive::Error::Disk { path, kind, detail } => {
             Error::disk(format!("writing {path}"))(std::io::Error::new(kind, detail))

@@ -19,14 +19,14 @@ pub enum Error {
     NoBackup(String),
     /// The scope has backups of clusters with different names.
     #[error(
-        "backups of several clusters are there ({0}); choose one with --cluster, and with --namespace if two have \
+        "the store has backups of several clusters ({0}); choose one with --cluster, and with --namespace if two have \
          the same name"
     )]
     SeveralClusters(String),
     /// The backup's data is gone since its manifest was read.
     #[error(
-        "backup {0} was deleted while it was being read, by retention or by a person; restore another one, \
-         and do not prune there meanwhile"
+        "backup {0} was deleted while it was being read, by retention or by hand; restore another one, and do not \
+         prune this store during the restore"
     )]
     Vanished(BackupId),
     /// The revision cannot be rebuilt from the backup and the change log.
@@ -52,7 +52,7 @@ pub enum Error {
         source: io::Error,
     },
     /// The local disk does not answer.
-    #[error("no write to the disk has finished for {0} s; check whether the disk still answers")]
+    #[error("no write to the disk has finished for {0} s; check that the disk is responding")]
     Stalled(u64),
     /// A thread has crashed, or the caller has stopped listening.
     #[error("{0}")]

@@ -21,7 +21,8 @@ pub(crate) fn end_time(choice: &Choice<'_>, since_backup: &[Step]) -> Timestamp 
 pub(crate) fn latest(timeline: &Timeline, choice: &Choice<'_>, time: Timestamp) -> Option<String> {
     let chosen = choice.snapshot;
     let hole = timeline.behind_hole(choice);
-    let hole = hole.map(|last| format!("the change log has a hole there, and goes on to {last}"));
+    let hole =
+        hole.map(|last| format!("the change log has a gap there, and continues up to {last}"));
     let problem = hole.or_else(|| {
         let own: Vec<_> = timeline.runs(chosen).iter().map(|run| run.id).collect();
         let of_this_etcd = |run: &Run| {

@@ -35,8 +35,8 @@ fn moment_at(text: &str, now: Timestamp, zone: &TimeZone) -> Result<Target> {
     let invalid = || {
         Error::BadInput(without_zone(text, now, zone).unwrap_or_else(|| {
             format!(
-                "{text:?} is neither a revision nor a time; write 812345, 2026-11-24T03:00:00Z, '10m ago', latest \
-                 or a backup's ID"
+                "{text:?} is neither a revision nor a time; use a value such as 812345, 2026-11-24T03:00:00Z, '10m \
+                 ago', latest or a backup ID"
             )
         }))
     };
@@ -73,7 +73,7 @@ fn without_zone(text: &str, now: Timestamp, local: &TimeZone) -> Option<String> 
     let reading = |zone: &TimeZone| clock_time(text, now, zone)?.to_zoned(zone.clone()).ok();
     let (utc, local) = (reading(&TimeZone::UTC)?.timestamp(), reading(local)?);
     let local = local.timestamp().display_with_offset(local.offset());
-    Some(format!("{text:?} has no time zone; write {utc} for UTC, or {local} for local time"))
+    Some(format!("{text:?} has no time zone; use {utc} for UTC, or {local} for local time"))
 }
 
 /// A length of time greater than zero. A day has 24 hours.
@@ -82,7 +82,7 @@ pub fn duration(text: &str) -> Result<SignedDuration> {
     let duration = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
     duration.ok().filter(SignedDuration::is_positive).ok_or_else(|| {
         Error::BadInput(format!(
-            "invalid duration {text:?}; write more than zero, such as 90s, 5m, 1h30m, 7d or 1w"
+            "invalid duration {text:?}; use a positive value such as 90s, 5m, 1h30m, 7d or 1w"
         ))
     })
 }
@@ -170,7 +170,7 @@ mod tests {
         for text in ["2026-12-26 11:50:00", "2026-12-26T11:50", "11:50"] {
             let refused = parsed(text).unwrap_err();
             let readings =
-                "write 2026-12-26T11:50:00Z for UTC, or 2026-12-26T11:50:00+01:00 for local time";
+                "use 2026-12-26T11:50:00Z for UTC, or 2026-12-26T11:50:00+01:00 for local time";
             assert!(refused.ends_with(readings), "{refused}");
         }
         assert!(parsed("2026-12-26").unwrap_err().contains("2026-12-26T00:00:00Z for UTC"));

@@ -115,8 +115,8 @@ impl fmt::Display for RestorePlan {
         write!(f, "revision {} ", self.revision)?;
         match self.time {
             Some(time) => write!(f, "as of {}", seconds(time))?,
-            None if self.pieces.is_empty() => write!(f, "of some time before {}", id.start())?,
-            None => write!(f, "of some time after {}", id.start())?,
+            None if self.pieces.is_empty() => write!(f, "from some time before {}", id.start())?,
+            None => write!(f, "from some time after {}", id.start())?,
         }
         let log = if self.pieces.is_empty() { "" } else { " and the change log" };
         write!(f, ", from backup {id}{log}")

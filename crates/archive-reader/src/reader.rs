@@ -178,5 +178,5 @@ impl Reader {
 
 pub(crate) fn passed_over(backup: &Backup) -> String {
     let flaw = backup.stored.damaged.as_deref().unwrap_or_default();
-    format!("the newer backup {} is passed over: {flaw}", backup.id)
+    format!("the newer backup {} was skipped: {flaw}", backup.id)
 }

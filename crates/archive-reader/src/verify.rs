@@ -96,8 +96,8 @@ impl Reader {
         let (checked, hash) = checked.map_err(|error| match error {
             CheckError::Damaged(error) => check::damaged(manifest, error),
             CheckError::Spool(error) => other(format!(
-                "it cannot be written into a temporary file ({error}); set TMPDIR to a folder with room \
-                 for it, or leave out --hash"
+                "cannot write it to a temporary file ({error}); set TMPDIR to a folder with enough space, or omit \
+                 --hash"
             )),
         })?;
         check::in_full(manifest, &checked)?;

@@ -118,7 +118,7 @@ impl Reader {
             return Ok(Some(before.id));
         };
         let problem =
-            format!("it and the change log lead to other rows, first at revision {differs}");
+            format!("it differs from the result of the change log, first at revision {differs}");
         let nearest = differs.saturating_sub(1).max(before.id.revision());
         Err(Error::Log { backup: before.id, revision, problem, nearest })
     }

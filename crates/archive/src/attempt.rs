@@ -116,7 +116,7 @@ impl Attempt {
         if there == manifest.stored.size {
             return Ok(());
         }
-        let problem = format!("it has {there} bytes where {} were stored", manifest.stored.size);
+        let problem = format!("it has {there} bytes, but {} were stored", manifest.stored.size);
         Err(Error::damaged(data, problem))
     }
 
@@ -204,7 +204,7 @@ mod tests {
         let mut said = manifest(&attempt);
         said.stored.size = 14;
         let error = attempt.commit(&said).await.unwrap_err();
-        assert!(error.to_string().ends_with("it has 13 bytes where 14 were stored"), "{error}");
+        assert!(error.to_string().ends_with("it has 13 bytes, but 14 were stored"), "{error}");
         assert_eq!(catalogue::list(&*store, &fixture::archive()).await.unwrap(), []);
     }
 

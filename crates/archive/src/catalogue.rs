@@ -69,11 +69,11 @@ impl Listed {
     pub fn flaw(&self, said: Option<u64>) -> Option<String> {
         match (self.stored_size, said, self.damaged) {
             (None, ..) => Some("its data is not in the store; delete it".to_owned()),
-            (Some(there), Some(said), _) if there != said => Some(format!(
-                "its data has {there} bytes where its manifest says {said}; delete it"
-            )),
+            (Some(there), Some(said), _) if there != said => {
+                Some(format!("its data has {there} bytes, but its manifest says {said}; delete it"))
+            }
             (.., Some(time)) => Some(format!(
-                "at {time} it was read back and found damaged; verify it again, or delete it"
+                "it was found damaged when it was read back at {time}; verify it again, or delete it"
             )),
             _ => None,
         }
@@ -214,7 +214,7 @@ pub async fn read(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Res
         return Err(Error::damaged(
             what,
             format!(
-                "its manifest is of backup {} of {}/{}/{}; was it copied here by hand?",
+                "its manifest belongs to backup {} of {}/{}/{}; was it copied here by hand?",
                 manifest.id, claimed.namespace, claimed.name, claimed.uid
             ),
         ));

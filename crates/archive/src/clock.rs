@@ -26,7 +26,7 @@ pub(crate) async fn now(store: &dyn Store, folder: &Key, local: Timestamp) -> Re
     retry(|| store.put_if_absent(&probe, own.clone(), None)).await?;
     let time = retry(|| store.head(&probe)).await?.modified;
     if let Err(error) = store.delete(&probe).await {
-        tracing::debug!("the probe of the store's clock stays: {error}");
+        tracing::debug!("cannot delete the object that probed the store's clock: {error}");
     }
     Ok(time)
 }

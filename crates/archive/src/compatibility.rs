@@ -13,15 +13,14 @@ use crate::manifest::Source;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Incompatible {
     /// The requested version is not valid.
-    #[error("{0:?} is no version of etcd; write major.minor.patch, such as 3.6.16")]
+    #[error("invalid etcd version {0:?}; use major.minor.patch, such as 3.6.16")]
     NoVersion(String),
     /// The manifest has no valid version.
-    #[error("the backup names no version of etcd ({0:?}); choose another")]
+    #[error("the backup does not record a valid etcd version ({0:?}); choose another backup")]
     Unnamed(String),
     /// The data has a version that this etcd cannot read.
     #[error(
-        "the backup holds data of etcd {data}, which etcd {wanted} cannot start on; ask for {data} or \
-         {}",
+        "the backup holds data of etcd {data}, which etcd {wanted} cannot read; ask for {data} or {}",
         data.next()
     )]
     Data {

@@ -53,7 +53,7 @@ impl FromStr for Digest {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bad = || format!("{text:?} is no SHA-256; write it as 64 hexadecimal digits");
+        let bad = || format!("invalid SHA-256 {text:?}; expected 64 hexadecimal digits");
         let mut bytes = [0; 32];
         let mut digits =
             text.chars().map(|digit| digit.to_digit(16).and_then(|d| u8::try_from(d).ok()));

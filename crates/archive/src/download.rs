@@ -144,7 +144,7 @@ impl Origin for Object {
         let reading = self.store.get(&self.key, Span::from(from)).await?;
         if reading.size() != self.size {
             let [there, said] = [reading.size(), self.size];
-            let problem = format!("it has {there} bytes where its manifest says {said}");
+            let problem = format!("it has {there} bytes, but its manifest says {said}");
             return Err(Error::damaged(&self.key, problem));
         }
         let next = |mut reading: Reading| async {

@@ -18,7 +18,7 @@ impl Encoding {
             return Ok(Self {});
         }
         Err(Error::Unsupported(format!(
-            "the encodings {names:?} of {what} in this version, which knows gzip alone; use a newer one"
+            "the encodings {names:?} of {what} in this version, which only supports gzip; use a newer version"
         )))
     }
 

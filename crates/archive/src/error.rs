@@ -13,24 +13,25 @@ pub enum Error {
     #[error("{0} is not in the store")]
     NotFound(String),
     /// An object exists that must not be replaced.
-    #[error("{0} is in the store already and is never replaced; is a second writer at work?")]
+    #[error(
+        "{0} is already in the store and is never replaced; is a second process writing to it?"
+    )]
     AlreadyExists(String),
     /// The bucket, container or folder does not exist.
     #[error("{0} does not exist; create it, or correct its name")]
     NoBucket(String),
     /// The credentials are missing, wrong or expired.
     #[error(
-        "the store does not accept the credentials ({0}); check the key, its secret and region"
+        "the store does not accept the credentials ({0}); check the access key, the secret key and the region"
     )]
     Credentials(String),
     /// No credentials are configured, or they cannot be read. No call was made.
     #[error(
-        "there are no credentials for the store that can be used ({0}); check the key, its secret and \
-         region"
+        "there are no usable credentials for the store ({0}); check the access key, the secret key and the region"
     )]
     NoCredentials(String),
     /// The credentials are valid but lack a permission.
-    #[error("the store refuses {what} ({detail}); allow it to these credentials")]
+    #[error("the store refuses {what} ({detail}); grant the permission to these credentials")]
     Denied {
         /// The call and its object.
         what: String,
@@ -38,10 +39,12 @@ pub enum Error {
         detail: String,
     },
     /// Object lock still protects the object.
-    #[error("{0} is locked by the store and cannot be deleted yet; it will be tried again later")]
+    #[error(
+        "{0} is locked by the store and cannot be deleted yet; the deletion will be retried later"
+    )]
     Locked(String),
     /// The store is throttling, and all retries within [`Timeouts`](crate::store::Timeouts) have failed.
-    #[error("the store asks to slow down ({0}); try again later, or with less load on it")]
+    #[error("the store is throttling requests ({0}); try again later, or reduce its load")]
     Throttled(String),
     /// Another server answers: another region, a web console, a proxy. The text says what to write instead.
     #[error("{0}")]
@@ -50,13 +53,15 @@ pub enum Error {
     #[error("{0}")]
     Untrusted(String),
     /// The store cannot be reached, reports an internal error, or the connection broke.
-    #[error("the store fails or cannot be reached ({0}); check that it runs and its address")]
+    #[error(
+        "the store is failing or cannot be reached ({0}); check that it is running and that its address is correct"
+    )]
     Unavailable(String),
     /// No answer or no progress within a timeout.
-    #[error("{0} came to no end in time; check that the store answers, and how fast the line is")]
+    #[error("timed out {0}; check the connection to the store")]
     Timeout(String),
     /// The store has no space left.
-    #[error("the store is full ({0}); make room, or keep fewer backups")]
+    #[error("the store is full ({0}); free up space, or keep fewer backups")]
     Full(String),
     /// The stored bytes differ from what was written, or have the wrong form.
     #[error("{what} is damaged: {problem}")]
@@ -67,7 +72,7 @@ pub enum Error {
         problem: String,
     },
     /// Written by a later version of this program.
-    #[error("{what} has format {format}, which this version does not know; use a newer version")]
+    #[error("{what} has format {format}, which this version does not support; use a newer version")]
     UnknownFormat {
         /// The object or backup.
         what: String,

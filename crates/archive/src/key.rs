@@ -78,8 +78,8 @@ pub(crate) fn check_segment(segment: &str) -> Result<()> {
         return Ok(());
     }
     Err(Error::BadInput(format!(
-        "{segment:?} cannot be a part of a path; use 1 to {LONGEST_SEGMENT} letters, digits and \
-         - _ . and no dot at its start"
+        "{segment:?} cannot be part of a path; use 1 to {LONGEST_SEGMENT} letters, digits and - _ . without a leading \
+         dot"
     )))
 }
 

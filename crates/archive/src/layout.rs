@@ -88,8 +88,7 @@ impl FromStr for BackupId {
         };
         parse(text).filter(|id| id.to_string().eq_ignore_ascii_case(text)).ok_or_else(|| {
             Error::BadInput(format!(
-                "{text:?} is no backup's ID; write it as the list shows it, such as \
-                 000000000001e240-20261122T164906Z"
+                "invalid backup ID {text:?}; run `list` to see the IDs, such as 000000000001e240-20261122T164906Z"
             ))
         })
     }

@@ -116,7 +116,7 @@ impl FromStr for Location {
         let url = Url::parse(text).map_err(|_| without_password(text, unknown(text)))?;
         if !url.username().is_empty() || url.password().is_some() {
             return Err(Error::BadInput(
-                "the store's URL holds credentials; give them by the environment, such as \
+                "the store's URL contains credentials; set them in the environment instead, for example as \
                  AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
                     .to_owned(),
             ));
@@ -146,14 +146,13 @@ fn without_password(text: &str, error: Error) -> Error {
         return error;
     }
     Error::BadInput(format!(
-        "the store's URL is invalid and may contain a password; write it as {FORMS} without \
-         credentials, and set those in the environment, such as AWS_ACCESS_KEY_ID and \
-         AWS_SECRET_ACCESS_KEY"
+        "the store's URL is invalid and may contain a password; use {FORMS} without credentials, and set those in the \
+         environment, for example as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
     ))
 }
 
 fn unknown(text: &str) -> Error {
-    Error::BadInput(format!("{text:?} names no store; write {FORMS}"))
+    Error::BadInput(format!("invalid store {text:?}; use {FORMS}"))
 }
 
 fn host(text: &str, url: &Url) -> Result<String> {
@@ -179,7 +178,7 @@ fn folder(text: &str, url: &Url) -> Result<PathBuf> {
     let local = url.host_str().is_none_or(str::is_empty);
     local.then(|| url.to_file_path().ok()).flatten().ok_or_else(|| {
         Error::BadInput(format!(
-            "{text:?} names no folder; write file:///FOLDER with three slashes"
+            "invalid folder URL {text:?}; use file:///FOLDER, with three slashes"
         ))
     })
 }
@@ -217,10 +216,10 @@ fn encryption(query: &mut Query) -> Result<Option<Encryption>> {
         (Some("AES256"), None) => Ok(Some(Encryption::Aes256)),
         (Some("aws:kms") | None, key) => Ok(Some(Encryption::Kms(key))),
         (Some("AES256"), Some(_)) => {
-            Err(Error::BadInput("kmsKey goes with sse=aws:kms; leave it out for AES256".to_owned()))
+            Err(Error::BadInput("kmsKey requires sse=aws:kms; omit it for AES256".to_owned()))
         }
         (Some(other), _) => {
-            Err(Error::BadInput(format!("sse={other} is unknown; write AES256 or aws:kms")))
+            Err(Error::BadInput(format!("sse={other} is unknown; use AES256 or aws:kms")))
         }
     }
 }
@@ -232,12 +231,12 @@ fn lock(query: &mut Query) -> Result<(Option<Lock>, Option<u32>)> {
         Some("governance") => Some(Lock::Governance),
         Some("compliance") => Some(Lock::Compliance),
         Some(other) => {
-            let hint = "write governance or compliance";
+            let hint = "use governance or compliance";
             return Err(Error::BadInput(format!("lock={other} is unknown; {hint}")));
         }
     };
     if mode.is_some() != days.is_some() || days == Some(0) {
-        let hint = "give both lock and lockDays, which is at least 1, or neither";
+        let hint = "set both lock and lockDays (at least 1), or neither";
         return Err(Error::BadInput(hint.to_owned()));
     }
     Ok((mode, days))

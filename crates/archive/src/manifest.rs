@@ -217,7 +217,7 @@ impl TryFrom<String> for EtcdId {
     fn try_from(text: String) -> std::result::Result<Self, String> {
         let id = u64::from_str_radix(&text, 16);
         id.map(Self)
-            .map_err(|_| format!("{text:?} is no ID of etcd's: up to 16 hexadecimal digits"))
+            .map_err(|_| format!("invalid etcd ID {text:?}; expected up to 16 hexadecimal digits"))
     }
 }
 
@@ -237,8 +237,9 @@ impl Manifest {
 
     /// Reads a manifest. `what` is the backup's name in errors.
     pub fn from_bytes(what: &str, bytes: &[u8]) -> Result<Self> {
-        let value: Value = serde_json::from_slice(bytes)
-            .map_err(|error| Error::damaged(what, format!("its manifest is no JSON: {error}")))?;
+        let value: Value = serde_json::from_slice(bytes).map_err(|error| {
+            Error::damaged(what, format!("its manifest is not valid JSON: {error}"))
+        })?;
         check_format(what, &value)?;
         serde_json::from_value(value)
             .map_err(|error| Error::damaged(what, format!("its manifest is incomplete: {error}")))
@@ -250,7 +251,7 @@ pub(crate) fn check_format(what: &str, value: &Value) -> Result<()> {
     match value.get("format").and_then(Value::as_u64) {
         Some(FORMAT) => Ok(()),
         Some(format) => Err(Error::UnknownFormat { what: what.to_owned(), format }),
-        None => Err(Error::damaged(what, "its manifest names no format")),
+        None => Err(Error::damaged(what, "its manifest has no format field")),
     }
 }
 

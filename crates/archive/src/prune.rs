@@ -108,7 +108,7 @@ async fn find(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Result<
 async fn find_unread(store: &dyn Store, judged: &Listed) -> Result<Option<Found>> {
     match find(store, &judged.archive, judged.id).await? {
         Some((_, now)) if now.is_kept && !judged.is_kept || now.wanted > judged.wanted => {
-            Err(Error::Locked(format!("the backup {}, which a client reads,", judged.id)))
+            Err(Error::Locked(format!("the backup {}, which a client is reading,", judged.id)))
         }
         there => Ok(there),
     }

@@ -175,7 +175,7 @@ fn kept<A: Copy + Ord>(
         }
     }
     let named = backups.iter().filter(|(_, one)| pinned.contains(&one.id));
-    named.for_each(|one| keep(one, "a person or a restore keeps it".to_owned()));
+    named.for_each(|one| keep(one, "kept by a user or for a restore".to_owned()));
     kept
 }
 

@@ -255,7 +255,7 @@ impl Default for Timeouts {
 }
 
 fn no_locks() -> Error {
-    Error::Unsupported("locks on objects; only S3 does".to_owned())
+    Error::Unsupported("object lock; only S3 does".to_owned())
 }
 
 fn no_markers() -> Error {

@@ -90,7 +90,7 @@ impl Verification {
     /// Reads a record. `what` names it in errors.
     pub fn from_bytes(what: &str, bytes: &[u8]) -> Result<Self> {
         let value: Value = serde_json::from_slice(bytes)
-            .map_err(|error| Error::damaged(what, format!("it is no JSON: {error}")))?;
+            .map_err(|error| Error::damaged(what, format!("it is not valid JSON: {error}")))?;
         check_format(what, &value)?;
         serde_json::from_value(value).map_err(|error| Error::damaged(what, error))
     }

@@ -66,22 +66,23 @@ impl AwsFile {
 
     fn take(&mut self, place: String, indent: usize, text: &str) -> Result<(), Unusable> {
         if let Some(rest) = text.strip_prefix('[') {
-            let unclosed =
-                || Unusable(format!("{place}: the name of a profile has no ] behind it"));
+            let unclosed = || Unusable(format!("{place}: the profile name has no closing ]"));
             let (name, _) = rest.split_once(']').ok_or_else(unclosed)?;
             let name = name.split_whitespace().collect::<Vec<_>>().join(" ");
             self.sections.push(Section { name, settings: Vec::new() });
             return Ok(());
         }
         let Some(Section { settings, .. }) = self.sections.last_mut() else {
-            let hint = "write [default] on a line of its own above aws_access_key_id = …";
-            return Err(Unusable(format!("{place} belongs to no profile; {hint}")));
+            let hint = "put [default] on its own line above aws_access_key_id = …";
+            return Err(Unusable(format!("{place} is outside any profile; {hint}")));
         };
         let (name, value) = text
             .split_once(['=', ':'])
             .map(|(name, value)| (name.trim().to_ascii_lowercase(), value.trim()))
             .filter(|(name, _)| !name.is_empty())
-            .ok_or_else(|| Unusable(format!("{place} is no setting; write it as NAME = VALUE")))?;
+            .ok_or_else(|| {
+                Unusable(format!("{place} is not a setting; use the form NAME = VALUE"))
+            })?;
         match settings.last_mut() {
             Some(above) if indent > above.indent && above.value.as_deref() == Ok("") => {
                 above.nested.push(setting_line(&name, value));
@@ -125,8 +126,8 @@ impl AwsFile {
             (id, _) => {
                 let [there, missing] = if id.is_some() { NAMES } else { [NAMES[1], NAMES[0]] };
                 let place = self.setting(section, there).map_or(&self.name, |one| &one.place);
-                let problem = format!("{there} has no {missing} beside it; write both");
-                Err(Unusable(format!("{place}: {problem} below [{section}]")))
+                let problem = format!("{there} is set but {missing} is not; set both");
+                Err(Unusable(format!("{place}: {problem} under [{section}]")))
             }
         }
     }
@@ -138,15 +139,15 @@ impl AwsFile {
         if let Some(section) = self.sections.iter().find(|section| section.name == headed) {
             let place = section.settings.first().map_or(&self.name, |setting| &setting.place);
             return Err(Unusable(format!(
-                "{place} stands below [{headed}]; write [{profile}] in this file"
+                "{place} is under [{headed}]; use [{profile}] in this file"
             )));
         }
         let mut settings =
             self.sections.iter().filter(|one| one.name == profile).flat_map(|one| &one.settings);
         let is_key = |setting: &&Setting| setting.name.contains("key");
         settings.find(is_key).map_or(Ok(()), |Setting { place, name, .. }| {
-            let hint = "write aws_access_key_id = … and aws_secret_access_key = …";
-            Err(Unusable(format!("{place}: {name} is no setting of AWS; {hint}")))
+            let hint = "set aws_access_key_id = … and aws_secret_access_key = …";
+            Err(Unusable(format!("{place}: {name} is not an AWS setting; {hint}")))
         })
     }
 

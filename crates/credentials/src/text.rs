@@ -29,10 +29,8 @@ pub fn decode(bytes: &[u8]) -> String {
 pub fn line(name: &str, text: &str) -> Result<String, Unusable> {
     let value = bare(text);
     if value.contains(|c: char| c.is_control() || c == char::REPLACEMENT_CHARACTER) {
-        let problem = "holds a line end or another character that cannot be printed";
-        return Err(Unusable(format!(
-            "{name} {problem}; write the value on one line of plain text"
-        )));
+        let problem = "contains a line break or another unprintable character";
+        return Err(Unusable(format!("{name} {problem}; put the value on one line of plain text")));
     }
     Ok(value.to_owned())
 }
@@ -42,8 +40,8 @@ pub fn line(name: &str, text: &str) -> Result<String, Unusable> {
 pub fn word(name: &str, text: &str) -> Result<String, Unusable> {
     let value = line(name, text)?;
     if value.contains(|c: char| !c.is_ascii_graphic()) {
-        let problem = "holds a space or a character beyond ASCII";
-        return Err(Unusable(format!("{name} {problem}; copy the value once more")));
+        let problem = "contains a space or a non-ASCII character";
+        return Err(Unusable(format!("{name} {problem}; copy the value again")));
     }
     Ok(value)
 }

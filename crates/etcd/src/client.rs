@@ -129,7 +129,7 @@ impl MemberClient {
             .map_err(note_unknown_outcome)?;
         answer.member().map(Member::from).ok_or_else(|| Error::Other {
             code: "Internal".into(),
-            message: "the answer to member add names no member".into(),
+            message: "the response to member add contains no member".into(),
         })
     }
 

@@ -55,11 +55,11 @@ fn target(endpoint: &Endpoint, tls: Option<&Tls>) -> Result<tonic::transport::En
     let bad = |detail: String| Error::BadEndpoint { endpoint: endpoint.url.clone(), detail };
     let uri: Uri = endpoint.url.parse().map_err(|e| bad(format!("{e}")))?;
     let scheme = match (uri.scheme_str(), tls) {
-        _ if uri.host().is_none() => return Err(bad("it names no host".into())),
+        _ if uri.host().is_none() => return Err(bad("it has no host".into())),
         (Some("http"), None) => "http",
         (Some("https"), Some(_)) => "https",
         (Some("http"), Some(_)) => {
-            return Err(bad("there are certificates: it must be https".into()));
+            return Err(bad("it must be https, because certificates are set".into()));
         }
         (Some("https"), None) => return Err(bad("https needs certificates".into())),
         _ => return Err(bad("it is not a plain HTTP URL".into())),
@@ -97,7 +97,10 @@ fn connector(limit: Duration) -> HttpConnector {
 }
 
 fn too_slow(endpoint: &Endpoint, timeouts: &Timeouts) -> Error {
-    Error::Timeout(format!("{} accepted no connection in {:?}", endpoint.url, timeouts.connect))
+    Error::Timeout(format!(
+        "the connection to {} timed out after {:?}",
+        endpoint.url, timeouts.connect
+    ))
 }
 
 fn is_timeout(error: &(dyn StdError + 'static)) -> bool {

@@ -17,7 +17,7 @@ pub enum Error {
     #[error("the call timed out ({0})")]
     Timeout(String),
     /// No connection: nothing listens there, or the connection broke.
-    #[error("{endpoint} cannot be reached ({detail}); check that the member runs")]
+    #[error("{endpoint} cannot be reached ({detail}); check that the member is running")]
     Unreachable {
         /// The URL that was dialled.
         endpoint: String,
@@ -26,8 +26,8 @@ pub enum Error {
     },
     /// The TLS handshake has failed: a certificate is not trusted, or one side does not use TLS.
     #[error(
-        "the TLS connection to {endpoint} failed ({detail}); check the CA, the client's certificate \
-         and the name that the member's certificate is for"
+        "the TLS connection to {endpoint} failed ({detail}); check the CA, the client certificate and the names in \
+         the member's certificate"
     )]
     Tls {
         /// The URL that was dialled.
@@ -37,8 +37,7 @@ pub enum Error {
     },
     /// The member requires a client certificate.
     #[error(
-        "{endpoint} runs and asks for a client certificate, and none was given; give one with its key, as \
-         etcdctl's --cert and --key"
+        "{endpoint} requires a client certificate; pass one with its key, as with etcdctl's --cert and --key"
     )]
     CertificateRequired {
         /// The URL that was dialled.
@@ -46,8 +45,8 @@ pub enum Error {
     },
     /// The endpoint's URL cannot be used.
     #[error(
-        "the endpoint {endpoint} cannot be used ({detail}); write it as http://HOST:PORT, or as \
-         https://HOST:PORT together with a CA"
+        "the endpoint {endpoint} cannot be used ({detail}); use http://HOST:PORT, or https://HOST:PORT together with \
+         a CA"
     )]
     BadEndpoint {
         /// The URL as given.
@@ -59,47 +58,47 @@ pub enum Error {
     #[error("the cluster has no leader now; wait for an election")]
     NoLeader,
     /// The member is not the leader and so cannot transfer the leadership.
-    #[error("the member asked is not the leader; ask the leader")]
+    #[error("this member is not the leader; send the request to the leader")]
     NotLeader,
     /// `strict-reconfig-check`: all voters must have been connected for five seconds.
-    #[error("etcd wants all voters connected for 5 s before it changes the membership; wait")]
+    #[error("etcd only changes the membership after all voters have been connected for 5 s; wait")]
     UnhealthyCluster,
     /// The learner has not caught up with the leader's log.
     #[error("the learner is not in sync with the leader yet; wait")]
     NotInSync,
     /// The cluster already has the highest number of learners.
-    #[error("the cluster has as many learners as it allows; promote or remove one first")]
+    #[error("the cluster has the maximum number of learners; promote or remove one first")]
     TooManyLearners,
     /// Too few voters have started for the change to keep quorum.
     #[error("too few members have started; start or remove those that have not")]
     NotEnoughStartedMembers,
     /// A member with that peer URL is in the cluster already.
-    #[error("a member with this peer URL is in the cluster already")]
+    #[error("a member with this peer URL is already in the cluster")]
     PeerUrlExists,
     /// No member has that ID.
     #[error("no member of the cluster has this ID; it may have been removed")]
     MemberNotFound,
     /// The member to promote is already a voter.
-    #[error("the member is not a learner; it has been promoted already")]
+    #[error("the member is not a learner; it has already been promoted")]
     NotLearner,
     /// A learner answers only status calls and serializable reads.
-    #[error("a learner does not answer this call; ask a voter")]
+    #[error("a learner does not serve this call; send it to a voter")]
     LearnerRefuses,
     /// The member is starting and cannot do this yet.
     #[error("the member cannot do this yet; wait until it has started")]
     NotCapable,
     /// The member is overloaded.
-    #[error("the member has too many requests in work; wait")]
+    #[error("the member has too many pending requests; wait")]
     Busy,
     /// The new leader is not a voter, or is not connected.
     #[error("the chosen member cannot take leadership; choose a healthy voter")]
     BadLeaderTransferee,
     /// Authentication is on, and the login has failed, the token is invalid, or the user lacks the permission.
-    #[error("etcd's authentication refuses the call ({0}); give a user that may")]
+    #[error("etcd's authentication refuses the call ({0}); use a user that has permission")]
     AuthRequired(String),
     /// The member sent fewer or more bytes of its snapshot than it had announced.
     #[error(
-        "{endpoint} sent {received} bytes of its snapshot where {expected} were to come; take it again"
+        "{endpoint} sent {received} bytes of its snapshot instead of {expected}; take it again"
     )]
     SnapshotIncomplete {
         /// The URL that was dialled.
@@ -111,7 +110,7 @@ pub enum Error {
     },
     /// The member cannot read its own database completely.
     #[error(
-        "{endpoint} cannot read the last {missing} bytes of its own database; look at the disk of that member"
+        "{endpoint} cannot read the last {missing} bytes of its own database; check that member's disk"
     )]
     SnapshotUnreadable {
         /// The URL that was dialled.
@@ -123,7 +122,7 @@ pub enum Error {
     #[error("the database is full; compact, defragment every member, then disarm the alarm")]
     NoSpace,
     /// The revision is already compacted.
-    #[error("the revision is compacted already")]
+    #[error("the revision has been compacted")]
     Compacted,
     /// The data of the member is corrupt.
     #[error("etcd has found damaged data; do not copy from this member")]
@@ -274,7 +273,7 @@ pub(crate) fn unreachable(endpoint: &str, error: &(dyn StdError + 'static)) -> E
         innermost = source;
     }
     if innermost.is::<tokio::time::error::Elapsed>() {
-        return unreachable_because(endpoint, "it accepts no connection in time");
+        return unreachable_because(endpoint, "the connection timed out");
     }
     if let Some(refusal) = tls_refusal(innermost) {
         return Error::Tls { endpoint: endpoint.to_owned(), detail: refusal.to_string() };

@@ -28,7 +28,10 @@ pub async fn refusal(endpoint: &Endpoint, tls: Option<&Tls>, limit: Duration) ->
         }
         (Some(_), fault) => Error::Tls { endpoint: url, detail: fault.to_string() },
         (None, TlsFault::AlertReceived(_) | TlsFault::InvalidCertificate(_)) => {
-            Error::BadEndpoint { endpoint: url, detail: "the member speaks TLS there".to_owned() }
+            Error::BadEndpoint {
+                endpoint: url,
+                detail: "the member uses TLS on that port".to_owned(),
+            }
         }
         (None, _) => return None,
     })

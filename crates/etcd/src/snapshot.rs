@@ -131,7 +131,7 @@ async fn receive(
 }
 
 fn idle_too_long(endpoint: &str, idle: Duration) -> Error {
-    Error::Timeout(format!("{endpoint} sent nothing of its snapshot for {idle:?}"))
+    Error::Timeout(format!("the snapshot from {endpoint} stalled for {idle:?}"))
 }
 
 fn length(bytes: &Bytes) -> u64 {

@@ -122,7 +122,10 @@ impl AlarmKind {
 
 /// The error for an answer without a header. Such an answer is not from etcd.
 pub(crate) fn no_header(call: &str) -> Error {
-    Error::Other { code: "Internal".into(), message: format!("the answer to {call} has no header") }
+    Error::Other {
+        code: "Internal".into(),
+        message: format!("the response to {call} has no header"),
+    }
 }
 
 #[cfg(test)]

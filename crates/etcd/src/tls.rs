@@ -36,14 +36,14 @@ pub enum TlsError {
     },
     /// The file contains no certificate.
     #[error(
-        "{what} holds no PEM certificate; give one that begins with -----BEGIN CERTIFICATE-----"
+        "{what} contains no PEM certificate; provide one that begins with -----BEGIN CERTIFICATE-----"
     )]
     NoCertificate {
         /// The file.
         what: String,
     },
     /// The PEM text or its content is damaged.
-    #[error("{what} cannot be used ({detail}); create it again")]
+    #[error("{what} cannot be used ({detail}); recreate it")]
     Damaged {
         /// The file.
         what: String,
@@ -51,13 +51,15 @@ pub enum TlsError {
         detail: String,
     },
     /// The file contains no private key.
-    #[error("{what} holds no unencrypted private key in PEM; give one of PKCS#8, PKCS#1 or SEC1")]
+    #[error(
+        "{what} contains no unencrypted PEM private key; provide one in PKCS#8, PKCS#1 or SEC1 format"
+    )]
     NoKey {
         /// The file.
         what: String,
     },
     /// The key does not belong to the certificate, or its type is unknown.
-    #[error("the certificate of {what} does not fit its key ({detail}); give the two of one pair")]
+    #[error("the certificate of {what} does not match its key ({detail}); provide a matching pair")]
     Mismatch {
         /// The file with the certificate.
         what: String,

@@ -75,7 +75,8 @@ pub(crate) async fn sign_in_at(
     let mut auth = Client::from_channel(asked, None).await.map_err(failed)?.auth_client();
     let asking = auth.authenticate(user.name.clone(), user.password.clone());
     let limit = timeouts.change;
-    let late = || Error::Timeout(format!("{} did not sign in {user:?} in {limit:?}", endpoint.url));
+    let late =
+        || Error::Timeout(format!("{} did not log in {user:?} within {limit:?}", endpoint.url));
     let answer = timeout(limit, asking).await.map_or_else(|_| Err(late()), |it| it.map_err(failed));
     match answer {
         Ok(answer) => Ok(AnyChannel::Custom(with_token(calls, answer.token())?)),
@@ -91,7 +92,7 @@ type Calls = BoxCloneSyncService<Request<Body>, tonic::codegen::http::Response<B
 fn with_token(channel: Channel, token: &str) -> Result<Calls, Error> {
     let mut token = HeaderValue::from_str(token).map_err(|_| Error::Other {
         code: "Internal".into(),
-        message: "the token that etcd gave cannot be sent".into(),
+        message: "the token that etcd issued cannot be sent".into(),
     })?;
     token.set_sensitive(true);
     let add = move |mut request: Request<Body>| {

@@ -65,24 +65,24 @@ pub struct KeyChange {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WatchEnd {
     /// etcd has compacted the revision at which the watch should begin.
-    #[error("etcd has compacted all revisions before {oldest}; begin with a snapshot")]
+    #[error("etcd has compacted all revisions before {oldest}; start from a snapshot")]
     Compacted {
         /// The oldest revision that can be watched.
         oldest: u64,
     },
     /// The member has many more revisions than it has sent.
     #[error(
-        "the watch is {behind} revisions behind and would slow down etcd's writers; begin with a snapshot"
+        "the watch is {behind} revisions behind and would slow down etcd's writers; start from a snapshot"
     )]
     Behind {
         /// The number of revisions that the member has not sent yet.
         behind: u64,
     },
     /// One revision is larger than an answer may be, or an answer that is too large has too many events to fragment.
-    #[error("a revision has more than {} MiB of changes; begin with a snapshot", MAX_ANSWER_SIZE >> 20)]
+    #[error("a revision has more than {} MiB of changes; start from a snapshot", MAX_ANSWER_SIZE >> 20)]
     TooLarge,
     /// etcd has skipped revisions.
-    #[error("revision {came} came where {expected} should; begin with a snapshot")]
+    #[error("received revision {came} instead of {expected}; start from a snapshot")]
     Missing {
         /// The revision that should have come.
         expected: u64,
@@ -244,7 +244,7 @@ impl Call {
     async fn answer(&mut self) -> Result<WatchAnswer, WatchEnd> {
         let answer = match self.answers.message().await {
             Ok(Some(answer)) => answer,
-            Ok(None) => return Err(self.closed("the member has ended the watch")),
+            Ok(None) => return Err(self.closed("the member closed the watch")),
             // tonic returns this code for an answer above the size limit.
             Err(status) if status.code() == Code::OutOfRange => return Err(WatchEnd::TooLarge),
             Err(status) => return Err(translate(&self.endpoint, &status).into()),

@@ -18,11 +18,12 @@ const STARTS_WITHIN: SignedDuration = SignedDuration::from_secs(20);
 pub(crate) fn begin(observed: &Observed) -> Plan {
     match &observed.running {
         None => {
-            let message = "nothing is created before the running etcd cluster has answered";
+            let message =
+                "waiting for the running etcd cluster to answer before anything is created";
             Plan::wait(Phase::Creating, Requeue::Later, message)
         }
         Some(Err(why)) => {
-            let message = format!("the running etcd cluster is not taken over: {why}");
+            let message = format!("the running etcd cluster cannot be taken over: {why}");
             Plan::wait(Phase::Failed, Requeue::Later, message)
         }
         Some(Ok(running)) => {
@@ -40,7 +41,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
         return Ok(None);
     }
     if view.all().all(|member| member.number.is_some()) {
-        let why = "only new members are left of the adopted etcd cluster";
+        let why = "the adopted etcd cluster now has only new members";
         return Ok(Some((Step::SaveRecord(RecordChange::AdoptionFinished), why.to_owned())));
     }
     let mut old: Vec<&Member> = view.all().filter(|member| view.is_old(member)).collect();
@@ -53,8 +54,8 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     if view.desired.adopts == Some(OldMembers::Stay) {
         let names = old.iter().map(|member| view.name(member)).collect::<Vec<_>>().join(", ");
         return Err(format!(
-            "all {} new members vote beside {names}: set spec.adopt.removeOldMembers to true to remove the old \
-             ones, or delete this Cluster to go back",
+            "all {} new members are voting alongside {names}: set spec.adopt.removeOldMembers to true to remove the \
+             old ones, or delete this Cluster to go back",
             view.desired.size
         ));
     }
@@ -65,9 +66,9 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     }
     let name = view.name(member);
     if !view.keeps_quorum_without(member) {
-        return Err(format!("{name} is removed as soon as the others hold a healthy quorum"));
+        return Err(format!("{name} will be removed as soon as the others have a healthy quorum"));
     }
-    let why = format!("removing {name}: all new members vote");
+    let why = format!("removing {name}: all new members are voting");
     Ok(Some((Step::RemoveOldMember { id: member.id }, why)))
 }
 

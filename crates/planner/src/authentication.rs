@@ -25,13 +25,13 @@ pub(crate) fn quorum_serves(
     if 1 + locked.count() < quorum(loss.voters) {
         return None;
     }
-    Some(wait(desired, first, "clients that sign in are served"))
+    Some(wait(desired, first, "clients that log in are served"))
 }
 
 /// The plan for a restored first member whose backup had authentication on.
 pub(crate) fn first_member(desired: &Desired, observed: &Observed, number: u32) -> Option<Plan> {
     let name = desired.cluster.member(number);
-    let so = format!("{name} is restored, and no client is led to it yet");
+    let so = format!("{name} is restored, but clients are not routed to it yet");
     is_required(observed, number).then(|| wait(desired, number, &so))
 }
 
@@ -43,9 +43,9 @@ pub(crate) fn advice(desired: &Desired, observed: &Observed, unreachable: &[u32]
     let mut locked = unreachable.iter().copied().filter(|number| is_required(observed, *number));
     let Some(number) = locked.next() else {
         let on_volumes = unreachable.iter().any(|number| observed.volumes.contains_key(number));
-        let also = if on_volumes { ", the PersistentVolumeClaim of its volume" } else { "" };
+        let also = if on_volumes { " and its PersistentVolumeClaim" } else { "" };
         let declaring = format!(
-            "to declare one lost, delete its pod{also}, and if its node is not ready, the Node"
+            "to declare one lost, delete its pod{also}, and also the Node if that is not ready"
         );
         let Some(number) = unreachable.iter().copied().find(|number| runs(observed, *number))
         else {
@@ -53,14 +53,14 @@ pub(crate) fn advice(desired: &Desired, observed: &Observed, unreachable: &[u32]
         };
         let name = desired.cluster.member(number);
         return format!(
-            "{name} never will if its etcd was restarted since, for that takes a quorum: its data may be the \
-             newest there is, so copy the file member/snap/db out of its data directory first; {declaring}"
+            "{name} cannot report it if its etcd has restarted, because that needs a quorum: it may have the newest \
+             data, so first copy the file member/snap/db out of its data directory; {declaring}"
         );
     };
     let name = desired.cluster.member(number);
     format!(
-        "{name} never will, since no user can log in without a quorum: do not delete its pod, but copy \
-         the file member/snap/db out of its data directory and restore that into a new cluster"
+        "{name} cannot report it, because no user can log in without a quorum: do not delete its pod; copy the file \
+         member/snap/db out of its data directory and restore it into a new cluster"
     )
 }
 
@@ -86,9 +86,9 @@ fn wait(desired: &Desired, number: u32, so: &str) -> Plan {
         Some(_) => desired.etcdctl(&name, words),
     };
     let message = format!(
-        "etcd's authentication is on and the operator is no user of it: {so}; nothing is changed and \
-         no backup is taken until spec.auth.rootSecret names a Secret with the user root and its \
-         password, or authentication is off, by {off}"
+        "etcd's authentication is on and the operator has no valid credentials: {so}; nothing is changed and no \
+         backup is taken until you set spec.auth.rootSecret to a Secret with root's username and password, or turn \
+         authentication off with {off}"
     );
     Plan::wait(Phase::Failed, Requeue::Later, message)
 }

@@ -103,9 +103,9 @@ impl OrderState {
     pub(crate) fn message(&self) -> String {
         match self {
             Self::Pending { why: Some(why) } | Self::Failed { why, .. } => {
-                format!("the backup failed and is tried again: {why}")
+                format!("the backup failed and will be retried: {why}")
             }
-            Self::None | Self::Pending { why: None } => "the backup waits for its turn".into(),
+            Self::None | Self::Pending { why: None } => "the backup is queued".into(),
             Self::Uploading | Self::Stored(_) => "storing a backup".into(),
         }
     }

@@ -34,7 +34,7 @@ pub(crate) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
 /// Creates a first member, empty or from a backup.
 pub(crate) fn create(desired: &Desired, observed: &Observed, data: PodData) -> Plan {
     let Some(number) = observed.next_number() else {
-        let message = "no member number is left; create the cluster under another name";
+        let message = "all member numbers are used up; create the cluster under another name";
         return Plan::wait(Phase::Failed, Requeue::AtRest, message);
     };
     let mut why = format!("creating the first member {}", desired.cluster.member(number));
@@ -73,8 +73,8 @@ pub(crate) fn state(pod: &MemberPod) -> String {
     match &pod.state {
         _ if matches!(pod.node, NodeState::Away(_)) => "its node is not ready".to_owned(),
         PodState::Pending(why) => format!("its pod is pending: {why}"),
-        PodState::CrashLooping(_) => "it crash-loops; see its log".to_owned(),
-        PodState::Failed(_) => "its pod failed and is recreated".to_owned(),
+        PodState::CrashLooping(_) => "it is crash-looping; see its log".to_owned(),
+        PodState::Failed(_) => "its pod failed and is being recreated".to_owned(),
         PodState::AuthRequired { .. } => AUTH_REQUIRED.to_owned(),
         PodState::Running { ready: true, .. } => "it is ready but does not answer yet".to_owned(),
         _ => "it starts".to_owned(),
@@ -90,14 +90,14 @@ pub(crate) fn serves(desired: &Desired, observed: &Observed, members: &Members) 
     let numbers = members.numbers();
     let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
     if let Some((&other, _)) = alive.clone().find(|(number, _)| !numbers.contains(number)) {
-        return delete(desired, other, "another first member serves");
+        return delete(desired, other, "another first member is serving");
     }
     if let Some((&number, _)) = alive.find(|(_, pod)| !pod.marked) {
         let why = format!("marking that {} holds data", desired.cluster.member(number));
         return Plan::act(Phase::Creating, Step::MarkHasData { number }, why);
     }
     let step = Step::SaveRecord(RecordChange::Served(members.cluster_id));
-    Plan::act(Phase::Creating, step, "recording that the cluster serves")
+    Plan::act(Phase::Creating, step, "recording that the cluster is serving")
 }
 
 /// Why this first member will not start by itself.
@@ -109,21 +109,21 @@ pub(crate) fn hopeless(desired: &Desired, pod: &MemberPod, now: Timestamp) -> Op
     match (&pod.node, &pod.state) {
         (NodeState::Gone, _) => Some("its node is gone"),
         (NodeState::Away(since), _) if past(*since, desired.replace_after) => {
-            Some("its node is away")
+            Some("its node is unreachable")
         }
         (_, PodState::Failed(since)) if past(*since, FAILED_FOR) => Some("it failed"),
         (_, PodState::DataLost) => Some("its guard refused it"),
-        (_, PodState::Outdated) => Some("it was made from an earlier spec"),
+        (_, PodState::Outdated) => Some("it was created from an earlier spec"),
         (_, PodState::CrashLooping(since)) if past(*since, desired.replace_after) => {
-            Some("it crash-loops")
+            Some("it is crash-looping")
         }
         (_, PodState::Running { ready: false, restarts: 1.., since })
             if past(*since, wedged_after) =>
         {
-            Some("it was killed in its first start and does not come up again")
+            Some("it was killed during its first start and cannot start again")
         }
         (..) if matches!(pod.role, PodRole::Joiner(_)) => {
-            Some("it waits for a cluster that never was")
+            Some("it is waiting for a cluster that never existed")
         }
         _ => None,
     }

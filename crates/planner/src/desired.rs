@@ -52,7 +52,7 @@ impl Desired {
             None => format!("{forward} and `etcdctl --endpoints=127.0.0.1:2379 {words}`"),
             Some(secret) => format!(
                 "{forward} and `etcdctl --endpoints=https://localhost:2379 --cacert=ca.crt --cert=tls.crt \
-                 --key=tls.key {words}` with the files that are in Secret {secret}"
+                 --key=tls.key {words}` with the files from Secret {secret}"
             ),
         }
     }

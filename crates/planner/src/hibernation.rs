@@ -19,7 +19,7 @@ use crate::record::{Hibernation, Restore, RestoreCause, RestoreStage};
 const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(15);
 /// Members on volumes end without a last backup after this time, since nothing is lost with their pods.
 const BACKUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
-const USERS_UNREAD: &str = "etcd does not say whether its users have changed";
+const USERS_UNREAD: &str = "etcd does not report whether its users have changed";
 
 /// The plan of a cluster that hibernates or returns from that, and `usual` for all others.
 pub(crate) fn plan(
@@ -58,7 +58,7 @@ pub(crate) fn plan(
         Ok(None) => returning(desired, observed, usual()),
         Err(why) => {
             let plan = usual();
-            let message = format!("{}; spec.hibernated waits: {why}", plan.message);
+            let message = format!("{}; spec.hibernated is waiting: {why}", plan.message);
             if plan.step.is_some() { plan } else { Plan { message, ..plan } }
         }
     }
@@ -81,16 +81,16 @@ fn begin(view: &ClusterView<'_>) -> Result<Plan, String> {
         return Err("the adopted etcd still has old members".into());
     }
     if view.managed().count() < view.count() {
-        return Err("a member was added by hand, and the operator cannot end it: remove it".into());
+        return Err("a member was added by hand, and the operator cannot stop it: remove it".into());
     }
     if let Some(rollout) = &view.observed.record.rollout {
-        return Err(format!("{} is not over", rollout.name()));
+        return Err(format!("{} has not finished", rollout.name()));
     }
     let has_policy = view.observed.archive != Archive::NoPolicy;
     let is_on_volumes = is_on_volumes(view)?;
     if !is_on_volumes && !has_policy {
-        return Err("the members have no volumes, so their data would be gone with them: write \
-                    spec.backup, and it is stored before"
+        return Err("hibernating would lose the data because the members have no volumes; set spec.backup so that a \
+                    backup is taken first"
             .into());
     }
     let ending = !has_policy;
@@ -100,7 +100,7 @@ fn begin(view: &ClusterView<'_>) -> Result<Plan, String> {
     }
     let hibernation =
         Hibernation { began: view.now, order: 0, ending, backup: None, auth_revision };
-    Ok(record(Some(hibernation), "recording that the cluster hibernates"))
+    Ok(record(Some(hibernation), "recording that the cluster is hibernating"))
 }
 
 /// Whether the data of all voters is on volumes. Fails while only some have one.
@@ -117,7 +117,7 @@ fn is_on_volumes(view: &ClusterView<'_>) -> Result<bool, String> {
 /// Stores the last backup. Without volumes nothing may be written any more before it is taken.
 fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
     let wait = |why: &str| {
-        let message = format!("hibernating: no member ends before its data is stored: {why}");
+        let message = format!("hibernating: no member is stopped until its data is stored: {why}");
         Plan::wait(Phase::Scaling, Requeue::Soon, message)
     };
     let is_on_volumes = match is_on_volumes(view) {
@@ -129,13 +129,13 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
         record(Some(Hibernation { ending: true, backup, ..it.clone() }), why)
     };
     let (answer, why) = match &view.observed.archive {
-        Archive::NoPolicy if is_on_volumes => return end(None, "ending the members"),
-        Archive::NoPolicy => return wait("write spec.backup again, or spec.hibernated: false"),
+        Archive::NoPolicy if is_on_volumes => return end(None, "stopping the members"),
+        Archive::NoPolicy => return wait("set spec.backup again, or set spec.hibernated: false"),
         Archive::Unknown(why) => (None, format!("the backup sidecar does not answer: {why}")),
         Archive::Known { order, .. } => (Some(order), order.message()),
     };
     if !is_on_volumes && answer.is_some() && !is_frozen(view) {
-        let why = "freezing etcd: it refuses writes from now on, so that its last backup holds everything";
+        let why = "freezing etcd: it now refuses writes, so that the last backup holds everything";
         return Plan::act(Phase::Scaling, Step::SetFrozen(true), why);
     }
     let until = it.began.checked_add(BACKUP_TIMEOUT).ok().filter(|_| is_on_volumes);
@@ -145,18 +145,18 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
     match OrderStep::next(answer, &retry, view.now) {
         OrderStep::Done(_) if !is_on_volumes && are_users_unread => wait(USERS_UNREAD),
         OrderStep::Done(backup) if is_on_volumes || holds_all(view, it, backup) => {
-            end(Some(backup), "the last backup is stored: ending the members")
+            end(Some(backup), "the last backup is stored: stopping the members")
         }
-        OrderStep::GiveUp => end(None, "ending the members without a last backup"),
+        OrderStep::GiveUp => end(None, "stopping the members without a last backup"),
         OrderStep::Done(_) | OrderStep::TryAgain => {
-            save_again(view.observed, it, "ordering the last backup again")
+            save_again(view.observed, it, "requesting the last backup again")
         }
         OrderStep::Order => match view.observed.record.order_id() {
             Some(id) => {
                 let step = Step::OrderBackup { id, member: None };
-                Plan::act(Phase::Scaling, step, "storing the last backup before the members end")
+                Plan::act(Phase::Scaling, step, "storing the last backup before the members stop")
             }
-            None => wait("the record does not say which backup is the last"),
+            None => wait("the status does not say which backup is the last"),
         },
         OrderStep::Wait => wait(&why),
     }
@@ -223,17 +223,19 @@ fn end(
             return save_again(
                 observed,
                 it,
-                "the members hold more than is stored: storing everything again",
+                "the members have newer data than the backup: taking another one",
             );
         }
         if !is_stored {
             return wait(format!(
-                "hibernating: no member ends while the archive is not seen to hold backup {}",
+                "hibernating: no member is stopped until backup {} is listed in the store",
                 backup.id
             ));
         }
         if observed.space.frozen.is_empty() && may_have_quorum(observed) {
-            return wait("hibernating: no member ends before one says that etcd is frozen".into());
+            return wait(
+                "hibernating: no member is stopped until one confirms that etcd is frozen".into(),
+            );
         }
     }
     let may_end = |number: &&u32| it.backup.is_some() || has_volume(observed, **number);
@@ -244,12 +246,12 @@ fn end(
             }
             None => (Step::RecreatePod { number: *number, image: None }, "on its volume".into()),
         };
-        let why = format!("ending {}: its data is {place}", name(number));
+        let why = format!("stopping {}: its data is {place}", name(number));
         return Plan::act(Phase::Scaling, step, why);
     }
     if let Some(number) = staying().next() {
         return wait(format!(
-            "hibernating: {} stays, since its volume is being deleted and its data would be gone",
+            "hibernating: {} keeps running, because its volume is being deleted and its data would be lost",
             name(number)
         ));
     }
@@ -262,18 +264,17 @@ fn end(
     if let Some(number) = left.next() {
         let pod = observed.pods.get(number);
         let advice = if pod.is_none_or(|pod| matches!(pod.node, NodeState::Away(_))) {
-            "; if its node is off for good, delete the Node or taint it node.kubernetes.io/out-of-service"
+            "; if its node is permanently off, delete the Node or taint it node.kubernetes.io/out-of-service"
         } else {
             ""
         };
-        return wait(format!("hibernating: waiting until {} has ended{advice}", name(number)));
+        return wait(format!("hibernating: waiting for {} to stop{advice}", name(number)));
     }
     let place = match &it.backup {
         Some(backup) => format!("in backup {} (revision {})", backup.id, backup.revision),
         None => "on the members' volumes".into(),
     };
-    let message =
-        format!("hibernated: all data is {place}, and spec.hibernated: false brings it back");
+    let message = format!("hibernated: all data is {place}; set spec.hibernated: false to resume");
     Plan::wait(Phase::Hibernated, Requeue::AtRest, message)
 }
 
@@ -294,7 +295,7 @@ fn wake(
     if it.backup.is_some() && view.is_some_and(has_staying_quorum) {
         // From now on no member ends, whatever answers after the end of the freeze.
         let staying = Hibernation { ending: false, backup: None, ..it.clone() };
-        return Some(record(Some(staying), "returning from hibernation: the members stay"));
+        return Some(record(Some(staying), "returning from hibernation: the members keep running"));
     }
     if let Some(view) = view.filter(|_| it.backup.is_none()) {
         if !observed.space.frozen.is_empty() {
@@ -302,7 +303,7 @@ fn wake(
             if !has_staying_quorum(view) && is_on_volumes(view) != Ok(true) {
                 return None;
             }
-            let why = "ending the freeze: etcd takes writes again";
+            let why = "ending the freeze: etcd accepts writes again";
             return Some(Plan::act(Phase::Scaling, Step::SetFrozen(false), why));
         }
         // A member that does not answer in time says nothing about a freeze.

@@ -50,7 +50,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     if full::is_full(view) {
         return match obstacle {
             None => full::next(view),
-            Some(why) => Err(format!("room is made in the databases later: {why}")),
+            Some(why) => Err(format!("freeing space in the databases is postponed: {why}")),
         };
     }
     if let Some(failure) = recent_failure(view) {
@@ -84,8 +84,8 @@ fn left_alone(view: &ClusterView<'_>) -> Option<String> {
     })?;
     let (version, fix) = flaw(view, number)?;
     Some(format!(
-        "{} % of the database of {} is free and stays so: etcd {version} can lose data when it is \
-         defragmented; go to {fix} or later (spec.version)",
+        "{} % of the database of {} is free, but it is not defragmented, because etcd {version} can lose data when it \
+         is defragmented; upgrade to {fix} or later (spec.version)",
         free(database),
         view.desired.cluster.member(number)
     ))
@@ -132,7 +132,11 @@ fn recent_failure(view: &ClusterView<'_>) -> Option<String> {
     let at = retry_at(failure);
     let time = at.strftime("%Y-%m-%d %H:%M:%SZ");
     (view.now < at).then(|| {
-        format!("{} failed: {}; it is tried again at {time}", name(view, failure.task), failure.why)
+        format!(
+            "{} failed: {}; it will be retried at {time}",
+            name(view, failure.task),
+            failure.why
+        )
     })
 }
 

@@ -8,18 +8,18 @@ use crate::observed::{Member, MemberPod, Observed, PodState};
 use crate::revision::Rollout;
 
 /// The majority of the members holds other data.
-const CORRUPT: &str = "etcd says that its data differs from the others' (CORRUPT alarm)";
+const CORRUPT: &str = "etcd reports that its data differs from the other members' (CORRUPT alarm)";
 
 /// No majority holds the same data, so this member's may be right.
-const DISPUTED: &str = "etcd says that its data differs from the others' (CORRUPT alarm), and no majority \
-    holds the same";
+const DISPUTED: &str = "etcd reports that its data differs from the other members' (CORRUPT alarm), and no majority \
+                        agrees";
 
 /// Clients with a user reach the member, and the operator does not.
-pub(crate) const AUTH_REQUIRED: &str = "its etcd asks for a user and a password";
+pub(crate) const AUTH_REQUIRED: &str = "its etcd requires a user and a password";
 
 /// A user changed the labels by which services find the pod.
-pub(crate) const UNLABELLED: &str = "its pod's labels app, etcd_cluster or etcd.coreos.com/cluster-uid were \
-    changed, so services do not lead to it: put them back, or delete the pod to have it replaced";
+pub(crate) const UNLABELLED: &str = "its pod's labels app, etcd_cluster or etcd.coreos.com/cluster-uid were changed, \
+                                     so Services do not select it: revert them, or delete the pod to have it replaced";
 
 /// Time until a failed pod without data is recreated. Otherwise a node that refuses every pod would use up one member
 /// number a second.
@@ -27,7 +27,7 @@ pub(crate) const FAILED_FOR: SignedDuration = SignedDuration::from_secs(10);
 
 /// A pod waits for a volume that only one node has.
 pub(crate) const FAR_FROM_ITS_VOLUME: &str =
-    "its pod is pending, since its volume is on a node that is not there";
+    "its pod is pending, because its volume is on a node that is unavailable";
 
 /// The state of a member, and what follows from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ impl ClusterView<'_> {
             return health;
         }
         if !member.started && !self.fits(pod) {
-            return MemberHealth::Replace("its pod was made for another membership".into());
+            return MemberHealth::Replace("its pod was created for a different membership".into());
         }
         self.of_pod(member, pod)
     }
@@ -97,10 +97,12 @@ impl ClusterView<'_> {
             return None;
         }
         if return_step(self.observed, number, self.now).is_some() {
-            return Some(MemberHealth::Return("its pod has ended and its volume is there".into()));
+            return Some(MemberHealth::Return(
+                "its pod has terminated, and its volume still exists".into(),
+            ));
         }
         if pod.node == NodeState::Gone {
-            let why = "its node is gone; it returns on its volume once its pod is gone";
+            let why = "its node is gone; it will return on its volume once its pod is gone";
             return Some(MemberHealth::Waiting(why.into()));
         }
         let waits = matches!(pod.state, PodState::Pending(_)) && !pod.terminating;
@@ -113,10 +115,10 @@ impl ClusterView<'_> {
     /// run the pod.
     fn without_pod(&self, member: &Member, number: u32) -> MemberHealth {
         if member.healthy {
-            return MemberHealth::Waiting("it answers although its pod is not there".into());
+            return MemberHealth::Waiting("it answers although its pod is gone".into());
         }
         if return_step(self.observed, number, self.now).is_some() {
-            return MemberHealth::Return("its pod is gone and its volume is there".into());
+            return MemberHealth::Return("its pod is gone, and its volume still exists".into());
         }
         let volume = self.observed.volumes.get(&number);
         if volume.is_some_and(|volume| volume.terminating) {
@@ -125,7 +127,7 @@ impl ClusterView<'_> {
         let lost = match volume {
             None => "its pod and its data are gone",
             Some(_) => {
-                "its pod is gone, and its volume may still be used on a node that is not ready"
+                "its pod is gone, and its volume may still be in use on a node that is not ready"
             }
         };
         let node = self.observed.record.members.get(&number).map(|seen| &seen.node);
@@ -152,26 +154,26 @@ impl ClusterView<'_> {
             }
             PodState::Failed(since) => self.overdue(*since, "its pod failed".into()),
             PodState::CrashLooping(_) if self.image_is_changing(member) => {
-                MemberHealth::Waiting("its image was changed and it starts again".into())
+                MemberHealth::Waiting("its image was changed and it is restarting".into())
             }
             PodState::CrashLooping(_) if self.is_recreated(member) => MemberHealth::Waiting(
-                "its new pod crash-loops, see its log: change spec.pod again".into(),
+                "its new pod is crash-looping: see its log, and correct spec.pod".into(),
             ),
-            PodState::CrashLooping(since) => self.overdue(*since, "it crash-loops".into()),
+            PodState::CrashLooping(since) => self.overdue(*since, "it is crash-looping".into()),
             PodState::Pending(why) => MemberHealth::Waiting(format!("its pod is pending: {why}")),
             PodState::Outdated if !member.started => {
-                MemberHealth::Replace("its pod was made from an earlier spec".into())
+                MemberHealth::Replace("its pod was created from an earlier spec".into())
             }
-            PodState::Outdated => {
-                MemberHealth::Waiting("its pod is pending and was made from an earlier spec".into())
-            }
+            PodState::Outdated => MemberHealth::Waiting(
+                "its pod is pending and was created from an earlier spec".into(),
+            ),
             PodState::Gated => MemberHealth::Waiting("its pod is starting".into()),
             PodState::AuthRequired { .. } => MemberHealth::Waiting(AUTH_REQUIRED.into()),
             PodState::Unlabelled => MemberHealth::Waiting(UNLABELLED.into()),
             PodState::Corrupt => MemberHealth::Replace(CORRUPT.into()),
             PodState::Running { .. } if member.healthy => MemberHealth::Healthy,
             PodState::Running { .. } => {
-                MemberHealth::Waiting("it does not answer as it should".into())
+                MemberHealth::Waiting("it is not responding properly".into())
             }
         }
     }
@@ -192,10 +194,10 @@ impl ClusterView<'_> {
 pub(crate) fn shutdown_message(view: &ClusterView<'_>, member: &Member) -> String {
     let number = member.number.filter(|number| has_volume(view.observed, *number));
     let until = match number {
-        Some(_) => "until the others hold a healthy quorum without it",
+        Some(_) => "until the others have a healthy quorum without it",
         None => "until a new member has taken its place",
     };
-    format!("its pod is to end and stays {until}")
+    format!("its pod is being deleted, but keeps running {until}")
 }
 
 /// What a member needs to return on its volume.

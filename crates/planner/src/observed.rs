@@ -71,7 +71,7 @@ impl Observed {
     /// The membership, or why there is none. An answer that is not trusted must neither be acted on nor recorded.
     pub fn trusted_membership(&self) -> Result<&Members, String> {
         match &self.membership {
-            Membership::Unknown => Err("no member gives a linearizable answer".into()),
+            Membership::Unknown => Err("no member answers a linearizable read".into()),
             Membership::Known(members) => distrust(self, members).map_or(Ok(members), Err),
         }
     }
@@ -228,14 +228,14 @@ fn distrust(observed: &Observed, members: &Members) -> Option<String> {
     let id = members.cluster_id;
     match observed.record.cluster_id {
         Some(recorded) if recorded != id => Some(format!(
-            "the answers come from another etcd cluster ({id:x}): compare status.clusterId with \
-             what runs in these pods"
+            "the answers come from a different etcd cluster ({id:x}): compare status.clusterId with what is running \
+             in these pods"
         )),
         None if !is_ours(observed, members) => Some(format!(
             "the etcd cluster that answers ({id:x}) is not known to hold this cluster's data"
         )),
         _ if members.members.iter().all(|member| member.learner) => {
-            Some("the member list that was read names no voter, which cannot be".into())
+            Some("the member list contains no voter, which should be impossible".into())
         }
         _ => None,
     }

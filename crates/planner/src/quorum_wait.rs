@@ -17,9 +17,9 @@ pub(crate) fn wait_for_quorum(
 ) -> Plan {
     if !loss.knows_voters() {
         let message = format!(
-            "no quorum answers, and the status does not say who the voters are; nothing is changed and \
-             nothing starts empty until a majority of them does: {why}; if none is left, spec.restore \
-             of a new cluster brings a backup back"
+            "there is no quorum, and the status does not list the voters; nothing is changed and nothing starts empty \
+             until a majority answers: {why}; if no member is left, restore a backup into a new cluster with \
+             spec.restore"
         );
         return Plan::wait(Phase::NoQuorum, Requeue::Later, message);
     }
@@ -27,7 +27,7 @@ pub(crate) fn wait_for_quorum(
         return plan;
     }
     let mut message = format!(
-        "no quorum answers ({} of {} voters are needed); nothing is changed until they do: {}; {why}",
+        "there is no quorum ({} of {} voters are needed); nothing is changed until they answer: {}; {why}",
         quorum(loss.voters),
         loss.voters,
         waited_for(desired, observed, loss)
@@ -46,7 +46,11 @@ pub(crate) fn wait_for_quorum(
 fn waited_for(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -> String {
     let own = Some(states(desired, observed, loss.left.iter().copied()));
     let own = own.filter(|own| !own.is_empty());
-    let unmanaged = loss.unmanaged.names().into_iter().map(|name| format!("{name} (not ours)"));
+    let unmanaged = loss
+        .unmanaged
+        .names()
+        .into_iter()
+        .map(|name| format!("{name} (not managed by the operator)"));
     own.into_iter().chain(unmanaged).collect::<Vec<_>>().join(", ")
 }
 
@@ -69,18 +73,17 @@ fn state(desired: &Desired, observed: &Observed, number: u32) -> String {
             return "its pod is gone and its volume is being deleted".into();
         }
         if observed.still_running.contains(&number) {
-            return "its pod is gone, but its etcd still answers: the node did not end it, so end it \
-                    there or restart the node"
+            return "its pod is gone, but its etcd still answers: stop the process on its node, or restart the node"
                 .into();
         }
-        return "its pod is gone, but its node has not reported since: it may still run there"
+        return "its pod is gone, but its node has not reported since, so it may still be running there"
             .into();
     };
     let is_far = volume.is_some_and(|volume| volume.node_away.is_some());
     match (&pod.node, &pod.state) {
         (_, PodState::Pending(_)) if !pod.terminating && is_far => format!(
-            "{}: it returns with that node; if the node never comes back, delete {} to \
-             declare its data lost and have it replaced",
+            "{}: it will return with that node; if the node never comes back, delete {} to declare its data lost and \
+             have it replaced",
             FAR_FROM_ITS_VOLUME,
             volume_name(desired, number)
         ),
@@ -91,19 +94,19 @@ fn state(desired: &Desired, observed: &Observed, number: u32) -> String {
         (NodeState::Away(_), _) => "its node is not ready".into(),
         (_, _) if pod.terminating => "its pod is being deleted".into(),
         (_, PodState::Pending(why)) => format!("pending: {why}"),
-        (_, PodState::Outdated) => "pending: its pod was made from an earlier spec".into(),
+        (_, PodState::Outdated) => "pending: its pod was created from an earlier spec".into(),
         (_, PodState::Gated) => "starting".into(),
         (_, PodState::CrashLooping(_)) => "crash-looping; see its log".into(),
         (_, PodState::Failed(_)) => {
-            "its pod failed and never starts again: delete it to declare its data lost".into()
+            "its pod failed and will not restart: delete it to declare its data lost".into()
         }
         (_, PodState::DataLost) => "its data is gone".into(),
         (_, PodState::RestoreRefused(_)) => "it never had any data".into(),
         (_, PodState::AuthRequired { .. }) => AUTH_REQUIRED.into(),
         (_, PodState::Unlabelled) => UNLABELLED.into(),
-        (_, PodState::Corrupt) => "it has a CORRUPT alarm, so it is not copied from".into(),
+        (_, PodState::Corrupt) => "it has a CORRUPT alarm, so its data is not used".into(),
         (_, PodState::Running { .. }) if observed.space.is_defragmenting(number) => {
-            "it is being defragmented, and answers again when that is done".into()
+            "it is being defragmented, and will answer when that is done".into()
         }
         (_, PodState::Running { .. }) => "does not answer".into(),
     }

@@ -23,7 +23,7 @@ pub(crate) fn begin(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -
     let wait =
         |why: String| Plan::wait(Phase::QuorumLost, Requeue::Later, format!("{message}; {why}"));
     if observed.trusted_membership().is_ok() {
-        return wait("yet a quorum answers, so nothing is done".into());
+        return wait("but a quorum still answers, so nothing is done".into());
     }
     match &observed.archive {
         Archive::NoPolicy => return without_policy(desired, loss),
@@ -47,13 +47,13 @@ pub(crate) fn begin(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -
         return wait(format!("{missing}; then {how}"));
     }
     let Some((step, first)) = record(observed, stage) else {
-        return wait("no member number is left".into());
+        return wait("all member numbers are used up".into());
     };
     let seed = desired.cluster.member(first);
     Plan::act(
         Phase::Recovering,
         step,
-        format!("{message}; beginning the recovery: {how}, as {seed}"),
+        format!("{message}; starting the recovery: {how}, as {seed}"),
     )
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn begin(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -
 fn waits_for_positions(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -> String {
     let unreachable: Vec<u32> = loss.unreachable().collect();
     format!(
-        "nothing is deleted or restored, since more may be left than any backup holds, until {}",
+        "newer data than any backup may still exist, so nothing is deleted or restored until {}",
         until_all_tell(desired, observed, loss, &unreachable)
     )
 }
@@ -94,7 +94,7 @@ fn stage(
 ) -> Option<(RestoreStage, String)> {
     if let Some(survivor) = loss.with_most_data() {
         let how = format!(
-            "what {} holds (up to revision {}) is stored, and the cluster is restored from that",
+            "the data of {} (up to revision {}) is backed up, and the cluster is restored from that backup",
             desired.cluster.member(survivor.number),
             survivor.position.unwrap_or_default().revision
         );
@@ -104,7 +104,7 @@ fn stage(
         Some(newest) => (newest, "the newest backup"),
         None => (
             origin(desired, observed)?,
-            "the backup that it began with, having none of its own yet,",
+            "the backup that it was created from (it has none of its own yet),",
         ),
     };
     let how = format!(
@@ -148,19 +148,19 @@ fn without_backup(observed: &Observed, message: &str) -> Plan {
             Phase::QuorumLost,
             Requeue::Later,
             format!(
-                "{message}; nothing is left and there is no backup of it; looking for the one that \
-                     it began with: {why}"
+                "{message}; no member is left and the cluster has no backup; looking for the one that it was created \
+                 from: {why}"
             ),
         ),
         RestoreSource::Missing(why) => {
-            let none = "nothing is left and there is no backup of it";
+            let none = "no member is left and the cluster has no backup";
             unrecoverable(&format!("{message}; {none}{stored}; {why}"))
         }
         RestoreSource::None
         | RestoreSource::ToFreeze(_)
         | RestoreSource::Before(_)
         | RestoreSource::Found { .. } => {
-            unrecoverable(&format!("{message}; nothing is left and there is no backup{stored}"))
+            unrecoverable(&format!("{message}; no member is left and there is no backup{stored}"))
         }
     }
 }
@@ -189,14 +189,14 @@ fn unapproved(desired: &Desired, loss: &QuorumLoss) -> Option<String> {
     let why = match desired.quorum_loss {
         QuorumLossPolicy::Manual => "spec.recovery.quorumLoss is Manual",
         QuorumLossPolicy::Automatic if loss.is_presumed => {
-            "the nodes cannot be read, so the pods that are gone may still run"
+            "the operator cannot read nodes, so the deleted pods may still be running"
         }
         QuorumLossPolicy::Automatic => return None,
     };
     let name = &desired.cluster.name;
     Some(format!(
-        "nothing is done until a person approves, because {why}: `kubectl annotate --overwrite \
-         etcd {name} {APPROVAL}={wanted}`"
+        "the recovery needs your approval, because {why}: `kubectl annotate --overwrite etcd {name} \
+         {APPROVAL}={wanted}`"
     ))
 }
 
@@ -210,15 +210,15 @@ fn without_policy(desired: &Desired, loss: &QuorumLoss) -> Plan {
             return Plan::wait(Phase::QuorumLost, Requeue::Later, message);
         }
         return unrecoverable(&format!(
-            "{message}; nothing is left, and there is no backup policy: if backups of this cluster are \
-             stored, set spec.backup to where they are"
+            "{message}; no member is left, and there is no backup policy: if backups of this cluster exist, set \
+             spec.backup to their location"
         ));
     };
     let member = desired.cluster.member(survivor.number);
     let by_hand = desired.etcdctl(&member, &format!("snapshot save {member}.db"));
     let message = format!(
-        "{message}; there is no backup policy, so nothing is deleted: set spec.backup, and what {member} \
-         holds is stored and the cluster recovered from it; or save it by hand with {by_hand}"
+        "{message}; there is no backup policy, so nothing is deleted: set spec.backup to have the data of {member} \
+         backed up and the cluster recovered from it; or save it by hand with {by_hand}"
     );
     Plan::wait(Phase::QuorumLost, Requeue::Later, message)
 }
@@ -226,8 +226,8 @@ fn without_policy(desired: &Desired, loss: &QuorumLoss) -> Plan {
 /// There is nothing to restore. Nothing is deleted, and no empty cluster is started.
 pub(crate) fn unrecoverable(why: &str) -> Plan {
     let message = format!(
-        "{why}; everything is kept and nothing is started empty; a person must decide: put a \
-         backup into the archive, or restore one from elsewhere into a new cluster"
+        "{why}; everything is kept and nothing starts empty; you must act: copy a backup into the archive, or restore \
+         one from elsewhere into a new cluster"
     );
     Plan::wait(Phase::Unrecoverable, Requeue::Later, message)
 }

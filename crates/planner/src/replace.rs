@@ -7,7 +7,7 @@ use crate::observed::{MemberPod, PodRole, PodState};
 use crate::plan::{PlannedStep, Step};
 use crate::scale_up;
 
-const OUTDATED: &str = "it was made from an earlier spec";
+const OUTDATED: &str = "it was created from an earlier spec";
 
 /// Removes one member that does not come back, if the others keep a quorum. Then a new one joins.
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
@@ -62,12 +62,14 @@ fn reason(pod: &MemberPod) -> &'static str {
         _ if pod.marked => "it is no longer a member",
         (_, PodState::Failed(_), _) => "it failed before it joined",
         (_, PodState::Outdated, _) => OUTDATED,
-        (_, PodState::CrashLooping(_), _) => "it crash-loops and has not joined",
-        (_, _, NodeState::Away(_) | NodeState::Gone) => "its node is away and it has not joined",
-        (PodRole::Joiner(_), PodState::Pending(_) | PodState::Gated, _) => {
-            "the membership that it was made for is out of date"
+        (_, PodState::CrashLooping(_), _) => "it is crash-looping and has not joined",
+        (_, _, NodeState::Away(_) | NodeState::Gone) => {
+            "its node is unreachable and it has not joined"
         }
-        (PodRole::Seed | PodRole::Restored(_), _, _) => "the cluster has its first member already",
+        (PodRole::Joiner(_), PodState::Pending(_) | PodState::Gated, _) => {
+            "the membership that it was created for is out of date"
+        }
+        (PodRole::Seed | PodRole::Restored(_), _, _) => "the cluster already has its first member",
         _ => "it is no longer a member",
     }
 }

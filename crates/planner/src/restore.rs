@@ -26,14 +26,14 @@ pub(crate) fn begin(observed: &Observed) -> Plan {
     let wait = |phase, message| Plan::wait(phase, Requeue::Later, message);
     let backup = match &observed.source {
         RestoreSource::None | RestoreSource::Before(_) => {
-            let message = "nothing is created before the backup to restore is found".to_owned();
+            let message = "nothing is created until the backup to restore is found".to_owned();
             return wait(Phase::Creating, message);
         }
         RestoreSource::ToFreeze(is_frozen) => {
             let why = if *is_frozen {
-                "freezing the running etcd: it refuses writes from now on, so that the copy holds all of them"
+                "freezing the running etcd: it now refuses writes, so that the copy holds all of them"
             } else {
-                "ending the freeze of the running etcd, which is not copied with a freeze any more"
+                "ending the freeze of the running etcd, because the copy no longer asks for one"
             };
             return Plan::act(Phase::Creating, Step::SetSourceFrozen(*is_frozen), why);
         }
@@ -48,10 +48,12 @@ pub(crate) fn begin(observed: &Observed) -> Plan {
         RestoreSource::Found { backup } => backup.clone(),
     };
     let Some(first) = observed.next_number() else {
-        return wait(Phase::Failed, "no member number is left".to_owned());
+        return wait(Phase::Failed, "all member numbers are used up".to_owned());
     };
-    let why =
-        format!("recording that backup {} (revision {}) is restored", backup.id, backup.revision);
+    let why = format!(
+        "recording that backup {} (revision {}) is being restored",
+        backup.id, backup.revision
+    );
     let stage = RestoreStage::Restoring { backup, saved: None };
     let record = Restore { cause: RestoreCause::Manual, first, stage, refused: [].into() };
     Plan::act(Phase::Creating, Step::SaveRecord(RecordChange::Restore(record)), why)
@@ -65,7 +67,7 @@ pub(crate) fn plan(
     now: Timestamp,
 ) -> Plan {
     if restore.cause != RestoreCause::Manual && quorum_is_back(observed, restore) {
-        let why = "the quorum is back: the recovery is called off, and what it made goes";
+        let why = "the quorum is back: cancelling the recovery and removing what it created";
         return Plan::act(Phase::Healing, Step::SaveRecord(RecordChange::RecoveryCancelled), why);
     }
     let returning = || return_on_volume::without_quorum(desired, observed, restore.first, now);
@@ -94,8 +96,8 @@ fn is_no_longer_requested(desired: &Desired, restore: &Restore) -> bool {
 
 fn with_warning(plan: Plan) -> Plan {
     let message = format!(
-        "{}; spec.restore is gone, and the restore continues from the running restore server; if that server \
-         fails, put spec.restore back, since nothing starts empty",
+        "{}; spec.restore was removed, and the restore continues from the running restore server; if that server \
+         fails, set spec.restore again, because nothing starts empty",
         plan.message
     );
     Plan { message, ..plan }
@@ -154,7 +156,7 @@ impl<'a> RestoreContext<'a> {
             return Some(begin(observed));
         };
         let name = self.desired.cluster.member(number);
-        let why = format!("deleting pod {name}, since spec.restore asks for another backup by now");
+        let why = format!("deleting pod {name}, because spec.restore now asks for another backup");
         Some(Plan::act(self.phase(), Step::DeletePod { number }, why))
     }
 
@@ -206,7 +208,7 @@ impl<'a> RestoreContext<'a> {
             let why = format!("marking that {name} holds data");
             return Plan::act(self.phase(), Step::MarkHasData { number }, why);
         }
-        let why = format!("recording that {name} serves what was in backup {}", self.backup.id);
+        let why = format!("recording that {name} is serving the data of backup {}", self.backup.id);
         Plan::act(self.phase(), Step::FinishRestore { cluster_id, number }, why)
     }
 

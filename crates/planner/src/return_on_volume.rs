@@ -78,8 +78,8 @@ fn planned(
         ReturnStep::DeletePod => {
             let is_outdated =
                 observed.pods.get(&number).is_some_and(|pod| pod.state == PodState::Outdated);
-            let what = if is_outdated { "was made from an earlier spec" } else { "has ended" };
-            let why = format!("deleting pod {name}, which {what}; it returns on its volume");
+            let what = if is_outdated { "was created from an earlier spec" } else { "has ended" };
+            let why = format!("deleting pod {name}, which {what}; it will return on its volume");
             (Step::RecreatePod { number, image: None }, why)
         }
     }

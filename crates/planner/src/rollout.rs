@@ -72,7 +72,7 @@ fn go_on(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
 }
 
 fn until_all_are_healthy(what: &str) -> String {
-    format!("{what} waits until every member is healthy")
+    format!("{what} is waiting until every member is healthy")
 }
 
 fn is_being_changed(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> bool {

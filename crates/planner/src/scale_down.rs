@@ -11,15 +11,15 @@ use crate::shutdown::wanted_members;
 /// Removes one member while there are too many.
 pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     let why = match view.desired.size {
-        1 => "1 member is wanted".to_owned(),
-        size => format!("{size} members are wanted"),
+        1 => "spec.size is 1".to_owned(),
+        size => format!("spec.size is {size}"),
     };
     let candidates = candidates(view);
     // If the quorum needs the first candidate, another one may go.
     let mut removable = candidates.iter().filter(|member| view.keeps_quorum_without(member));
     match (removable.find_map(|member| view.remove(member, &why)), candidates.first()) {
         (None, Some(member)) => Err(format!(
-            "{} is removed to reach {} members as soon as the others hold a healthy quorum",
+            "{} will be removed to reach {} members as soon as the others have a healthy quorum",
             view.name(member),
             view.desired.size
         )),

@@ -115,7 +115,7 @@ fn prepare(view: &ClusterView<'_>, waiting: BTreeSet<u32>) -> Option<PlannedStep
     let instead_of = replaced.and_then(|member| member.number);
     let mut why = format!("creating pod {}", view.desired.cluster.member(number));
     if let Some(replaced) = replaced {
-        why = format!("{why} to take the place of {}", view.name(replaced));
+        why = format!("{why} to replace {}", view.name(replaced));
     }
     Some((Step::CreatePod { number, data: PodData::Members { initial, instead_of } }, why))
 }
@@ -173,11 +173,11 @@ fn message(view: &ClusterView<'_>, number: u32) -> Option<String> {
     let pod = view.observed.pods.get(&number)?;
     Some(match &pod.state {
         PodState::Pending(why) => format!("waiting for pod {name}: {why}"),
-        PodState::Failed(_) => format!("pod {name} failed before it joined and is recreated"),
+        PodState::Failed(_) => format!("pod {name} failed before it joined and is being recreated"),
         PodState::CrashLooping(_) => {
-            format!("pod {name} crash-loops before it joined; see its log")
+            format!("pod {name} is crash-looping and has not joined; see its log")
         }
-        _ if !pod.published => format!("waiting until the name of {name} is published"),
-        _ => format!("{name} joins when its turn comes"),
+        _ if !pod.published => format!("waiting for the DNS record of {name}"),
+        _ => format!("{name} is waiting for its turn to join"),
     })
 }

@@ -69,7 +69,7 @@ pub(crate) fn plan(
 fn record_served(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let cluster_id = view.members.cluster_id;
     let known = view.observed.record.served && view.observed.record.cluster_id.is_some();
-    let why = "recording that the cluster serves";
+    let why = "recording that the cluster is serving";
     (!known).then(|| (Step::SaveRecord(RecordChange::Served(cluster_id)), why.to_owned()))
 }
 
@@ -96,7 +96,7 @@ fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
     }
     let ready = |member: &&Member| member.started && view.health(member) == MemberHealth::Healthy;
     let member = view.learners().find(ready)?;
-    let why = format!("giving {} its vote once it is in sync", view.name(member));
+    let why = format!("promoting {} to a voter once it is in sync", view.name(member));
     Some((Step::PromoteLearner { id: member.id, number: member.number? }, why))
 }
 
@@ -124,7 +124,7 @@ fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
         return Plan::wait(phase, Requeue::AtRest, message);
     }
     let message = match waits {
-        [] => format!("{voters} of {size} members vote"),
+        [] => format!("{voters} of {size} members are voting"),
         waits => waits.join("; "),
     };
     let is_joining = view.count() < size || view.learners().next().is_some();
@@ -144,11 +144,11 @@ fn problem(view: &ClusterView<'_>, member: &Member) -> Option<String> {
         }
         MemberHealth::Waiting(why) | MemberHealth::Return(why) => Some(format!("{name}: {why}")),
         MemberHealth::ReplaceAt { why, until } => Some(format!(
-            "{name}: {why}; it is replaced at {} unless it is back before",
+            "{name}: {why}; it will be replaced at {} unless it recovers",
             until.strftime("%H:%M:%SZ")
         )),
         MemberHealth::Replace(why) => Some(format!(
-            "{name}: {why}; it is replaced as soon as the other members hold a healthy quorum"
+            "{name}: {why}; it will be replaced as soon as the other members have a healthy quorum"
         )),
         MemberHealth::Unmanaged if view.is_old(member) => (!member.healthy).then(|| {
             format!(
@@ -157,8 +157,8 @@ fn problem(view: &ClusterView<'_>, member: &Member) -> Option<String> {
             )
         }),
         MemberHealth::Unmanaged => Some(format!(
-            "{name} was not added by the operator, so no member is added beside it: remove it \
-             with `etcdctl member remove {:x}`",
+            "{name} was not added by the operator, so no other member is added: remove it with `etcdctl member remove \
+             {:x}`",
             member.id
         )),
     }

@@ -39,13 +39,13 @@ fn remove(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let voters = view.lasting_voters();
     let is_whole = voters >= view.desired.size;
     let why = if voters > view.desired.size {
-        "the others do without it"
+        "the others can do without it"
     } else if voters < 3 || !is_whole {
         return None;
     } else if view.observed.pod_refusal.is_some() {
-        "Kubernetes takes no pod for its successor while it is there"
+        "Kubernetes refuses the pod of its successor while it exists"
     } else if is_unplaced(view) {
-        "no node takes its successor"
+        "its successor cannot be scheduled"
     } else {
         return None;
     };
@@ -57,14 +57,14 @@ fn remove(view: &ClusterView<'_>) -> Option<PlannedStep> {
         let mut others = view.voters().filter(|other| other.id != member.id);
         can_be_missed(view, member) && view.keeps_quorum_without(member) && others.all(has_data)
     })?;
-    view.remove(member, &format!("it is to end, and {why}"))
+    view.remove(member, &format!("its pod is being deleted, and {why}"))
 }
 
 /// Deletes the pod of a member that returns on its volume.
 fn end(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let member = leaving(view, true).into_iter().find(|member| can_be_missed(view, member))?;
     let why = format!(
-        "ending {}, whose pod is being deleted: it returns on its volume",
+        "stopping {}, whose pod is being deleted: it will return on its volume",
         view.name(member)
     );
     Some((Step::RecreatePod { number: member.number?, image: None }, why))

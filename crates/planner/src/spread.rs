@@ -31,11 +31,17 @@ pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedSt
     }
     if view.members.leader == Some(member.id) {
         let (successor, number) = view.next_leader(member)?;
-        let why =
-            format!("moving leadership to {}: {} moves", view.name(successor), view.name(member));
+        let why = format!(
+            "moving leadership to {}: {} is moving",
+            view.name(successor),
+            view.name(member)
+        );
         return Some((Step::MoveLeader { to: successor.id, number }, why));
     }
-    let why = format!("moving {} to another node: it shares its own", view.name(member));
+    let why = format!(
+        "moving {} to another node: it shares its node with another member",
+        view.name(member)
+    );
     Some((Step::RecreatePod { number: member.number?, image: None }, why))
 }
 

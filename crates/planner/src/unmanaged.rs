@@ -72,10 +72,9 @@ impl UnmanagedMembers {
         let gone = gone.iter().map(|number| desired.cluster.member(*number));
         let value: Vec<String> = gone.chain(self.0.iter().map(UnmanagedMember::name)).collect();
         Some(format!(
-            "{} was not added by the operator, which cannot ask what it holds: bring it back, \
-             or, while etcd answers to you, take it out with `etcdctl member remove {:x}`; to declare it \
-             lost with all that only it holds: `kubectl -n {namespace} annotate --overwrite etcd {name} \
-             {APPROVAL}={}`",
+            "{} was not added by the operator, which cannot check its data: bring it back, or, if etcd still has a \
+             quorum, remove it with `etcdctl member remove {:x}`; to declare it lost, with any data that only it \
+             holds: `kubectl -n {namespace} annotate --overwrite etcd {name} {APPROVAL}={}`",
             self.names().join(", "),
             first.id,
             value.join(",")

@@ -45,7 +45,7 @@ impl Cron {
     pub fn new(text: &str, zone: &str) -> Result<Self, ScheduleError> {
         let fields = Fields::parse(text)?;
         let zone = TimeZone::get(zone).map_err(|_| {
-            let sentence = "is not the name of a time zone; write one such as Europe/Berlin or UTC";
+            let sentence = "is not the name of a time zone; use one such as Europe/Berlin or UTC";
             ScheduleError(format!("timeZone {zone:?} {sentence}"))
         })?;
         let expressions = fields.expressions();
@@ -55,7 +55,9 @@ impl Cron {
         let cron = Self { schedules, is_hourly: fields.is_hourly(), zone };
         match cron.next_clock(Timestamp::UNIX_EPOCH) {
             Some(_) => Ok(cron),
-            None => Err(problem(text, "there is no such day; correct day of month and month")),
+            None => {
+                Err(problem(text, "there is no such day; correct the day of month or the month"))
+            }
         }
     }
 

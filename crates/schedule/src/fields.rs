@@ -54,14 +54,13 @@ impl Fields {
     /// Parses five fields, or one of the words such as `@daily`.
     pub(super) fn parse(text: &str) -> Result<Self, ScheduleError> {
         if text.contains('=') {
-            return Err(problem(text, "a time zone has its own field, timeZone"));
+            return Err(problem(text, "set the time zone in its own field, timeZone"));
         }
         let fields: Vec<_> = word(text)?.unwrap_or(text).split_whitespace().collect();
         let [minute, hour, day, month, weekday] = fields[..] else {
             return Err(problem(
                 text,
-                "write five fields: minute, hour, day of month, month and day of week, such as \
-                 0 3 * * *",
+                "use five fields: minute, hour, day of month, month and day of week, such as 0 3 * * *",
             ));
         };
         let mut weekday = WEEKDAY.parse(text, weekday)?;
@@ -160,8 +159,8 @@ impl Kind {
         problem(
             whole,
             &format!(
-                "{item:?} is no {what}; write {lowest} to {highest}{names}, a range a-b, a star, \
-                 or one of these with a step, such as */2"
+                "{item:?} is not a valid {what}; use {lowest} to {highest}{names}, a range a-b, *, or one of these \
+                 with a step, such as */2"
             ),
         )
     }
@@ -182,8 +181,8 @@ fn word(text: &str) -> Result<Option<&'static str>, ScheduleError> {
         "@daily" | "@midnight" => "0 0 * * *",
         "@hourly" => "0 * * * *",
         _ if text.starts_with('@') => {
-            let todo = "write five fields or @hourly, @daily, @weekly, @monthly or @yearly; for a \
-                        fixed distance there is backupIntervalInSecond";
+            let todo = "use five fields or @hourly, @daily, @weekly, @monthly or @yearly; for a fixed interval, use \
+                        backupIntervalInSecond";
             return Err(problem(text, todo));
         }
         _ => return Ok(None),

@@ -57,17 +57,17 @@ impl Schedule {
         let interval = policy.backup_interval_in_second.filter(|seconds| *seconds != 0);
         match (&policy.schedule, interval, &policy.time_zone) {
             (Some(_), Some(_), _) => {
-                problem("schedule and backupIntervalInSecond cannot both be given; leave one out")
+                problem("schedule and backupIntervalInSecond cannot both be set; remove one")
             }
             (Some(text), None, zone) => {
                 Cron::new(text, zone.as_deref().unwrap_or("UTC")).map(Self::Cron)
             }
             (None, _, Some(_)) => {
-                problem("timeZone goes with schedule; add schedule, or leave timeZone out")
+                problem("timeZone requires schedule; add schedule, or remove timeZone")
             }
-            (None, Some(seconds), None) if seconds < 0 => {
-                problem("backupIntervalInSecond must not be negative; write seconds, such as 1800")
-            }
+            (None, Some(seconds), None) if seconds < 0 => problem(
+                "backupIntervalInSecond must not be negative; set a number of seconds, such as 1800",
+            ),
             (None, seconds, None) => {
                 let seconds = seconds.unwrap_or(DEFAULT_INTERVAL);
                 Ok(Self::Interval(SignedDuration::from_secs(seconds)))

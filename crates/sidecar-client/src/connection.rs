@@ -146,7 +146,7 @@ async fn send(request: RequestBuilder, path: &str) -> Result<Response, SidecarEr
     }
     let (reason, message) = match serde_json::from_slice::<ApiError>(&whole(answer).await?) {
         Ok(error) => (error.reason, error.message),
-        Err(_) => ("Refused".into(), format!("the sidecar answers {status} to {path}")),
+        Err(_) => ("Refused".into(), format!("the sidecar responded to {path} with {status}")),
     };
     Err(SidecarError::Refused { status, reason, message })
 }

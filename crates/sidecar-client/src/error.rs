@@ -15,7 +15,7 @@ pub enum SidecarError {
     #[error("it cannot be reached ({0})")]
     Unreachable(String),
     /// The sidecar does not answer in time.
-    #[error("it does not answer within {0:?}")]
+    #[error("it did not respond within {0:?}")]
     Timeout(Duration),
     /// The sidecar refuses the request.
     #[error("{message}")]
@@ -28,7 +28,9 @@ pub enum SidecarError {
         message: String,
     },
     /// The client does not understand the answer.
-    #[error("its answer cannot be read ({0}); are operator and sidecar of the same release?")]
+    #[error(
+        "its response cannot be read ({0}); are the operator and the sidecar from the same release?"
+    )]
     Unreadable(String),
 }
 

@@ -31,7 +31,7 @@ pub enum Error {
         flaw: MetaFlaw,
     },
     /// Bytes are missing at the end, or there are too many.
-    #[error("it has {found} bytes, and its meta page says that there are {expected}")]
+    #[error("it has {found} bytes, but its meta page says {expected}")]
     Size {
         /// The size that the meta page gives, with the trailing digest where one belongs.
         expected: u64,
@@ -39,7 +39,7 @@ pub enum Error {
         found: u64,
     },
     /// The trailing SHA-256 does not match the database.
-    #[error("the SHA-256 at its end is not that of the bytes before it: it was damaged on its way")]
+    #[error("the SHA-256 at its end does not match its content: it was damaged in transit")]
     Digest,
     /// A page that the database uses is damaged.
     #[error("page {page} (at byte {offset}): {flaw}")]
@@ -82,7 +82,7 @@ pub enum Error {
         page: u64,
     },
     /// A bucket that each etcd database has is missing.
-    #[error("the bucket {0} is missing: this is no database of etcd")]
+    #[error("the bucket {0} is missing: this is not an etcd database")]
     NoBucket(&'static str),
     /// An entry of one of etcd's own buckets cannot be read.
     #[error("the entry {key} of the bucket {bucket} cannot be read")]
@@ -93,9 +93,7 @@ pub enum Error {
         key: String,
     },
     /// A structure that would take more memory than is allowed.
-    #[error(
-        "its structure is not one that etcd writes: page {page} takes more memory than is allowed"
-    )]
+    #[error("it was not written by etcd: page {page} needs more memory than is allowed")]
     TooComplex {
         /// The page at which reading stopped.
         page: u64,
@@ -125,10 +123,10 @@ impl Error {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MetaFlaw {
     /// Another kind of file.
-    #[error("it is not that of a bbolt database")]
+    #[error("it is not from a bbolt database")]
     Magic,
     /// An unknown version of bbolt.
-    #[error("it is of version {0} of bbolt's format, and only version 2 is known")]
+    #[error("it has bbolt format version {0}, and only version 2 is supported")]
     Version(u32),
     /// Bytes were changed.
     #[error("its checksum is wrong")]
@@ -148,19 +146,19 @@ pub enum MetaFlaw {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
     /// The header is missing or belongs to another page.
-    #[error("what lies there is no page of that number")]
+    #[error("the data there is not a page with that number")]
     Absent,
     /// A page of another kind, for example the free list.
     #[error("it is neither a branch nor a leaf")]
     Kind,
     /// The overflow goes beyond the end of the database, or is longer than the page's elements need.
-    #[error("it is said to go on beyond the end of the database")]
+    #[error("it extends past the end of the database")]
     Overflow,
     /// The element table is too long, or empty where it must not be.
     #[error("its {0} elements do not fit into it")]
     Count(u16),
     /// Key or value outside the page, or not where the element before it ends.
-    #[error("the bytes of element {0} do not lie where they must")]
+    #[error("the bytes of element {0} are in the wrong place")]
     Bounds(u16),
     /// Keys are not ascending, or one is empty.
     #[error("the key of element {0} is out of order")]
@@ -169,15 +167,15 @@ pub enum Flaw {
     #[error("element {0} refers to a page outside the database")]
     Child(u16),
     /// An element has unknown flags.
-    #[error("the flags of element {0} are of no known kind")]
+    #[error("element {0} has unknown flags")]
     Flags(u16),
     /// The root must hold only buckets, and etcd's buckets must hold no nested buckets.
-    #[error("element {0} is a bucket where none can be, or none where one must be")]
+    #[error("element {0} is a bucket where none is allowed, or is not one where one is required")]
     Misfit(u16),
     /// A bucket's value is too short, or its inline page is wrong.
     #[error("the bucket in element {0} cannot be read")]
     Bucket(u16),
     /// The key is not a revision, or the value is not a record.
-    #[error("element {0} is no revision of a key")]
+    #[error("element {0} is not a revision of a key")]
     Record(u16),
 }

@@ -28,8 +28,8 @@ pub enum LogFormat {
 pub enum LoggingError {
     /// The level cannot be parsed.
     #[error(
-        "the log level {level:?} cannot be read; write error, warn, info, debug or trace, or a \
-         list such as info,etcd_operator=debug"
+        "invalid log level {level:?}; use error, warn, info, debug or trace, or a list such as \
+         info,etcd_operator=debug"
     )]
     BadLevel {
         /// The level as given.
@@ -39,18 +39,17 @@ pub enum LoggingError {
     },
     /// A word is not a level. `tracing` would use it as the name of a target, and log nothing else.
     #[error(
-        "the log level {word:?} is not known; write error, warn, info, debug or trace, or {word}=debug \
-         if a part of the program is meant"
+        "unknown log level {word:?}; use error, warn, info, debug or trace, or {word}=debug if you mean a module"
     )]
     UnknownLevel {
         /// The word.
         word: String,
     },
     /// The format is neither `text` nor `json`.
-    #[error("the log format {0:?} is not known; write text or json")]
+    #[error("unknown log format {0:?}; use text or json")]
     BadFormat(String),
     /// Logging is already set up.
-    #[error("logging is set up already; do it once, at the start of main")]
+    #[error("logging is already set up; do it once, at the start of main")]
     AlreadySet(#[from] TryInitError),
 }
 
@@ -185,7 +184,7 @@ mod tests {
         for level in ["verbose", "info,loud", "wran", "6", "information"] {
             let error = layer(LogFormat::Text, level, io::stderr, false).err().unwrap().to_string();
             let word = level.rsplit(',').next().unwrap();
-            assert!(error.contains(word) && error.contains("write error, warn, info"), "{error}");
+            assert!(error.contains(word) && error.contains("use error, warn, info"), "{error}");
         }
         for level in
             ["off", "WARN", " info , pear=debug", "info,etcd_operator", "kube::client,warn", "3"]
@@ -203,7 +202,7 @@ mod tests {
     #[test]
     fn a_level_that_cannot_be_read_is_refused_with_what_to_write() {
         let error = layer(LogFormat::Text, "etcd=loud", io::stderr, false).err().unwrap();
-        assert!(error.to_string().contains("write error, warn, info"), "{error}");
+        assert!(error.to_string().contains("use error, warn, info"), "{error}");
     }
 
     #[test]

@@ -27,7 +27,7 @@ impl Metrics {
         #[cfg(target_os = "linux")]
         metrics.registry.register_collector(Box::new(ProcessCollector));
         let build = Info::new(vec![("version", version.to_owned())]);
-        metrics.registry().register("build", "The program's version", build);
+        metrics.registry().register("build", "The version of the binary", build);
         metrics
     }
 

@@ -30,9 +30,9 @@ impl Collector for ProcessCollector {
             metric.encode(place)
         };
         let memory = ConstGauge::new(numbers.memory);
-        write("process_resident_memory_bytes", "Memory that is held, in bytes", &memory)?;
+        write("process_resident_memory_bytes", "Resident memory, in bytes", &memory)?;
         let cpu = ConstCounter::new(numbers.cpu.as_secs_f64());
-        write("process_cpu_seconds", "Processor time used, user and system, in seconds", &cpu)?;
+        write("process_cpu_seconds", "User and system CPU time, in seconds", &cpu)?;
         let start = ConstGauge::new(numbers.start.as_secs_f64());
         write("process_start_time_seconds", "When the process started, in Unix time", &start)?;
         let files = ConstGauge::new(u64::try_from(numbers.files).unwrap_or(u64::MAX));

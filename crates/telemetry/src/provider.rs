@@ -5,8 +5,8 @@ use rustls::crypto::{CryptoProvider, aws_lc_rs};
 /// Another provider is already installed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "another TLS provider is installed already; install aws-lc-rs once, as the first act of main, \
-     and see with `cargo tree -i ring` that no second one is linked"
+    "another TLS provider is already installed; install aws-lc-rs once, at the start of main, and check with `cargo \
+     tree -i ring` that no other is linked"
 )]
 pub struct ProviderError;
 

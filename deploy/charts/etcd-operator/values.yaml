@@ -16,7 +16,7 @@ replicaCount: 2
 namespaced: false
 
 crds:
-  # The definitions of Cluster and Backup. They stay when the chart is uninstalled, and all clusters with them. False:
+  # The CRDs of Cluster and Backup. They stay when the chart is uninstalled, and all clusters with them. False:
   # an administrator applies deploy/crds.
   enabled: true
 

@@ -89,7 +89,7 @@ pub async fn follow_spec(
         }
     };
     let verb = if is_on { "on" } else { "off" };
-    let message = format!("etcd's authentication is switched {verb} once {waits_for}");
+    let message = format!("etcd's authentication will be turned {verb} once {waits_for}");
     (!is_on_already).then(|| problem(reason::WAITING, message))
 }
 
@@ -160,8 +160,7 @@ async fn switch_on(
         if member.try_login(user).await.map_err(failed)? == Login::Refused {
             member.set_user(user).await.map_err(failed)?;
             if member.try_login(user).await.map_err(failed)? == Login::Refused {
-                let why =
-                    "it was added without a password: delete it, and the operator adds it with one";
+                let why = "it was added without a password: delete it, and the operator will add it with one";
                 let (kind, name) = ("etcd's user", user.name().to_owned());
                 return Err(Error::Unusable { kind, name, why: why.into() });
             }

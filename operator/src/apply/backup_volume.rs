@@ -100,7 +100,7 @@ pub fn refused_size(
     let why = refusals.why(claim, &wanted).filter(|_| can_grow(claim, volume))?;
     let has = requested(claim)?;
     Some(format!(
-        "the backup volume stays at {has}, since Kubernetes refuses to make it {wanted}: {why}"
+        "the backup volume stays at {has}, because Kubernetes refuses to resize it to {wanted}: {why}"
     ))
 }
 
@@ -134,7 +134,7 @@ pub fn kept_class(claim: &PersistentVolumeClaim, volume: &BackupVolume) -> Optio
     let is_kept = phase(claim) == Some("Bound") && has != wanted;
     is_kept.then(|| {
         format!(
-            "the backup volume stays in StorageClass {has}, since Kubernetes cannot move it to {wanted}"
+            "the backup volume stays in StorageClass {has}, because Kubernetes cannot move it to {wanted}"
         )
     })
 }

@@ -37,7 +37,7 @@ pub(crate) async fn send(client: &MemberClient, service: &str) {
     let answer = timeout(TIMEOUT, client.has_service(service)).await;
     // A member without this message ends a few seconds later, or is called again.
     if !matches!(answer, Ok(Ok(_))) {
-        tracing::debug!(service, "cannot let a member know whether it may end");
+        tracing::debug!(service, "cannot tell a member whether it may stop");
     }
 }
 

@@ -19,7 +19,7 @@ pub enum Left {
 
 /// Removes all members of the Cluster, learners first and the leader last. The error says why that is not done.
 pub async fn leave(etcd: &EtcdState, name: &ClusterName) -> Result<Left, String> {
-    let Some((list, reader)) = &etcd.list else { return Err("no quorum answers".into()) };
+    let Some((list, reader)) = &etcd.list else { return Err("there is no quorum".into()) };
     let own = own_members(list, name, etcd.leader());
     if own.len() == list.members.len() {
         return Ok(Left::OwnMembers);
@@ -29,7 +29,7 @@ pub async fn leave(etcd: &EtcdState, name: &ClusterName) -> Result<Left, String>
     for member in own {
         match client.remove(member.id).await {
             Ok(()) | Err(etcd::Error::MemberNotFound) => {}
-            Err(error) => return Err(format!("{} is not removed: {error}", member.name)),
+            Err(error) => return Err(format!("{} was not removed: {error}", member.name)),
         }
     }
     Ok(Left::OldMembers)

@@ -79,7 +79,7 @@ pub async fn give_up_name(
     let service = caches.services.get(&ObjectRef::from_obj(&services::headless_service(cluster)));
     let Some(own) = service.filter(|it| is_owned(it.meta(), &cluster.uid)) else { return Ok(()) };
     let objects = Objects::<Service>::new(client, &cluster.name.namespace);
-    objects.delete(own.as_ref(), "leaving the name of a Service to another cluster").await
+    objects.delete(own.as_ref(), "giving up a Service name to another cluster").await
 }
 
 /// Adds the labels by which Services select members to a first member from a backup, once the
@@ -93,7 +93,7 @@ pub async fn add_service_labels(
         let change = json!({"metadata": {"labels": {labels::COMPONENT: MEMBER}}});
         fault::point("before-admit");
         Objects::<Pod>::in_namespace_of(client, pod.as_ref())
-            .patch(pod.as_ref(), change, "leading clients to the restored member")
+            .patch(pod.as_ref(), change, "routing clients to the restored member")
             .await?;
         fault::point("after-admit");
     }

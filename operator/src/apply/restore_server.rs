@@ -197,7 +197,7 @@ impl RestoreServer<'_> {
         let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
         let node = node.and_then(|node| node_problem(node, &self.node_state(&pod)));
         match node.or_else(|| pod_problem(&pod)) {
-            Some(why) => format!("pod {name}, which reads the backups, waits: {why}"),
+            Some(why) => format!("pod {name}, which reads the backups, is waiting: {why}"),
             None => format!("pod {name}, which reads the backups, does not answer yet: {error}"),
         }
     }
@@ -275,9 +275,11 @@ fn is_bound(deployment: &Deployment) -> bool {
 fn node_problem(node: &str, state: &NodeState) -> Option<String> {
     match state {
         NodeState::Away(_) => Some(format!(
-            "its node {node} is not ready; Kubernetes creates another pod if the node stays so"
+            "its node {node} is not ready; Kubernetes will create another pod if the node does not recover"
         )),
-        NodeState::Gone => Some(format!("its node {node} is gone; Kubernetes creates another pod")),
+        NodeState::Gone => {
+            Some(format!("its node {node} is gone; Kubernetes will create another pod"))
+        }
         NodeState::Ready | NodeState::Unknown => None,
     }
 }
@@ -305,8 +307,8 @@ fn failed_copy(status: &PodStatus) -> Option<String> {
     let copy = init.find(|container| container.name == COPY)?;
     let ended = [&copy.state, &copy.last_state].into_iter().flatten();
     let ended = ended.filter_map(|state| state.terminated.as_ref()).find(|it| it.exit_code != 0)?;
-    let message = ended.message.as_deref().unwrap_or("the program was ended");
-    Some(format!("the copy of the running etcd failed and is tried again: {}", message.trim()))
+    let message = ended.message.as_deref().unwrap_or("the process was terminated");
+    Some(format!("the copy of the running etcd failed and will be retried: {}", message.trim()))
 }
 
 /// The node and the volume that the pod waits for. Only Events say that another node has the volume.
@@ -314,7 +316,7 @@ fn volume(pod: &Pod) -> Option<String> {
     let spec = pod.spec.as_ref()?;
     let (node, claim) = (spec.node_name.as_ref()?, claims(spec.volumes.iter().flatten()).next()?);
     Some(format!(
-        " on node {node}, for the volume of PersistentVolumeClaim {claim}: if another node has the volume, \
-         the pod starts once it is free there (see `kubectl describe pod`)"
+        " on node {node}, for the volume of PersistentVolumeClaim {claim}: if the volume is attached to another node, \
+         the pod starts once it is released (see `kubectl describe pod`)"
     ))
 }

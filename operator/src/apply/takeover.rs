@@ -49,7 +49,7 @@ pub async fn carry_out(client: &Client, caches: &Caches, cluster: &Cluster) -> R
         Objects::<PersistentVolumeClaim>::new(client, namespace),
         Objects::<Pod>::new(client, namespace),
     );
-    let what = "taking over what an earlier cluster of the name has left";
+    let what = "taking over the objects of an earlier cluster with this name";
     for claim in &earlier.claims {
         // The spec decides whether the PersistentVolumeClaim gets an owner (`spec.storage.keep`).
         let change = json!({"metadata": {"labels": {labels::CLUSTER_UID: validated.uid}}});

@@ -154,8 +154,8 @@ pub fn unbound(claim: &PersistentVolumeClaim, now: Timestamp) -> Option<String> 
         class.map_or_else(|| "a default StorageClass".into(), |it| format!("a StorageClass {it}"));
     let name = claim.name_any();
     Some(format!(
-        "PersistentVolumeClaim {name} has no volume: see whether there is {class}, and what `kubectl describe \
-         pvc {name}` says"
+        "PersistentVolumeClaim {name} has no volume: check that there is {class}, and see `kubectl describe pvc \
+         {name}`"
     ))
 }
 
@@ -171,8 +171,11 @@ fn pending(current: &ClusterState) -> Option<String> {
     let (_, claim) = current.claims.iter().find(|(number, claim)| waits(number, claim))?;
     let why = unbound(claim, clock::now())?;
     let has_served = current.observed.has_served();
-    let remedy =
-        if has_served { "" } else { "; spec.storage can be changed until the cluster serves" };
+    let remedy = if has_served {
+        ""
+    } else {
+        "; spec.storage can be changed until the cluster starts serving"
+    };
     Some(format!("{why}{remedy}"))
 }
 
@@ -199,9 +202,9 @@ pub fn problems(
         if let Some(why) = refusals.why(claim, wanted) {
             let (name, has) = (claim.name_any(), requested(claim).unwrap_or("its size"));
             let message = format!(
-                "the volume of {name} stays at {has}, for Kubernetes refuses to make it {wanted}: {why}; \
-                 new members get volumes of {wanted}; to replace this one, delete its PersistentVolumeClaim \
-                 and its pod while all others are healthy"
+                "the volume of {name} stays at {has}, because Kubernetes refuses to resize it to {wanted}: {why}; new \
+                 members get volumes of {wanted}; to replace this one, delete its PersistentVolumeClaim and its pod \
+                 while all others are healthy"
             );
             return problem(reason::VOLUME_NOT_GROWN, message);
         }
@@ -212,12 +215,12 @@ pub fn problems(
     if let Some(why) = failure(growing) {
         let has = capacity(growing).unwrap_or("its size");
         let message = format!(
-            "the volume of {name} stays at {has}, since its storage cannot make it {wanted}: {why}; make room \
-             there, or write a size that it can give"
+            "the volume of {name} stays at {has}, because its storage cannot resize it to {wanted}: {why}; free up \
+             space there, or set a size that it can provide"
         );
         return problem(reason::VOLUME_NOT_GROWN, message);
     }
-    problem(reason::VOLUME_GROWING, format!("the volume of {name} is being made {wanted}"))
+    problem(reason::VOLUME_GROWING, format!("the volume of {name} is being resized to {wanted}"))
 }
 
 /// The storage's message about a volume that it could not make larger. Kubernetes keeps trying.
@@ -226,7 +229,7 @@ fn failure(claim: &PersistentVolumeClaim) -> Option<&str> {
     let failed = conditions
         .filter(|one| one.status == "True")
         .find(|one| ["ControllerResizeError", "NodeResizeError"].contains(&one.type_.as_str()))?;
-    Some(failed.message.as_deref().unwrap_or("it does not say why"))
+    Some(failed.message.as_deref().unwrap_or("no reason was given"))
 }
 
 /// The user has deleted the `PersistentVolumeClaim` of a member that runs. Kubernetes keeps it
@@ -239,8 +242,8 @@ fn going(cluster: &ValidatedCluster, current: &ClusterState) -> Option<String> {
     let (&number, claim) = claims.find(|(_, it)| it.metadata.deletion_timestamp.is_some())?;
     let member = cluster.name.member(number);
     Some(format!(
-        "{} is being deleted, and its data goes with pod {member}: delete that pod while all other members \
-         are healthy, and a new member takes its place",
+        "{} is being deleted, and its data will be lost with pod {member}: delete that pod while all other members \
+         are healthy, and a new member will take its place",
         claim.name_any()
     ))
 }
@@ -256,7 +259,7 @@ fn not_kept(cluster: &ValidatedCluster, current: &ClusterState) -> Option<String
         ""
     };
     Some(format!(
-        "{} would still be deleted with the cluster: delete the cluster only after the operator has changed \
+        "{} would still be deleted with the cluster: do not delete the cluster until the operator has changed \
          that{paused}",
         claim.name_any()
     ))

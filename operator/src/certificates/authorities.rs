@@ -41,7 +41,7 @@ pub async fn of_sidecars(
     };
     let stored = read(&secret)?;
     let Some(rotated) = stored.rotated(&OF_SIDECARS, now)? else { return Ok(stored) };
-    tracing::info!(secret = name, "rotating the certificate authority");
+    tracing::info!(secret = name, "rotating the CA");
     secrets::replace(client, namespace, name, data(&rotated), Some(secret)).await?;
     Ok(rotated)
 }
@@ -65,14 +65,14 @@ pub async fn of_cluster(
     };
     let stored = read(&secret).map_err(|_| lost("a key of Secret", name))?;
     let Some(rotated) = stored.rotated(options, now)? else { return Ok(stored) };
-    tracing::info!(secret = name, "rotating the certificate authority");
+    tracing::info!(secret = name, "rotating the CA");
     store.write(name, OPAQUE, data(&rotated), Some(&secret)).await?;
     Ok(rotated)
 }
 
 fn lost(kind: &'static str, secret: &str) -> Error {
-    let remedy = "it holds the authority that the members trust: put it back as it was. If it is lost, create a new \
-        cluster from a backup of this one (spec.restore) before the present certificates end";
+    let remedy = "it holds the CA that the members trust: put it back as it was. If it is lost, create a new cluster \
+                  from a backup of this one (spec.restore) before the current certificates expire";
     Error::Missing { kind, name: secret.to_owned(), remedy: remedy.into() }
 }
 
@@ -117,7 +117,7 @@ fn data(authority: &CertificateAuthority) -> Data {
 /// A successor that is missing or cannot be read is made again.
 fn read(secret: &Secret) -> Result<CertificateAuthority, CertificateError> {
     let incomplete = || CertificateError::Read {
-        what: "a certificate authority",
+        what: "a CA",
         detail: format!(
             "a key is missing in Secret {}",
             secret.metadata.name.as_deref().unwrap_or_default()

@@ -171,7 +171,8 @@ impl LastRead {
             return Arc::clone(&self.certificates);
         }
         let since = self.at.strftime("%Y-%m-%d at %H:%M UTC");
-        let notice = format!("no certificate is renewed since {since}: {}", error.message());
+        let notice =
+            format!("certificate renewal has been failing since {since}: {}", error.message());
         Arc::new(Certificates { notice: Some(notice), ..Certificates::clone(&self.certificates) })
     }
 }
@@ -343,7 +344,8 @@ mod tests {
         assert_eq!(notice(14), None);
         let notice = notice(16).unwrap();
         assert!(
-            notice.contains("since 2026-11-24 at 10:00 UTC: the object was changed meanwhile"),
+            notice
+                .contains("since 2026-11-24 at 10:00 UTC: the object was changed in the meantime"),
             "{notice}"
         );
     }

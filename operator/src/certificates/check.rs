@@ -59,7 +59,7 @@ pub fn accepted(
     let Some(authority) = links.iter().find(has_ended) else { return Ok(()) };
     let ended = authority.until.strftime("%Y-%m-%d");
     let (bundle, secret) = (trusts.keys.authorities, &trusts.secret);
-    let why = format!("its authority, in {bundle} of Secret {secret}, has expired on {ended}");
+    let why = format!("its CA, in {bundle} of Secret {secret}, expired on {ended}");
     Err(refused(content, &why, false))
 }
 
@@ -107,7 +107,8 @@ fn split(
     chain: &str,
 ) -> Result<(CertificateDer<'static>, Vec<CertificateDer<'static>>), rustls::Error> {
     let mut all = certificates(chain).into_iter();
-    let own = all.next().ok_or_else(|| rustls::Error::General("it holds no certificate".into()))?;
+    let own =
+        all.next().ok_or_else(|| rustls::Error::General("it contains no certificate".into()))?;
     Ok((own, all.collect()))
 }
 
@@ -132,12 +133,12 @@ fn explained(
             "it is not valid yet".to_owned()
         }
         _ if is_name => match shown {
-            CertificateUse::As(host) => format!("it is not for {host}"),
-            CertificateUse::ByClient => "it is not for this name".to_owned(),
+            CertificateUse::As(host) => format!("it is not valid for {host}"),
+            CertificateUse::ByClient => "it is not valid for this name".to_owned(),
         },
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             format!(
-                "{} of Secret {} does not hold its authority",
+                "{} of Secret {} does not contain its CA",
                 trusts.keys.authorities, trusts.secret
             )
         }
@@ -158,7 +159,7 @@ fn explained(
 
 fn refused(content: &SecretContent, why: &str, is_name: bool) -> RefusedCertificate {
     let message = format!(
-        "the certificate {} in Secret {} cannot be used: {why}; put one that can into the same Secret",
+        "the certificate {} in Secret {} cannot be used: {why}; put a valid one into the same Secret",
         content.keys.certificate, content.secret
     );
     RefusedCertificate { message, is_name }

@@ -116,9 +116,8 @@ impl CertificateIssuer<'_> {
         let awaited = [peers.awaited(now)?, clients.awaited(now)?];
         let next_authorities: Vec<String> = awaited.into_iter().flatten().collect();
         let notice = (!next_authorities.is_empty()).then(|| {
-            "the successor of a certificate authority has to sign soon, and members that started before it was made \
-             do not trust it yet: they are recreated, one at a time, while all members are healthy and no upgrade has \
-             failed"
+            "a new CA has to start signing soon, and members that started before it was created do not trust it yet: \
+             they are recreated one at a time, as long as all members are healthy and no upgrade has failed"
                 .to_owned()
         });
         let notice = notice.or(not_issued);

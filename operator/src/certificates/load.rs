@@ -223,7 +223,7 @@ fn is_lasting(error: &Error) -> bool {
 fn ends_while_paused(own: &SecretContent, now: Timestamp) -> Option<String> {
     let end = x509::ends_soon(&own.certificate, now)?.strftime("%Y-%m-%d at %H:%M UTC");
     Some(format!(
-        "the certificates end on {end} and are not renewed while the cluster is paused: set spec.paused to false \
-         before that"
+        "the certificates expire on {end} and are not renewed while the cluster is paused: set spec.paused to false \
+         before then"
     ))
 }

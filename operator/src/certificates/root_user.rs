@@ -61,7 +61,7 @@ impl RootSecret<'_> {
         Ok(match user(&secret) {
             Some(user) if is_needed && user.name() != ROOT => {
                 Err(CertificateProblem::user(format!(
-                    "Secret {name} has the username {}: write root, which spec.auth.enabled needs",
+                    "Secret {name} has the username {}: set it to root, which spec.auth.enabled needs",
                     user.name()
                 )))
             }

@@ -83,7 +83,7 @@ impl SecretContent {
             _ => {
                 let [late, ..] = families;
                 Err(format!(
-                    "Secret {name} holds no certificate that is known: it needs {}, {} and {}",
+                    "Secret {name} has no certificate under a known key: it needs {}, {} and {}",
                     late.certificate, late.key, late.authorities
                 ))
             }

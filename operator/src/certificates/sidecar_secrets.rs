@@ -163,7 +163,7 @@ impl<'a> SidecarSecrets<'a> {
         &self,
         source: Option<&CaSource>,
     ) -> Result<(Option<(CaSource, String)>, Option<ByteString>), Error> {
-        const FOR: &str = "for the store's authorities";
+        const FOR: &str = "for the store's CA";
         let Some(source) = source else { return Ok((None, None)) };
         let (kind, name, mut data) = match source {
             CaSource::Secret(name) => {
@@ -172,8 +172,7 @@ impl<'a> SidecarSecrets<'a> {
             CaSource::ConfigMap(name) => {
                 let maps: Api<ConfigMap> =
                     Api::namespaced(self.client.clone(), &self.cluster.name.namespace);
-                let map =
-                    with_timeout("reading the store's authorities", maps.get_opt(name)).await?;
+                let map = with_timeout("reading the store's CA", maps.get_opt(name)).await?;
                 let map = map.ok_or_else(|| self.missing("ConfigMap", name, FOR))?;
                 let texts = map.data.unwrap_or_default().into_iter();
                 let data = texts.map(|(key, text)| (key, ByteString(text.into_bytes())));

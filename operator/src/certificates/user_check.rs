@@ -138,10 +138,10 @@ impl CertificateCheck<'_> {
             return Ok(());
         }
         let message = format!(
-            "{} refuse the certificate {} in Secret {}: they started before {} of Secret {} held its authority, and \
-             etcd reads authorities only when it starts. Put the previous certificate back, delete these pods one at a \
-             time, each after the one before is replaced, and then renew the certificate. If the previous certificate \
-             is lost, and all members have volumes, delete these pods at once",
+            "{} refuse the certificate {} in Secret {}: they started before {} of Secret {} contained its CA, and \
+             etcd reads CAs only when it starts. Put the previous certificate back, delete these pods one at a time \
+             (wait for each to be replaced), and then renew the certificate. If the previous certificate is lost and \
+             all members have volumes, delete these pods all at once",
             all.join(", "),
             shown.keys.certificate,
             shown.secret,
@@ -167,7 +167,7 @@ impl CertificateCheck<'_> {
         }
         let all = certificate_names::of_members(&self.cluster.name, self.domain).join(" or ");
         let message = format!(
-            "the certificate {} in Secret {} does not cover the members' names: make it for {all}",
+            "the certificate {} in Secret {} does not cover the members' names: issue it for {all}",
             shown.keys.certificate, shown.secret
         );
         Err(RefusedCertificate { message, is_name: true })
@@ -197,12 +197,12 @@ impl CertificateCheck<'_> {
         });
         let (link, one) = ends.min_by_key(|(link, _)| link.until)?;
         let (whose, remedy) = if link.is_authority {
-            ("the authority of ", "change the authority before that, see docs/tls.md")
+            ("the CA of ", "rotate the CA before then; see docs/tls.md")
         } else {
-            ("", "put a new one into the same Secret before that")
+            ("", "put a new one into the same Secret before then")
         };
         Some(format!(
-            "{whose}the certificate {} in Secret {} ends on {}: {remedy}",
+            "{whose}the certificate {} in Secret {} expires on {}: {remedy}",
             one.keys.certificate,
             one.secret,
             link.until.strftime("%Y-%m-%d at %H:%M UTC")
@@ -236,7 +236,7 @@ fn settings(
 /// The members' certificate is right, and the operator does not trust its authority.
 fn distrust(own: &SecretContent, server: &SecretContent) -> CertificateProblem {
     let message = format!(
-        "the operator does not trust the members' certificate in Secret {}: {} of Secret {} lacks its authority, add it",
+        "the operator does not trust the members' certificate in Secret {}: {} of Secret {} lacks its CA; add it",
         server.secret, own.keys.authorities, own.secret
     );
     CertificateProblem::unusable(message).of_operator()
@@ -250,8 +250,8 @@ fn lacks_old_names(
 ) -> RefusedCertificate {
     let domain = reach.domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
     let message = format!(
-        "the certificate {} in Secret {} does not cover the names by which the members that run know each \
-         other: make it for *.{}.{}.svc{domain} as well",
+        "the certificate {} in Secret {} does not cover the names that the running members use for each other: issue \
+         it for *.{}.{}.svc{domain} as well",
         peer.keys.certificate, peer.secret, cluster.name, cluster.namespace
     );
     RefusedCertificate { message, is_name: true }

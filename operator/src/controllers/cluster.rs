@@ -289,7 +289,7 @@ async fn step(
         if !current.observed.record.old_members.is_empty()
             && let Err(why) = Box::pin(leave_adopted::leave(&current.etcd, &current.name)).await
         {
-            tracing::warn!(name = current.name.name, why, "members stay in the adopted etcd");
+            tracing::warn!(name = current.name.name, why, "members remain in the adopted etcd");
         }
         end_members::end_all(&decided.current).await;
     }

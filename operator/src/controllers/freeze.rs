@@ -78,13 +78,13 @@ pub fn problem(cluster: &Cluster) -> Option<SpecProblem> {
     let adoption = cluster.status.as_ref()?.adoption.as_ref().filter(|it| it.timed_out)?;
     let source = match adoption.frozen {
         Some(_) => {
-            "the freeze cannot be ended from here: run `etcdctl alarm disarm` at the running etcd, then"
+            "the operator cannot end the freeze: run `etcdctl alarm disarm` against the running etcd, then"
         }
         None => "the running etcd accepts writes again:",
     };
     let message = format!(
-        "the copy did not serve within spec.adopt.freezeTimeout, and {source} delete this Cluster, and create it \
-         without freeze to see what it waits for"
+        "the copy was not serving within spec.adopt.freezeTimeout, and {source} delete this Cluster, and create it \
+         without freeze to see what it is waiting for"
     );
     Some(SpecProblem {
         condition: DEGRADED,

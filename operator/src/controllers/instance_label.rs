@@ -78,7 +78,7 @@ impl Unlabelling<'_> {
         }
         let change = json!({"metadata": {"labels": {INSTANCE: null}}});
         Objects::<K>::new(self.client, &namespace)
-            .patch(object, change, "taking a label off")
+            .patch(object, change, "removing a label")
             .await
             .map(drop)
     }

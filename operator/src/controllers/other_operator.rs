@@ -153,8 +153,8 @@ impl OtherOperators {
             return None;
         };
         let note = format!(
-            "another operator ({holder}) manages this namespace alone: the operator of all namespaces leaves \
-             the cluster to it"
+            "another operator ({holder}) manages this namespace, so the cluster-wide operator leaves this cluster to \
+             it"
         );
         let event = ClusterEvent { warning: true, reason: "LeftToAnother", note, pod: None };
         lock(&self.reported).insert(uid.to_owned()).then_some(event)

@@ -48,7 +48,12 @@ impl EventRecorder {
                 Err(error) if is_namespace_ending(&error) => return,
                 Err(error) => {
                     let (error, reason) = (error.message(), event.reason);
-                    tracing::warn!(error, reason, name = object.name_any(), "lost an Event");
+                    tracing::warn!(
+                        error,
+                        reason,
+                        name = object.name_any(),
+                        "an Event could not be written"
+                    );
                 }
             }
         }

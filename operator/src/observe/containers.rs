@@ -111,8 +111,8 @@ pub fn exit_message(container: &ContainerStatus) -> String {
     let why =
         if is_log { message.and_then(etcd_log::last_error) } else { message.map(str::to_owned) };
     match why {
-        Some(message) => format!("{} ended with {}: {message}", container.name, end.exit_code),
-        None => format!("{} ended with {}", container.name, end.exit_code),
+        Some(message) => format!("{} exited with {}: {message}", container.name, end.exit_code),
+        None => format!("{} exited with {}", container.name, end.exit_code),
     }
 }
 
@@ -158,7 +158,7 @@ mod tests {
         let waits = |reason: &str| json!({"state": {"waiting": {"reason": reason}}});
         let done = json!({"state": {"terminated": {"exitCode": 0}}});
         let runs = json!({"state": {"running": {}}, "lastState": ended(1, "Error")});
-        let flags = "etcd ended with 1: failed to verify flags: parse error";
+        let flags = "etcd exited with 1: failed to verify flags: parse error";
         for (guard, etcd, ready, expected) in [
             (&done, crashed(1, "Error"), NEVER, Some((flags, true))),
             (
@@ -167,7 +167,7 @@ mod tests {
                 NEVER,
                 Some(("etcd ran out of memory (OOMKilled)", true)),
             ),
-            (&done, crashed(137, "Error"), NEVER, Some(("etcd ended with 137", true))),
+            (&done, crashed(137, "Error"), NEVER, Some(("etcd exited with 137", true))),
             (&done, crashed(1, "Error"), ONCE, None),
             // The node was off.
             (&done, crashed(255, "Unknown"), NEVER, None),
@@ -179,7 +179,7 @@ mod tests {
                     "message": "its folder cannot be read"}}}),
                 waits("PodInitializing"),
                 NEVER,
-                Some(("guard ended with 1: its folder cannot be read", true)),
+                Some(("guard exited with 1: its folder cannot be read", true)),
             ),
             (
                 &json!({"state": backs_off, "lastState": {"terminated": {"exitCode": 3}}}),

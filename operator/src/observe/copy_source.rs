@@ -127,22 +127,22 @@ async fn ask(access: &CopyAccess) -> Result<Box<CopySource>, String> {
     let ids: BTreeSet<_> = statuses.iter().map(|status| status.cluster_id).collect();
     if ids.len() > 1 {
         return Err(
-            "spec.adopt.endpoints lead to several etcd clusters: name the members of one".into()
+            "spec.adopt.endpoints lead to several etcd clusters: list the members of only one"
+                .into(),
         );
     }
     let Some((list, reader)) = read_list(&answers, 0).await else {
         let error = answers.iter().find_map(|one| one.answer.status.as_ref().err());
         return Err(match error {
-            Some(etcd::Error::AuthRequired(_)) => "it asks for a user and a password: create a Secret of type \
-                                                   kubernetes.io/basic-auth with those of its user root, and name it \
-                                                   in spec.adopt.auth.rootSecret"
+            Some(etcd::Error::AuthRequired(_)) => "it requires a user and a password: create a Secret of type \
+                 kubernetes.io/basic-auth with root's credentials, and name it in spec.adopt.auth.rootSecret"
                 .into(),
             Some(error) => format!("spec.adopt.endpoints do not answer: {error}"),
-            None => "no quorum of its members answers: start those that are down".into(),
+            None => "it has no quorum: start the members that are down".into(),
         });
     };
     let versions = statuses.iter().filter_map(|status| status.version.parse::<Version>().ok());
-    let version = versions.max().ok_or("its members do not say their version")?;
+    let version = versions.max().ok_or("its members do not report their version")?;
     let mut alarms = statuses.iter().flat_map(|status| status.alarms());
     if let Some(alarm) = alarms.find(|alarm| alarm.kind == AlarmKind::Corrupt) {
         return Err(format!(
@@ -164,13 +164,13 @@ impl CopySource {
         let reads = |new: Version| matches!(new.minor.checked_sub(old.minor), Some(0 | 1));
         if !new.parse().is_ok_and(reads) {
             return Err(format!(
-                "it runs etcd {old}, whose data etcd {new} cannot read: write a spec.version of the same minor version \
-                 or the next"
+                "it runs etcd {old}, whose data etcd {new} cannot read: set spec.version to the same minor version or \
+                 the next"
             ));
         }
         // The deletion of this Cluster would end a freeze that another copy relies on.
         if self.is_frozen && frozen(object).is_none() && spec.copied().is_some_and(|it| it.freeze) {
-            return Err("it is frozen for another copy already: delete that Cluster if it has not served, or write \
+            return Err("it is already frozen for another copy: delete that Cluster if it has not served, or set \
                         freeze: false, or end the freeze with `etcdctl alarm disarm`"
                 .into());
         }

@@ -122,7 +122,7 @@ pub fn problem(caches: &Caches, cluster: &Cluster) -> Option<SpecProblem> {
         let refused = EarlierCluster::find(caches, cluster).filter(is_approved)?;
         let (names, key) = (refused.names(), annotations::TAKE_OVER);
         let message = format!(
-            "{names} cannot be taken over, since the cluster has data of its own: remove the annotation {key}"
+            "{names} cannot be taken over, because the cluster has data of its own: remove the annotation {key}"
         );
         return if refused.fits(cluster) { None } else { problem(message, false) };
     }

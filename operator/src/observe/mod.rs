@@ -149,7 +149,7 @@ pub async fn read(
         revisions,
         space: DatabaseState { auth_revision, ..databases },
         // The caller adds what depends on the spec.
-        archive: Archive::Unknown("it was not asked".into()),
+        archive: Archive::Unknown("it has not been contacted".into()),
         source: RestoreSource::None,
         running: None,
         still_running: BTreeSet::new(),

@@ -47,8 +47,8 @@ fn client_service_taken(services: &Store<Service>, cluster: &Cluster) -> Option<
         owners.iter().find(|it| it.kind == Cluster::kind(&()) && it.name != cluster.name_any())?;
     let other = &other.name;
     Some(format!(
-        "clients cannot reach this cluster by Service {name}, which belongs to the Cluster {other}: \
-         create a cluster with another name from a backup of this one (spec.restore)"
+        "clients cannot reach this cluster through Service {name}, which belongs to the Cluster {other}: create a \
+         cluster with another name from a backup of this one (spec.restore)"
     ))
 }
 
@@ -74,8 +74,8 @@ fn name_conflict(clusters: &Store<GuardedCluster>, cluster: &Cluster) -> Option<
             String::new()
         };
         Some(format!(
-            "the cluster is not started, for it needs {kind} {name}, and so does the Cluster {other}: create {own} \
-             under another name{warning}"
+            "the cluster is not started, because it needs {kind} {name}, and so does the Cluster {other}: create \
+             {own} under another name{warning}"
         ))
     })
 }

@@ -104,15 +104,15 @@ pub(super) async fn ask_all(
 
 /// The address and the host of a URL.
 fn address<'a>(url: &'a str, access: &EtcdConnections) -> Result<(&'a str, &'a str), &'static str> {
-    let (scheme, address) = url.split_once("://").ok_or("it is no URL")?;
+    let (scheme, address) = url.split_once("://").ok_or("it is not a URL")?;
     match (scheme, access.reach.encrypted) {
         ("https", false) => {
             return Err(
-                "it is https, and the spec names no certificate for it (TLS.static.operatorSecret, or \
+                "it is https, but the spec has no certificate for it (TLS.static.operatorSecret, or \
                  adopt.tls.operatorSecret for a copy)",
             );
         }
-        ("http", true) => return Err("it is http, and spec.TLS asks for https"),
+        ("http", true) => return Err("it is http, but spec.TLS requires https"),
         _ => {}
     }
     let (host, _) = address.rsplit_once(':').ok_or("it has no port")?;

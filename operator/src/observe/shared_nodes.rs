@@ -214,8 +214,8 @@ fn message(current: &ClusterState, node: &str, sharing: &[u32]) -> Option<String
     let names: Vec<String> = sharing.iter().map(|number| current.name.member(*number)).collect();
     (voters >= 3 && !is_enough).then(|| {
         format!(
-            "{} are on node {node}, without which the quorum is lost; once another node has room, one of them moves \
-             within a day, or at once if you delete its pod",
+            "{} share node {node}, so losing it would lose the quorum; once another node has room, one of them will \
+             move within a day, or immediately if you delete its pod",
             names.join(" and ")
         )
     })
@@ -296,7 +296,7 @@ mod tests {
         assert_eq!(moves(&current, &["a", "b", "c"]), Some((1, vec!["c".to_owned()])));
         assert_eq!(moves(&current, &["a", "b"]), None);
         let message = message(&current, "a", &[0, 1]).unwrap();
-        assert!(message.starts_with("kv-0000 and kv-0001 are on node a"), "{message}");
+        assert!(message.starts_with("kv-0000 and kv-0001 share node a"), "{message}");
     }
 
     #[test]

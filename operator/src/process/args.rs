@@ -16,8 +16,8 @@ pub struct Args {
     #[arg(long, env = "WATCH_NAMESPACE")]
     pub namespace: Option<String>,
 
-    /// With --namespace, watch the nodes too. This needs a `ClusterRole` for nodes and their Leases, and lets the
-    /// operator recover a lost quorum without an approval of the user.
+    /// With --namespace, also watch nodes. This needs a `ClusterRole` for nodes and their Leases, and lets the operator
+    /// recover a lost quorum without your approval.
     #[arg(long, env = "WATCH_NODES", requires = "namespace")]
     pub watch_nodes: bool,
 
@@ -29,47 +29,47 @@ pub struct Args {
     #[arg(long, env = "POD_NAME")]
     pub pod_name: String,
 
-    /// Image with etcd-restore-init, which checks the data of every member before etcd starts. Empty: the image of
+    /// Image with etcd-restore-init, which checks the data of every member before etcd starts. Default: the image of
     /// the operator's own pod.
     #[arg(long, env = "INIT_IMAGE", default_value = "", value_name = "IMAGE")]
     pub init_image: String,
 
-    /// Image with etcd-backup-sidecar, which takes the backups of a cluster. Empty: the image of the
-    /// operator's own pod.
+    /// Image with etcd-backup-sidecar, which takes the backups of a cluster. Default: the image of the operator's own
+    /// pod.
     #[arg(long, env = "SIDECAR_IMAGE", default_value = "", value_name = "IMAGE")]
     pub sidecar_image: String,
 
-    /// Secret in the operator's namespace with an AWS credentials file under the key credentials,
-    /// for clusters that write `s3: {}`.
+    /// Secret in the operator's namespace with an AWS credentials file under the key credentials, for clusters with
+    /// `s3: {}`.
     #[arg(long, env = "BACKUP_AWS_SECRET", default_value = "", value_name = "SECRET")]
     pub backup_aws_secret: String,
 
-    /// `ConfigMap` in the operator's namespace with an AWS configuration file under the key config,
-    /// for clusters that write `s3: {}`.
+    /// `ConfigMap` in the operator's namespace with an AWS configuration file under the key config, for clusters with
+    /// `s3: {}`.
     #[arg(long, env = "BACKUP_AWS_CONFIG", default_value = "", value_name = "CONFIGMAP")]
     pub backup_aws_config: String,
 
-    /// Bucket of clusters that write `s3: {}`.
+    /// Bucket for clusters with `s3: {}`.
     #[arg(long, env = "BACKUP_S3_BUCKET", default_value = "", value_name = "BUCKET")]
     pub backup_s3_bucket: String,
 
-    /// Provisioner of backup volumes, such as kubernetes.io/gce-pd. Volumes without a storage class in the spec get
-    /// the class etcd-backup- and the last part of this name. Empty: the default class. none: such volumes are
-    /// refused.
+    /// Provisioner of backup volumes, such as kubernetes.io/gce-pd. Volumes without a storage class in the spec get the
+    /// class etcd-backup-NAME, where NAME is the last part of this value. If empty, they get the default class; with
+    /// `none`, they are refused.
     #[arg(long, env = "PV_PROVISIONER", default_value = "", value_name = "PROVISIONER")]
     pub pv_provisioner: String,
 
-    /// DNS domain of this Kubernetes, for the names in certificates. Empty: the domain in the search list of
+    /// DNS domain of the Kubernetes cluster, for the names in certificates. Default: the domain in the search list of
     /// /etc/resolv.conf, or else cluster.local.
     #[arg(long, env = "CLUSTER_DOMAIN", default_value = "", value_name = "DOMAIN")]
     pub cluster_domain: String,
 
-    /// How long the certificates are valid that the operator creates for members and clients, with TLS.auto. The
-    /// operator renews a certificate when a third of this time is left.
+    /// Lifetime of the member and client certificates that the operator issues with TLS.auto. A certificate is renewed
+    /// when a third of this time is left.
     #[arg(long, env = "TLS_CERTIFICATE_LIFE", default_value = "8760h", value_name = "DURATION")]
     pub tls_certificate_life: String,
 
-    /// How long the certificate authorities are valid that sign these certificates.
+    /// Lifetime of the CAs that sign these certificates.
     #[arg(long, env = "TLS_AUTHORITY_LIFE", default_value = "87600h", value_name = "DURATION")]
     pub tls_authority_life: String,
 
@@ -77,7 +77,7 @@ pub struct Args {
     #[arg(long, value_name = "ADDRESS")]
     pub listen: Option<String>,
 
-    /// Format of the log: text for people, json for machines.
+    /// Log format: text or json.
     #[arg(long, env = "LOG_FORMAT", default_value = "text", value_name = "text|json")]
     pub log_format: LogFormat,
 

@@ -23,8 +23,7 @@ fn bucket(args: &Args) -> anyhow::Result<Option<DefaultBucket>> {
     }
     if flags.iter().any(|flag| flag.is_empty()) {
         bail!(
-            "--backup-aws-secret, --backup-aws-config and --backup-s3-bucket belong together: give \
-             all three or none"
+            "--backup-aws-secret, --backup-aws-config and --backup-s3-bucket belong together: pass all three or none"
         );
     }
     Ok(Some(DefaultBucket {

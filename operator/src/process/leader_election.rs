@@ -124,7 +124,7 @@ impl LeaderElection {
         match timeout(RELEASE, self.release()).await {
             Ok(Ok(true)) => tracing::info!("released the lease"),
             Ok(Ok(false)) => tracing::info!("left the lease alone"),
-            _ => tracing::warn!("the lease could not be released and expires by itself"),
+            _ => tracing::warn!("the lease could not be released and will expire"),
         }
     }
 
@@ -160,7 +160,7 @@ impl LeaderElection {
             Err(error) => Err(error),
         };
         if let Err(error) = taken {
-            tracing::warn!(error = error.message(), "the lease could not be taken");
+            tracing::warn!(error = error.message(), "the lease could not be acquired");
             sleep(RETRY).await;
         }
         false

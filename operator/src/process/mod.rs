@@ -64,7 +64,8 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     let metrics = Metrics::register(registry.registry());
     let ready = Readiness::default();
     let server = crate::process::http::serve(config.listen, ready.clone(), Arc::new(registry));
-    let stop = telemetry::stop_on_signal().context("SIGTERM and SIGINT cannot be handled")?;
+    let stop =
+        telemetry::stop_on_signal().context("cannot install handlers for SIGTERM and SIGINT")?;
     tokio::select! {
         ended = server => ended,
         worked = Box::pin(work(&config, metrics, &ready, &stop)) => worked,
@@ -187,7 +188,7 @@ async fn lead(
         instance_label::unlabel(&watched.client, &caches, &watched.other_operators).await
     };
     let outcome = tokio::select! {
-        _ = &mut controller => bail!("the controller ended by itself"),
+        _ = &mut controller => bail!("the controller stopped unexpectedly"),
         never = fill => match never {},
         never = pod_shutdown::run(&watched) => match never {},
         never = count_clusters(&watched) => match never {},
@@ -204,7 +205,7 @@ async fn lead(
     end.cancel();
     if tokio::time::timeout(DRAIN, controller).await.is_err() {
         tracing::warn!(
-            "a reconcile did not end in time and was cancelled; the next leader continues its work"
+            "a reconcile did not finish in time and was cancelled; the next leader will continue its work"
         );
     }
     outcome
@@ -275,9 +276,9 @@ fn clusters_on(
 }
 
 async fn client() -> anyhow::Result<Client> {
-    let mut config = kube::Config::infer()
-        .await
-        .context("no Kubernetes: neither a service account nor a kubeconfig was found")?;
+    let mut config = kube::Config::infer().await.context(
+        "cannot connect to Kubernetes: neither a service account nor a kubeconfig was found",
+    )?;
     // With retries in kube, a call could outlive its time limit, and its first error would be hidden.
     // [`crate::k8s::with_timeout`] limits calls, and kube's watcher ends a watch without any data.
     config.default_retry = false;

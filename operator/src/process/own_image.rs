@@ -41,12 +41,12 @@ async fn image_of_pod(client: &Client, namespace: &str, name: &str) -> anyhow::R
                 return image(&pod).map(str::to_owned).with_context(how);
             }
             Err(error) if is_not_found(&error) => bail!(
-                "there is no pod {namespace}/{name} from which the operator could take the image for members and \
-                 backups; {BY_HAND}"
+                "pod {namespace}/{name} does not exist, so the operator cannot find its own image, which it uses for \
+                 members and backups; {BY_HAND}"
             ),
             Err(error) => tracing::warn!(
-                "the operator cannot read its own pod {namespace}/{name}, whose image it takes for members and \
-                 backups: {}; {BY_HAND}, or let it get pods there",
+                "the operator cannot read its own pod {namespace}/{name}, whose image it uses for members and \
+                 backups: {}; {BY_HAND}, or allow it to get pods there",
                 message(&error)
             ),
         }
@@ -55,7 +55,7 @@ async fn image_of_pod(client: &Client, namespace: &str, name: &str) -> anyhow::R
 }
 
 const BY_HAND: &str =
-    "name the images with --init-image and --sidecar-image (INIT_IMAGE and SIDECAR_IMAGE)";
+    "set the images with --init-image and --sidecar-image (INIT_IMAGE and SIDECAR_IMAGE)";
 
 fn image(pod: &Pod) -> Option<&str> {
     let containers = &pod.spec.as_ref()?.containers;
@@ -112,7 +112,10 @@ mod tests {
     async fn an_operator_outside_of_a_pod_needs_flags_for_the_images() {
         let api_server = FakeApiServer::default();
         let error = images(&api_server, &["--init-image=guard:1"]).await.unwrap_err().to_string();
-        assert!(error.contains("no pod ops/one") && error.contains("--sidecar-image"), "{error}");
+        assert!(
+            error.contains("pod ops/one does not exist") && error.contains("--sidecar-image"),
+            "{error}"
+        );
         let both = ["--init-image=guard:1", "--sidecar-image=sidecar:1"];
         assert_eq!(images(&api_server, &both).await.unwrap(), ["guard:1", "sidecar:1"]);
     }

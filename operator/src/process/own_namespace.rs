@@ -50,7 +50,7 @@ pub async fn release(client: &Client, namespace: &str) {
     tracing::warn!(
         namespace,
         error,
-        "finalizers may be left, which block the deletion of the namespace"
+        "finalizers may remain and block the deletion of the namespace"
     );
 }
 

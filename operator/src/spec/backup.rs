@@ -112,8 +112,8 @@ fn on_volume(policy: &BackupPolicy, defaults: &BackupDefaults) -> Result<StorePl
         (Some(class), _) | (None, VolumeProvisioner::Class(class)) => Some(class.clone()),
         (None, VolumeProvisioner::DefaultClass) => None,
         (None, VolumeProvisioner::Refused) => {
-            return Err("the operator was started with --pv-provisioner=none: write \
-                        pv.storageClassName, or storageType: S3"
+            return Err("the operator was started with --pv-provisioner=none: set pv.storageClassName, or storageType: \
+                        S3"
                 .into());
         }
     };
@@ -133,9 +133,8 @@ fn in_s3(source: Option<&S3Source>, defaults: &BackupDefaults) -> Result<StorePl
         return Ok((store_url::s3(bucket, source), credentials, None));
     }
     let Some(bucket) = &defaults.bucket else {
-        return Err("the operator was started without a bucket: write s3: {bucket: NAME, \
-                    credentialsSecret: NAME}, or start it with --backup-s3-bucket, \
-                    --backup-aws-secret and --backup-aws-config"
+        return Err("the operator was started without a bucket: set s3: {bucket: NAME, credentialsSecret: NAME}, or \
+                    start it with --backup-s3-bucket, --backup-aws-secret and --backup-aws-config"
             .into());
     };
     Ok((store_url::s3(&bucket.name, source), Credentials::Operators(bucket.clone()), None))
@@ -217,7 +216,7 @@ mod tests {
     fn an_operator_without_volumes_says_what_to_write_instead() {
         let defaults = BackupDefaults { volumes: VolumeProvisioner::Refused, ..defaults() };
         let refused = read(&json!({"pv": {"volumeSizeInMB": 512}}), &defaults).unwrap();
-        assert!(refused.unwrap_err().contains("write pv.storageClassName"));
+        assert!(refused.unwrap_err().contains("set pv.storageClassName"));
     }
 
     #[test]
@@ -236,7 +235,10 @@ mod tests {
     #[test]
     fn an_invalid_schedule_is_refused_and_the_store_is_valid_all_the_same() {
         for (times, words) in [
-            (json!({"schedule": "0 25 * * *"}), "schedule \"0 25 * * *\": \"25\" is no hour"),
+            (
+                json!({"schedule": "0 25 * * *"}),
+                "schedule \"0 25 * * *\": \"25\" is not a valid hour",
+            ),
             (json!({"schedule": "0 0 30 2 *"}), "there is no such day"),
             (json!({"schedule": "@every 5m"}), "backupIntervalInSecond"),
             (

@@ -248,8 +248,7 @@ fn version_problem(spec: &ClusterSpec, running: Option<&str>) -> Option<SpecProb
         desired.parse::<Version>().is_ok_and(|version| (version.major, version.minor) < (3, 6));
     let reason = if too_old { reason::VERSION_TOO_OLD } else { reason::VERSION_TOO_NEW };
     let message = format!(
-        "etcd {desired} cannot be run: the lowest version is {}, the highest 3.7; write version: {} \
-         or leave it out",
+        "etcd {desired} cannot be run: the supported versions are {} to 3.7; set version: {} or omit it",
         image::OLDEST_VERSION,
         image::DEFAULT_VERSION
     );
@@ -265,8 +264,8 @@ fn field_problems(spec: &ClusterSpec, is_running: bool) -> Vec<SpecProblem> {
             reason: reason::NOT_IMPLEMENTED,
             message: if is_running {
                 format!(
-                    "spec.{field} is not supported by this release; the cluster runs on unchanged, {running}: \
-                     remove the field"
+                    "spec.{field} is not supported by this release; the cluster keeps running {running}: remove the \
+                     field"
                 )
             } else {
                 format!("spec.{field} is not supported by this release; the cluster is not started{unstarted}")
@@ -277,8 +276,7 @@ fn field_problems(spec: &ClusterSpec, is_running: bool) -> Vec<SpecProblem> {
     [problem(
         spec.self_hosted.is_some() && spec.adoption().is_none(),
         "selfHosted",
-        ": remove the field for an ordinary cluster, or name a running etcd in it by \
-         bootMemberClientEndpoint to take that over",
+        ": remove the field for an ordinary cluster, or set its bootMemberClientEndpoint to take over a running etcd",
         "as an ordinary cluster",
     )]
     .into_iter()
@@ -374,7 +372,7 @@ mod tests {
         assert!(message(&validated).contains("is not started"));
         // The cluster runs, so the message must not say that it was not started.
         let running = validate(&cluster(&json!({"size": 3, field: value}), &serving("3.6.16")));
-        assert!(message(&running).contains("runs on"), "{}", message(&running));
+        assert!(message(&running).contains("keeps running"), "{}", message(&running));
         assert!(!message(&running).contains("not started"), "{}", message(&running));
     }
 

@@ -93,7 +93,7 @@ pub fn read<'a>(
     defaults: &BackupDefaults,
     backup: impl FnOnce(&str) -> Option<&'a Backup>,
 ) -> Result<BackupQuery, String> {
-    let restore = cluster.spec.restore.as_ref().ok_or("spec.restore is gone")?;
+    let restore = cluster.spec.restore.as_ref().ok_or("spec.restore was removed")?;
     if let Some(name) = &restore.backup {
         let found = backup(name);
         let found = found.ok_or_else(|| {
@@ -107,7 +107,7 @@ pub fn read<'a>(
         return at_location(cluster, defaults, restore, location);
     }
     let name = restore.backup_cluster_name.clone();
-    let name = name.ok_or("write one of backupClusterName, backup and location in spec.restore")?;
+    let name = name.ok_or("set one of backupClusterName, backup and location in spec.restore")?;
     let own = own_place(cluster, defaults)?;
     let claim = own.volume.is_some().then(|| objects::backup_claim(&name));
     Ok(BackupQuery {
@@ -163,7 +163,7 @@ pub fn requested(cluster: &Cluster) -> String {
 
 /// The store for this cluster's own backups. The 2017 field `backupClusterName` refers to backups in the same store.
 fn own_place(cluster: &Cluster, defaults: &BackupDefaults) -> Result<ValidatedBackup, String> {
-    let missing = "spec.backup is missing: it says where the backups are";
+    let missing = "spec.backup is missing: set it to the location of the backups";
     place_of(cluster, defaults).ok_or(missing)?
 }
 
@@ -187,7 +187,7 @@ fn of_backup(
     let root = place.store.split('?').next().unwrap_or_default().trim_end_matches('/');
     if !location.strip_prefix(root).is_some_and(|rest| rest.starts_with('/')) {
         return Err(format!(
-            "Backup {name} is stored at {location}, but spec.backup is for {root}: write its location in \
+            "Backup {name} is stored at {location}, but spec.backup points to {root}: set its location in \
              spec.restore.location instead"
         ));
     }

@@ -124,7 +124,7 @@ fn check(data: &Data, (name, key): &(&'static str, String)) -> Result<(), String
     // A container does not start with other bytes in a variable.
     let text = str::from_utf8(bytes(data, key)).ok().filter(|text| !text.contains('\0'));
     let value = text.ok_or_else(|| {
-        format!("{what} is not UTF-8, as PowerShell's files are not: create it with --from-literal")
+        format!("{what} is not UTF-8 (PowerShell writes UTF-16): create it with --from-literal")
     })?;
     let is_secret = [SECRET, AZURE].contains(name);
     let checked = if is_secret { line(&what, value) } else { word(&what, value) };
@@ -148,7 +148,7 @@ pub fn ca(data: &Data) -> Result<String, String> {
     let named = data.contains_key(CA).then(|| CA.to_owned());
     let key = named
         .or_else(|| only(data))
-        .ok_or_else(|| lacks(&format!("the authorities' certificates as {CA}"), data))?;
+        .ok_or_else(|| lacks(&format!("the CA certificates as {CA}"), data))?;
     let pem = bytes(data, &key);
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let trusted = certificates
@@ -156,7 +156,7 @@ pub fn ca(data: &Data) -> Result<String, String> {
         .and_then(|all| trust::Bundle::new(all).map_err(|error| error.to_string()));
     match trusted {
         Ok(_) => Ok(key),
-        Err(why) => Err(format!("{key} holds no certificate in PEM form ({why})")),
+        Err(why) => Err(format!("{key} contains no PEM certificate ({why})")),
     }
 }
 

@@ -21,7 +21,7 @@ pub fn worst_alarm(current: &ClusterState) -> Option<(&'static str, String)> {
     let (corrupt, full) = (of(AlarmKind::Corrupt), of(AlarmKind::NoSpace));
     if !corrupt.is_empty() {
         let message = format!(
-            "etcd serves no clients, since the data of its members differs ({}): {}",
+            "etcd serves no clients, because the data of its members differs ({}): {}",
             differing(current, &corrupt),
             remedy(current, &corrupt)
         );
@@ -32,7 +32,7 @@ pub fn worst_alarm(current: &ClusterState) -> Option<(&'static str, String)> {
     }
     let message = || {
         format!(
-            "etcd refuses writes, since the database of {} is full; keys can still be deleted",
+            "etcd refuses writes, because the database of {} is full; keys can still be deleted",
             names(current, &full)
         )
     };
@@ -61,11 +61,11 @@ fn remedy(current: &ClusterState, corrupt: &[Alarm]) -> &'static str {
         voters.iter().filter(|voter| voter.healthy).count() >= quorum(voters.len())
     });
     if is_named && has_majority {
-        return "new members replace them, since a majority of the others agrees";
+        return "they are being replaced, because a majority of the others agrees";
     }
-    "nothing is deleted, since no healthy majority says which copy is right: compare them with `etcdctl \
-     endpoint hashkv --cluster`, remove the wrong ones with `etcdctl member remove ID` and run `etcdctl \
-     alarm disarm`, or restore an earlier backup into a new cluster with spec.restore"
+    "nothing is deleted, because no healthy majority shows which copy is right: compare them with `etcdctl endpoint \
+     hashkv --cluster`, remove the wrong ones with `etcdctl member remove ID` and run `etcdctl alarm disarm`, or \
+     restore an earlier backup into a new cluster with spec.restore"
 }
 
 /// Whether the alarm is about a current member. While the member list is unknown, the answer is yes.
@@ -79,7 +79,7 @@ fn is_of_member(current: &ClusterState, alarm: &Alarm) -> bool {
 /// have no problem.
 fn removed_member_alarm(what: &str, kind: &str) -> String {
     format!(
-        "etcd {what}, since a {kind} alarm of a removed member is active: the operator disarms it"
+        "etcd {what}, because a {kind} alarm of a removed member is active: the operator will disarm it"
     )
 }
 

@@ -125,8 +125,8 @@ fn hibernated(known: Option<&BackupServiceStatus>) -> BackupCondition {
         status: status::TRUE,
         reason: reason::HIBERNATED.into(),
         message: last.map_or_else(
-            || "no member runs".into(),
-            |last| format!("no member runs; {}", last_good(last)),
+            || "no member is running".into(),
+            |last| format!("no member is running; {}", last_good(last)),
         ),
     }
 }
@@ -156,11 +156,14 @@ fn current(
             return Some(unhealthy(reason::BACKUP_TOO_OLD, message));
         }
     } else if is_overdue(backup, before, now) {
-        let why = why.map_or_else(|| "none came in time".into(), |why| why.message);
-        return Some(unhealthy(reason::BACKUP_TOO_OLD, format!("no backup was stored yet: {why}")));
+        let why = why.map_or_else(|| "the first one is overdue".into(), |why| why.message);
+        return Some(unhealthy(
+            reason::BACKUP_TOO_OLD,
+            format!("no backup has been stored yet: {why}"),
+        ));
     }
     if let Some(why) = why {
-        let last = last.map_or_else(|| "no backup was stored yet".into(), last_good);
+        let last = last.map_or_else(|| "no backup has been stored yet".into(), last_good);
         return Some(BackupCondition { message: format!("{}; {last}", why.message), ..why });
     }
     match last {
@@ -169,14 +172,14 @@ fn current(
             reason: reason::SUSPENDED.into(),
             message: format!(
                 "spec.backup.suspend is true, so no scheduled backups are taken; {}",
-                last.map_or_else(|| "no backup was stored yet".into(), last_good)
+                last.map_or_else(|| "no backup has been stored yet".into(), last_good)
             ),
         }),
         Some(last) if is_old => Some(BackupCondition {
             status: status::UNKNOWN,
             reason: reason::NO_BACKUP_YET.into(),
             message: format!(
-                "the first backup since the suspension is awaited; {}",
+                "waiting for the first backup since the suspension; {}",
                 last_good(last)
             ),
         }),
@@ -189,7 +192,7 @@ fn current(
         None => Some(BackupCondition {
             status: status::UNKNOWN,
             reason: reason::NO_BACKUP_YET.into(),
-            message: "the first backup is awaited".into(),
+            message: "waiting for the first backup".into(),
         }),
     }
 }
@@ -209,7 +212,7 @@ fn with_shortage(health: BackupCondition, shortage: Option<&str>) -> BackupCondi
 }
 
 fn last_good(last: Timestamp) -> String {
-    format!("the last good backup is of {}", seconds(last).0)
+    format!("the last good backup is from {}", seconds(last).0)
 }
 
 /// Whether the next reconcile does not solve it by itself.
@@ -232,7 +235,7 @@ fn failure(seen: &SidecarReport, now: Timestamp) -> Option<BackupCondition> {
             status: status::UNKNOWN,
             reason: reason::SIDECAR_UNREACHABLE.into(),
             message: format!(
-                "the backup sidecar does not answer since {} ({}); see its pod",
+                "the backup sidecar has not answered since {} ({}); check its pod",
                 seconds(unreachable.since).0,
                 unreachable.why
             ),
@@ -244,7 +247,7 @@ fn failure(seen: &SidecarReport, now: Timestamp) -> Option<BackupCondition> {
         let since = seconds(failing.since).0;
         unhealthy(
             &camel(&failing.reason),
-            format!("backups fail since {since}: {}", failing.message),
+            format!("backups have been failing since {since}: {}", failing.message),
         )
     })
 }

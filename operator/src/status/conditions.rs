@@ -80,7 +80,7 @@ fn is_good_when_true(type_: &str) -> bool {
 fn volumes(cluster: &ValidatedCluster) -> Option<ConditionValue> {
     let type_ = condition::STORAGE_READY;
     let is_well = cluster.problems.iter().all(|problem| problem.condition != type_);
-    let message = "the members' volumes are as spec.storage says".to_owned();
+    let message = "the members' volumes match spec.storage".to_owned();
     let well = (type_, status::TRUE, reason::VOLUMES_AS_SPECIFIED, message);
     (cluster.storage.is_some() && is_well).then_some(well)
 }
@@ -95,7 +95,7 @@ fn certificates_and_user(
     let is_well = |type_: &str| cluster.problems.iter().all(|problem| problem.condition != type_);
     let (why, message) = match &current.certificates.notice {
         Some(notice) => (reason::CERTIFICATE_ENDING, notice.clone()),
-        None => (reason::CERTIFICATES_VALID, "the certificates can be used".to_owned()),
+        None => (reason::CERTIFICATES_VALID, "the certificates are valid".to_owned()),
     };
     let tls = (condition::TLS_READY, status::TRUE, why, message);
     let tls = spec.tls.as_ref().map(|_| tls);
@@ -132,7 +132,7 @@ fn available(current: &ClusterState, plan: &Plan) -> ConditionValue {
             Phase::Failed => reason::WAITING,
             _ => reason::NO_QUORUM,
         };
-        return (type_, status::FALSE, why, "no quorum of members answers".into());
+        return (type_, status::FALSE, why, "there is no quorum".into());
     };
     let voters: Vec<_> = members.members.iter().filter(|member| !member.learner).collect();
     let healthy = voters.iter().filter(|voter| voter.healthy).count();
@@ -242,7 +242,8 @@ fn degraded(
             let ailing = members.members.iter().filter(|member| !member.learner && !member.healthy);
             match ailing.count() {
                 0 if voters < size && plan.phase == Phase::Healing => {
-                    let message = format!("{voters} of {size} members vote; {}", plan.message);
+                    let message =
+                        format!("{voters} of {size} members are voting; {}", plan.message);
                     (type_, status::TRUE, reason::MEMBER_MISSING, message)
                 }
                 0 => {
@@ -255,7 +256,7 @@ fn degraded(
             }
         }
         (None, _) if current.observed.has_served() => {
-            (type_, status::TRUE, reason::NO_QUORUM, "no quorum of members answers".into())
+            (type_, status::TRUE, reason::NO_QUORUM, "there is no quorum".into())
         }
         (None, _) if is_refused => refused(),
         (None, _) => (type_, status::FALSE, reason::CREATING, "no member has served yet".into()),

@@ -143,26 +143,28 @@ fn step_event(step: &Step, cluster: &ClusterName) -> Option<ClusterEvent> {
             ("PodCreated", number, "created as the first member")
         }
         Step::CreatePod { number, data: PodData::Members { .. } } => {
-            ("PodCreated", number, "created; it waits to join")
+            ("PodCreated", number, "created; waiting to join")
         }
         Step::DeletePod { number } => ("PodDeleted", number, "deleted"),
         Step::CreatePod { number, data: PodData::Volume { .. } } => {
             ("MemberReturned", number, "created on its volume")
         }
         Step::RecreatePod { number, .. } => {
-            ("PodDeleted", number, "deleted; it returns on its volume")
+            ("PodDeleted", number, "deleted; it will return on its volume")
         }
         Step::DeleteVolume { number } => {
-            ("VolumeDeleted", number, "is no member: its volume is deleted")
+            ("VolumeDeleted", number, "is no longer a member: its volume was deleted")
         }
-        Step::AddLearner { number } => ("LearnerAdded", number, "added to etcd without a vote"),
-        Step::PromoteLearner { number, .. } => ("MemberPromoted", number, "has a vote now"),
+        Step::AddLearner { number } => ("LearnerAdded", number, "added to etcd as a learner"),
+        Step::PromoteLearner { number, .. } => {
+            ("MemberPromoted", number, "was promoted to a voter")
+        }
         Step::RemoveMember { number, .. } => ("MemberRemoved", number, "removed from etcd"),
         Step::MoveLeader { number, .. } => ("LeaderMoved", number, "is the leader now"),
         Step::OrderBackup { member: Some(number), .. } => {
-            ("SnapshotOrdered", number, "is backed up before the cluster is recreated")
+            ("SnapshotOrdered", number, "is being backed up before the cluster is recreated")
         }
-        Step::FinishRestore { number, .. } => ("Restored", number, "serves the restored data"),
+        Step::FinishRestore { number, .. } => ("Restored", number, "is serving the restored data"),
         Step::MarkHasData { .. }
         | Step::RemoveOldMember { .. }
         | Step::SaveRecord(_)
@@ -250,7 +252,7 @@ mod tests {
         let events =
             events(&cluster(), &Record::default(), &same, &same, &plan, Some(&StepOutcome::Done));
         assert_eq!(events[0].reason, "MemberPromoted");
-        assert_eq!(events[0].note, "orders-0003 has a vote now");
+        assert_eq!(events[0].note, "orders-0003 was promoted to a voter");
     }
 
     #[test]

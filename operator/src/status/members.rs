@@ -153,18 +153,21 @@ fn why_unhealthy(current: &ClusterState, number: Option<u32>) -> String {
     match &pod.state {
         _ if pod.terminating => "its pod is being deleted".into(),
         PodState::Pending(why) => format!("its pod is pending: {why}"),
-        PodState::Outdated => "its pod was made from an earlier spec".into(),
+        PodState::Outdated => "its pod was created from an earlier spec".into(),
         PodState::Gated => "its guard has not let it start".into(),
         PodState::DataLost => "its data is gone".into(),
         PodState::RestoreRefused(why) => format!("its backup was refused: {why}"),
         PodState::CrashLooping(_) => {
             let why = current.pods.get(&number).and_then(|pod| last_ending(pod));
-            why.map_or_else(|| "it crash-loops".into(), |why| format!("it crash-loops: {why}"))
+            why.map_or_else(
+                || "it is crash-looping".into(),
+                |why| format!("it is crash-looping: {why}"),
+            )
         }
         PodState::Failed(_) => "its pod failed".into(),
-        PodState::AuthRequired { .. } => "it asks for a user and a password".into(),
+        PodState::AuthRequired { .. } => "it requires a user and a password".into(),
         PodState::Unlabelled => "its pod's labels were changed".into(),
-        PodState::Corrupt => "its data differs from the others'".into(),
+        PodState::Corrupt => "its data differs from the other members'".into(),
         PodState::Running { .. } if current.observed.space.is_defragmenting(number) => {
             "it is being defragmented".into()
         }
@@ -230,8 +233,8 @@ mod tests {
             serde_json::from_value(row).unwrap()
         };
         let (new, healthy) = (row(Health::Unhealthy, None), row(Health::Healthy, None));
-        let failed = row(Health::Unhealthy, Some("it crash-loops"));
-        let (crashes, unreachable) = ("it crash-loops", "it does not answer: Timeout");
+        let failed = row(Health::Unhealthy, Some("it is crash-looping"));
+        let (crashes, unreachable) = ("it is crash-looping", "it does not answer: Timeout");
         for (earlier, message, expected) in [
             (None, Some(crashes), None),
             (Some(&new), Some(crashes), None),
@@ -266,14 +269,14 @@ mod tests {
             current.etcd.answers.insert(number, MemberAnswer { client: None, status: Ok(status) });
         }
         let earlier = json!({"name": "orders-0004", "role": "Follower", "health": "Healthy",
-            "lastError": "it crash-loops"});
+            "lastError": "it is crash-looping"});
         let rows = member_statuses(
             &current,
             &[serde_json::from_value(earlier).unwrap()],
             Timestamp::UNIX_EPOCH,
         );
         assert_eq!((rows[0].raft_lag, rows[1].raft_lag), (None, Some(4096)));
-        assert_eq!(rows[1].last_error.as_deref(), Some("it crash-loops"));
+        assert_eq!(rows[1].last_error.as_deref(), Some("it is crash-looping"));
     }
 
     #[test]

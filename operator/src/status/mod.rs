@@ -108,7 +108,7 @@ fn with_frozen_source(message: String, adoption: Option<&AdoptionStatus>) -> Str
         return message;
     };
     let (endpoints, since) = (frozen.policy.endpoints.join(", "), frozen.since.0);
-    format!("{message}; the etcd at {endpoints} refuses writes since {since}")
+    format!("{message}; the etcd at {endpoints} has been refusing writes since {since}")
 }
 
 fn members(current: &ClusterState) -> Option<i32> {
@@ -144,8 +144,7 @@ mod tests {
         let frozen = json!({"since": "2026-11-24T03:00:00Z", "policy": policy});
         let adoption = serde_json::from_value(json!({"oldMembers": [], "frozen": frozen})).unwrap();
         let message = with_frozen_source("waiting".into(), Some(&adoption));
-        let expected =
-            "waiting; the etcd at http://old:2379 refuses writes since 2026-11-24T03:00:00Z";
+        let expected = "waiting; the etcd at http://old:2379 has been refusing writes since 2026-11-24T03:00:00Z";
         assert_eq!(message, expected);
         assert_eq!(with_frozen_source("waiting".into(), None), "waiting");
     }

@@ -41,7 +41,7 @@ fn recovering(now: &ClusterStatus, plan: &Plan, before: &[Condition]) -> Option<
     if let Some(message) = restored.and_then(|last| last.message.clone()) {
         return Some((type_, status::FALSE, reason::RESTORED, message));
     }
-    let why = "the quorum came back by itself, and nothing was restored";
+    let why = "the quorum returned on its own, and nothing was restored";
     Some((type_, status::FALSE, reason::QUORUM_BACK, why.into()))
 }
 
@@ -51,7 +51,7 @@ fn unrecoverable(plan: &Plan, before: &[Condition]) -> Option<ConditionValue> {
         return Some((type_, status::TRUE, reason::NO_USABLE_BACKUP, plan.message.clone()));
     }
     before.iter().find(|other| other.type_ == type_)?;
-    let why = "no data is lost without a backup";
+    let why = "the data can be recovered";
     Some((type_, status::FALSE, reason::AS_SPECIFIED, why.into()))
 }
 
@@ -62,7 +62,7 @@ pub fn with_unreachable_members(message: &str, current: &ClusterState, plan: &Pl
     if plan.phase != Phase::Paused || names.is_empty() {
         return message.to_owned();
     }
-    format!("{message}; until then no client reaches {}, which was restored", names.join(", "))
+    format!("{message}; until then, clients cannot reach the restored member {}", names.join(", "))
 }
 
 /// The Event for a finished step of a restore. `before` is the record before that step.
@@ -265,7 +265,7 @@ mod tests {
         };
         let kept_out = restored("restoring-member", &serde_json::Value::Null);
         let message = said(&kept_out, Phase::Paused);
-        assert!(message.contains("no client reaches orders-0003"), "{message}");
+        assert!(message.contains("cannot reach the restored member orders-0003"), "{message}");
         // The same reconcile lets the Services lead to the member.
         assert_eq!(said(&kept_out, Phase::Healing), "paused");
         let member = restored(labels::COMPONENT_MEMBER, &serde_json::Value::Null);

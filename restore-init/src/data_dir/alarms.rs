@@ -80,20 +80,20 @@ fn remarks(alarms: &[Alarm], size: u64, quota: Quota, backup: &Manifest) -> Vec<
     let mut remarks = Vec::new();
     if has(AlarmKind::NoSpace) && has_room {
         remarks.push(format!(
-            "that etcd was full (alarm NOSPACE); the alarm is cleared, since its database of {size_mb} MB has \
-             room in a quota of {quota_mb} MB"
+            "the source etcd was full (alarm NOSPACE); the alarm was cleared, because its database of {size_mb} MB \
+             fits into a quota of {quota_mb} MB"
         ));
     } else if has(AlarmKind::NoSpace) {
         remarks.push(format!(
-            "that etcd was full (alarm NOSPACE), and its database of {size_mb} MB has no room in a quota of \
-             {quota_mb} MB, so it refuses writes: start it with a larger --quota-backend-bytes, or free what is \
-             not used with `etcdctl defrag`; then run `etcdctl alarm disarm`"
+            "the source etcd was full (alarm NOSPACE), and its database of {size_mb} MB does not fit into a quota of \
+             {quota_mb} MB, so it refuses writes: start it with a larger --quota-backend-bytes, or free unused space \
+             with `etcdctl defrag`; then run `etcdctl alarm disarm`"
         ));
     }
     if alarms.iter().any(|alarm| stays(&alarm)) {
         remarks.push(
-            "its members had different data (alarm CORRUPT), and this copy may be the wrong one, so it \
-             refuses writes: look at the data, then run `etcdctl alarm disarm`"
+            "the members of the source etcd had different data (alarm CORRUPT), and this copy may be the wrong one, \
+             so it refuses writes: check the data, then run `etcdctl alarm disarm`"
                 .to_owned(),
         );
     }

@@ -16,7 +16,7 @@ pub(crate) struct ChildProcessArgs {
     #[arg(long)]
     parent: i32,
 
-    /// The other program and its arguments
+    /// The command and its arguments
     #[arg(last = true, required = true)]
     command: Vec<OsString>,
 }
@@ -36,9 +36,9 @@ pub(crate) fn run(args: &ChildProcessArgs) -> anyhow::Result<()> {
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
     // The parent may have ended before the request.
     if getppid().map(|id| id.as_raw_nonzero().get()) != Some(args.parent) {
-        bail!("the program that asked for it has ended");
+        bail!("the parent process has exited");
     }
-    let (program, rest) = args.command.split_first().context("no program is named")?;
+    let (program, rest) = args.command.split_first().context("no command was specified")?;
     let error = Command::new(program).args(rest).exec();
     Err(error).with_context(|| format!("starting {}", program.display()))
 }

@@ -24,8 +24,8 @@ const DEFAULT_PATH: &str = "/usr/local/bin/etcdutl";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The remark for an etcdutl without `--bump-revision`.
-const NO_BUMP: &str = "this etcdutl cannot raise revisions: a client that saw revisions later than the \
-                       backup's misses changes; restart what watches this etcd";
+const NO_BUMP: &str = "this etcdutl cannot bump revisions, so a client that saw revisions later than the backup's \
+                       will miss changes; restart all clients that watch this etcd";
 
 /// The number that is added to the revisions, and a remark for users.
 #[derive(Debug, Clone, Copy, Default)]
@@ -53,7 +53,7 @@ impl Etcdutl {
             run_for_output(&program, &["snapshot", "restore", "--help"])
         )?;
         let version = version.lines().find_map(|line| line.strip_prefix("etcdutl version: "));
-        let unknown = || no_etcdutl(&program, "it does not say its version");
+        let unknown = || no_etcdutl(&program, "it does not report its version");
         let version = version.ok_or_else(unknown)?.trim().to_owned();
         let can_bump_revision =
             help.contains("--bump-revision") && help.contains("--mark-compacted");
@@ -101,13 +101,13 @@ impl Etcdutl {
 async fn run_for_output(program: &Path, args: &[&str]) -> Result<String, RestoreError> {
     let mut command = Command::new(program);
     let answer = timeout(TIMEOUT, with_pipes(command.args(args)).output()).await;
-    let answer = answer.map_err(|_| no_etcdutl(program, "it gives no answer"))?;
+    let answer = answer.map_err(|_| no_etcdutl(program, "it does not respond"))?;
     match answer {
         Ok(Output { status, stdout, .. }) if status.success() => {
             Ok(String::from_utf8_lossy(&stdout).into_owned())
         }
         Ok(Output { status, .. }) => {
-            Err(no_etcdutl(program, format!("{args:?} ends with {status}")))
+            Err(no_etcdutl(program, format!("{args:?} exited with {status}")))
         }
         Err(error) => Err(no_etcdutl(program, error)),
     }
@@ -120,8 +120,8 @@ fn with_pipes(command: &mut Command) -> &mut Command {
 fn no_etcdutl(program: &Path, what: impl std::fmt::Display) -> RestoreError {
     let shown = program.display();
     RestoreError::NoEtcdutl(format!(
-        "{shown} cannot be used ({what}): run this in the etcd image of the wanted version, or name its \
-         etcdutl by --etcdutl"
+        "{shown} cannot be used ({what}): run this in the image of the etcd version that you want, or pass its \
+         etcdutl with --etcdutl"
     ))
 }
 

@@ -43,7 +43,7 @@ pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, RestoreE
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(State::Free),
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
             return Err(RestoreError::DataDirNotEmpty(format!(
-                "{shown} is a file; name a directory to make"
+                "{shown} is a file; specify a directory to create"
             )));
         }
         Err(error) => return Err(RestoreError::disk(format!("reading {shown}"))(error)),
@@ -56,13 +56,13 @@ pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, RestoreE
             Ok(State::Restored(Box::new(report), remarks))
         }
         Some(marker) => Err(RestoreError::DataDirNotEmpty(format!(
-            "{shown} was made by another restore ({}) and is left as it is; move it away, or name another \
+            "{shown} was created by another restore ({}) and is left as it is; move it away, or choose another \
              directory",
             marker.restore_id
         ))),
         None => Err(RestoreError::DataDirNotEmpty(format!(
-            "{shown} is not empty (it holds {}) and is left as it is: a restore never overwrites data. \
-             Move it away, or name another directory",
+            "{shown} is not empty (it holds {}) and is left as it is: a restore never overwrites data. Move it away, \
+             or choose another directory",
             first.file_name().display()
         ))),
     }
@@ -76,7 +76,7 @@ fn refuse_mount_point(data_dir: &Path) -> Result<(), RestoreError> {
     let shown = data_dir.display();
     if is_mount_point.map_err(RestoreError::disk(format!("reading {shown}")))? {
         return Err(RestoreError::DataDirNotEmpty(format!(
-            "{shown} is the root of a file system of its own; name a directory in it, such as {shown}/data"
+            "{shown} is a mount point; choose a directory inside it, such as {shown}/data"
         )));
     }
     Ok(())
@@ -129,6 +129,6 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         assert!(check(file.path(), "plum").unwrap_err().to_string().contains("is a file"));
         let error = check(Path::new("/proc"), "plum").unwrap_err().to_string();
-        assert!(error.contains("name a directory in it, such as /proc/data"), "{error}");
+        assert!(error.contains("choose a directory inside it, such as /proc/data"), "{error}");
     }
 }

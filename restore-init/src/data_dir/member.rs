@@ -61,8 +61,8 @@ impl TryFrom<&MemberArgs> for MemberFlags {
             }
             None => {
                 return Err(RestoreError::Usage(
-                    "members that are restored together need one token; give each the same new \
-                     --initial-cluster-token"
+                    "members that are restored together need the same token; pass the same new \
+                     --initial-cluster-token to each"
                         .to_owned(),
                 ));
             }

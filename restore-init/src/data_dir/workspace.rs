@@ -66,12 +66,12 @@ impl Workspace {
         let shown = folder.display();
         let foreign = |what: &str| {
             RestoreError::DataDirNotEmpty(format!(
-                "{shown} {what}, and a restore works there; move it away"
+                "{shown} {what}, and the restore needs that path; move it away"
             ))
         };
         let opening = || RestoreError::disk(format!("opening {shown}"));
         if !folder.symlink_metadata().map_err(opening())?.is_dir() {
-            return Err(foreign("is no directory"));
+            return Err(foreign("is not a directory"));
         }
         let lock = File::open(&folder).map_err(opening())?;
         match lock.try_lock() {
@@ -83,7 +83,7 @@ impl Workspace {
             let name = entry.map_err(opening())?.file_name();
             if ![SNAPSHOT, REBUILT, LOG, DATA].iter().any(|own| name == *own) {
                 return Err(foreign(&format!(
-                    "holds {}, which no restore puts there",
+                    "holds {}, which does not come from a restore",
                     name.display()
                 )));
             }

@@ -22,7 +22,7 @@ fn served(text: &str) -> anyhow::Result<bool> {
     match values.next() {
         None | Some(r#""false""#) => Ok(false),
         Some(r#""true""#) => Ok(true),
-        Some(other) => bail!("the annotation {SERVED} is {other}; make it \"true\" or \"false\""),
+        Some(other) => bail!("the annotation {SERVED} is {other}; set it to \"true\" or \"false\""),
     }
 }
 
@@ -49,6 +49,6 @@ mod tests {
     #[test]
     fn any_other_value_is_an_error_that_says_what_to_write() {
         let error = served("etcd.coreos.com/served=\"yes\"\n").unwrap_err();
-        assert!(error.to_string().contains("make it \"true\" or \"false\""), "{error}");
+        assert!(error.to_string().contains("set it to \"true\" or \"false\""), "{error}");
     }
 }

@@ -32,8 +32,8 @@ pub(crate) struct GuardArgs {
     #[arg(long, value_enum)]
     pub role: Role,
 
-    /// Members from which a joiner reads the member list: `http://IP:2380`, or https with
-    /// certificates; separate several by commas, or repeat the flag
+    /// Members from which a joining member reads the member list: `http://IP:2380`, or https with certificates.
+    /// Separate several with commas, or repeat the flag
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub ask: Vec<String>,
 
@@ -42,8 +42,8 @@ pub(crate) struct GuardArgs {
     #[arg(long, value_name = "HOST:PORT")]
     pub ask_service: Option<String>,
 
-    /// The peer URL of a member that another operator or a person runs; repeat the flag for several. Its host is
-    /// looked up, and its certificate must be for that host
+    /// The peer URL of a member that this operator does not manage; repeat the flag for several. Its host is resolved,
+    /// and its certificate must be valid for that host
     #[arg(long, value_name = "URL")]
     pub ask_member: Vec<String>,
 
@@ -54,8 +54,8 @@ pub(crate) struct GuardArgs {
     #[arg(long, value_name = "FILE")]
     pub annotations: PathBuf,
 
-    /// First copies this program and the trusted CA certificates into this folder, as `install` does,
-    /// for the other containers
+    /// First copy this binary and the trusted CA certificates into this folder for the other containers, as `install`
+    /// does
     #[arg(long, value_name = "DIR")]
     pub install_to: Option<PathBuf>,
 

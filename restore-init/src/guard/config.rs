@@ -59,7 +59,9 @@ impl TryFrom<GuardArgs> for Config {
 fn joining(args: &GuardArgs) -> anyhow::Result<Joining> {
     let GuardArgs { peer_url, ask, ask_service: service, .. } = args;
     if ask.is_empty() && service.is_none() && args.ask_member.is_empty() {
-        bail!("a joiner needs the address of an existing member; give --ask or --ask-service");
+        bail!(
+            "a joining member needs the address of an existing member; pass --ask or --ask-service"
+        );
     }
     if let Some(service) = service {
         check_service(service)?;
@@ -75,7 +77,7 @@ fn joining(args: &GuardArgs) -> anyhow::Result<Joining> {
 pub(crate) fn tls(peer_url: &str, args: &CertificateArgs) -> anyhow::Result<Option<PeerTls>> {
     let CertificateArgs { cacert, cert, key } = args;
     let (Some(authorities), Some(chain), Some(key)) = (cacert, cert, key) else { return Ok(None) };
-    let bad = || format!("--peer-url {peer_url:?} cannot be used; write it as https://HOST:PORT");
+    let bad = || format!("--peer-url {peer_url:?} is invalid; use the form https://HOST:PORT");
     let host = peer_url.strip_prefix("https://").and_then(|rest| rest.rsplit_once(':'));
     let host = host.map(|(host, _)| host.to_owned()).with_context(bad)?;
     let server_name = ServerName::try_from(host).with_context(bad)?;
@@ -90,12 +92,12 @@ fn address(url: &str, is_tls: bool) -> anyhow::Result<SocketAddr> {
     let address = rest.map(|rest| rest.strip_suffix('/').unwrap_or(rest));
     address
         .and_then(|address| address.parse().ok())
-        .with_context(|| format!("--ask {url:?} cannot be used; write it as {scheme}://IP:PORT"))
+        .with_context(|| format!("--ask {url:?} is invalid; use the form {scheme}://IP:PORT"))
 }
 
 fn other_member(url: &str, is_tls: bool) -> anyhow::Result<OtherMember> {
     let scheme = if is_tls { "https" } else { "http" };
-    let bad = || format!("--ask-member {url:?} cannot be used; write it as {scheme}://HOST:PORT");
+    let bad = || format!("--ask-member {url:?} is invalid; use the form {scheme}://HOST:PORT");
     let address = url.strip_prefix(scheme).and_then(|rest| rest.strip_prefix("://"));
     let address = address.map(|it| it.trim_end_matches('/')).with_context(bad)?;
     let (host, port) = address.rsplit_once(':').with_context(bad)?;
@@ -108,7 +110,7 @@ fn other_member(url: &str, is_tls: bool) -> anyhow::Result<OtherMember> {
 fn check_service(service: &str) -> anyhow::Result<()> {
     let port = service.rsplit_once(':').filter(|(host, _)| !host.is_empty()).map(|(_, port)| port);
     if port.and_then(|port| port.parse::<u16>().ok()).is_none() {
-        bail!("--ask-service {service:?} cannot be used; write it as HOST:PORT");
+        bail!("--ask-service {service:?} is invalid; use the form HOST:PORT");
     }
     Ok(())
 }
@@ -127,7 +129,7 @@ mod tests {
         for url in ["http://quince-0.quince.orchard.svc:2380", "10.244.1.5:2380", "http://10.1.2.3"]
         {
             let error = address(url, false).unwrap_err().to_string();
-            assert!(error.contains("write it as http://IP:PORT"), "{url}: {error}");
+            assert!(error.contains("use the form http://IP:PORT"), "{url}: {error}");
         }
     }
 
@@ -150,7 +152,7 @@ mod tests {
         assert_eq!(of("http://[fd00::5]:2380", false).unwrap().1, name("fd00::5"));
         for url in ["http://etcd-0:2380", "https://etcd-0", "https://:2380", "https://a b:2380"] {
             let error = of(url, true).unwrap_err().to_string();
-            assert!(error.contains("write it as https://HOST:PORT"), "{url}: {error}");
+            assert!(error.contains("use the form https://HOST:PORT"), "{url}: {error}");
         }
     }
 

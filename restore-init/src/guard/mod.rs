@@ -67,7 +67,7 @@ async fn decide(config: &Config) -> anyhow::Result<Verdict> {
     }
     let Some(joining) = &config.joining else {
         return Ok(Verdict::Start(
-            "the seed has not served yet, so there is no data to lose".into(),
+            "the first member has not served yet, so there is no data to lose".into(),
         ));
     };
     let member = wait_for_member_list::wait(joining).await;
@@ -79,10 +79,9 @@ async fn decide(config: &Config) -> anyhow::Result<Verdict> {
 
 fn lost_since_served(name: &str, data_dir: &Path) -> String {
     format!(
-        "This pod has served as member {name}, and its data directory {} has no write-ahead log any more: \
-         the data is gone. etcd is not started, because an empty member with an old identity harms \
-         the cluster. If the other members have quorum, the operator replaces this member; otherwise restore \
-         the data directory.",
+        "This pod has served as member {name}, and its data directory {} no longer has a write-ahead log: the data is \
+         gone. etcd is not started, because an empty member with an old identity harms the cluster. If the other \
+         members have a quorum, the operator replaces this member; otherwise restore the data directory.",
         data_dir.display()
     )
 }

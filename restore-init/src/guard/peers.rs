@@ -53,7 +53,7 @@ pub(crate) enum AskError {
     Dial(#[from] std::io::Error),
     #[error(transparent)]
     Http(#[from] HttpError),
-    #[error("its answer is no member list: {0}")]
+    #[error("its response is not a member list: {0}")]
     Json(#[from] serde_json::Error),
 }
 

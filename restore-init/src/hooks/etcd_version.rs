@@ -40,9 +40,9 @@ fn read_version(args: &EtcdVersionArgs) -> anyhow::Result<String> {
     let program = args.program.display();
     let answer = Command::new(&args.program).arg("--version").output();
     let answer = answer.with_context(|| format!("starting {program}"))?;
-    ensure!(answer.status.success(), "{program} --version ended with {}", answer.status);
+    ensure!(answer.status.success(), "{program} --version exited with {}", answer.status);
     let text = String::from_utf8_lossy(&answer.stdout);
-    version(&text).with_context(|| format!("{program} --version prints no version: {text}"))
+    version(&text).with_context(|| format!("{program} --version printed no version: {text}"))
 }
 
 fn version(text: &str) -> Option<String> {
@@ -72,7 +72,7 @@ mod tests {
             (ended, fs::read_to_string(&log).unwrap())
         };
         let (ended, message) = message_of("/bin/false");
-        assert!(ended != ExitCode::SUCCESS && message.contains("ended with"), "{message}");
+        assert!(ended != ExitCode::SUCCESS && message.contains("exited with"), "{message}");
         assert!(message_of("/there/is/none").1.contains("starting /there/is/none"));
     }
 }

@@ -46,7 +46,7 @@ fn is_same(from: &Path, to: &Path) -> std::io::Result<bool> {
 }
 
 fn copy(folder: &Path, certificates: &Path) -> anyhow::Result<()> {
-    let own = std::env::current_exe().context("looking for the own program")?;
+    let own = std::env::current_exe().context("locating this binary")?;
     fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
     copy_file(&own, &folder.join(PROGRAM), 0o755)?;
     copy_file(certificates, &folder.join(CERTIFICATES), 0o644)?;

@@ -52,14 +52,14 @@ pub(crate) struct PreStopArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = leaving::LIMIT)]
     pub limit: u16,
 
-    /// The process of etcd, to end it at once when its cluster is deleted
+    /// The process ID of etcd, to stop it immediately when its cluster is deleted
     #[arg(long, value_name = "ID")]
     pub etcd_process: Option<i32>,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct EndEtcdArgs {
-    /// The process to end
+    /// The process to stop
     process: i32,
 }
 
@@ -83,7 +83,7 @@ enum NoMetrics {
 /// Returns when etcd may end, with the reason.
 pub(crate) async fn run(args: &PreStopArgs) -> &'static str {
     let limit = Duration::from_secs(args.limit.into());
-    timeout(limit, wait(args)).await.unwrap_or("the time is over")
+    timeout(limit, wait(args)).await.unwrap_or("the time is up")
 }
 
 async fn wait(args: &PreStopArgs) -> &'static str {
@@ -97,8 +97,8 @@ async fn wait(args: &PreStopArgs) -> &'static str {
                 let is_deleted =
                     matches!(signals, Ok(OperatorSignals { end: leaving::AT_ONCE.., .. }));
                 return match args.etcd_process.filter(|_| is_deleted) {
-                    Some(process) if end_soon(process).is_ok() => "its cluster is deleted",
-                    _ => "the operator says that it may",
+                    Some(process) if end_soon(process).is_ok() => "its cluster is being deleted",
+                    _ => "the operator allows it",
                 };
             }
             Ok(OperatorSignals { stay, .. }) => {
@@ -107,11 +107,11 @@ async fn wait(args: &PreStopArgs) -> &'static str {
                 }
                 known = Some(stay);
             }
-            Err(NoMetrics::NotListening) => return "it does not answer any more",
+            Err(NoMetrics::NotListening) => return "it no longer answers",
             Err(NoMetrics::RequestFailed) => {}
         }
         if Instant::now() >= until {
-            return "no operator asks it to stay";
+            return "no operator has asked it to stay";
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -131,7 +131,7 @@ fn end_soon(etcd: i32) -> anyhow::Result<()> {
 /// container does not end process 1. Acknowledged writes are already on disk.
 pub(crate) async fn end_etcd(args: &EndEtcdArgs) -> anyhow::Result<()> {
     sleep(HOOK_ENDS).await;
-    let process = Pid::from_raw(args.process).context("0 is no process")?;
+    let process = Pid::from_raw(args.process).context("0 is not a process ID")?;
     Ok(kill_process(process, Signal::HUP)?)
 }
 

@@ -80,8 +80,8 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     pub member: MemberArgs,
 
-    /// Added to the backup's last revision, and all older revisions are marked as compacted. So a client that
-    /// saw later revisions gets an error and reads again; otherwise it would miss changes
+    /// Add this to the backup's last revision, and mark all older revisions as compacted. A client that saw later
+    /// revisions then gets an error and reads again, instead of missing changes
     #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
     pub bump_revision: u64,
 
@@ -106,7 +106,7 @@ pub(crate) struct RunArgs {
     )]
     pub quota_backend_bytes: i64,
 
-    /// The etcdutl of the etcd that will run; by default from PATH or /usr/local/bin
+    /// The etcdutl of the etcd version that will run. Default: from PATH or /usr/local/bin
     #[arg(long, value_name = "FILE")]
     pub etcdutl: Option<PathBuf>,
 
@@ -114,8 +114,8 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "DIR")]
     pub tls_dir: Option<PathBuf>,
 
-    /// ID of this restore. If the data directory has the same ID, the restore is already done. By default
-    /// made of the backup's URL and ID
+    /// ID of this restore. If the data directory has the same ID, the restore is already done. Default: derived from
+    /// the backup's URL and ID
     #[arg(long, value_name = "ID")]
     pub restore_id: Option<String>,
 

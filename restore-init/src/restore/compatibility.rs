@@ -15,11 +15,11 @@ pub(crate) fn check(manifest: &Manifest, target: &str) -> Result<(), RestoreErro
 fn check_source(source: &Source, target: &str) -> Result<(), String> {
     compatibility::check(target, source).map_err(|why| match why {
         Incompatible::NoVersion(version) | Incompatible::Unnamed(version) => {
-            format!("cannot be compared: {version:?} is no version of etcd")
+            format!("cannot be compared: {version:?} is not an etcd version")
         }
         Incompatible::Data { data, wanted } => format!(
-            "holds data of etcd {data}, and this is etcd {wanted}: use {data} or {} (and upgrade from \
-             there); data never goes back to an older version",
+            "holds data of etcd {data}, but this is etcd {wanted}: use {data} or {} (and upgrade from there); data \
+             cannot be restored to an older version",
             data.next()
         ),
     })

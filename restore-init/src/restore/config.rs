@@ -52,7 +52,7 @@ impl TryFrom<RunArgs> for Config {
             id => Some(id.parse().map_err(usage)?),
         };
         if backup.is_none() && args.manifest_digest.is_some() {
-            return Err(usage("--manifest-digest pins one backup; name it by --backup"));
+            return Err(usage("--manifest-digest applies to one backup; select it with --backup"));
         }
         let to = args.to.as_deref().map(input::moment).transpose().map_err(usage)?;
         let mut target = to.unwrap_or_default();
@@ -88,14 +88,14 @@ impl TryFrom<RunArgs> for Config {
 fn from(args: &RunArgs) -> Result<From, RestoreError> {
     if args.from.starts_with("https:") {
         let url = Url::parse(&args.from).map_err(|error| usage(format!("--from: {error}")))?;
-        let missing = "a sidecar needs mutual TLS; give --tls-dir with tls.crt, tls.key, ca.crt. For a bucket, \
-                       write s3://BUCKET/PREFIX?endpoint=URL";
+        let missing = "a sidecar needs mutual TLS; pass --tls-dir with tls.crt, tls.key and ca.crt. For a bucket, use \
+                       s3://BUCKET/PREFIX?endpoint=URL";
         let tls_dir = args.tls_dir.clone().ok_or_else(|| usage(missing))?;
         return Ok(From::Sidecar { url, tls_dir });
     }
     let location = input::store(&args.from).map_err(usage)?;
-    let missing = "a store may keep many clusters' backups; give --cluster, and --namespace too if it ran \
-                   in Kubernetes";
+    let missing = "a store can hold the backups of many clusters; pass --cluster, and also --namespace if it ran in \
+                   Kubernetes";
     let cluster = args.cluster.clone().ok_or_else(|| usage(missing))?;
     ArchivePath::folder_of_name(&args.namespace, &cluster).map_err(usage)?;
     Ok(From::Store { location, namespace: args.namespace.clone(), cluster })
@@ -136,14 +136,14 @@ mod tests {
     #[test]
     fn what_cannot_be_used_is_answered_by_what_to_write() {
         for (flags, words) in [
-            (&["--from=https://kv.shop.svc:19999"][..], "give --tls-dir"),
-            (&["--from=file:///backups"], "give --cluster"),
-            (&["--from=file:///backups", "--cluster=../x"], "cannot be a part of a path"),
-            (&[SIDECAR[0], SIDECAR[1], "--backup=7"], "is no backup's ID"),
+            (&["--from=https://kv.shop.svc:19999"][..], "pass --tls-dir"),
+            (&["--from=file:///backups"], "pass --cluster"),
+            (&["--from=file:///backups", "--cluster=../x"], "cannot be part of a path"),
+            (&[SIDECAR[0], SIDECAR[1], "--backup=7"], "invalid backup ID"),
             (&[SIDECAR[0], SIDECAR[1], "--to=soon"], "neither a revision nor a time"),
             (
                 &[SIDECAR[0], SIDECAR[1], &format!("--manifest-digest={:064}", 0)],
-                "name it by --backup",
+                "select it with --backup",
             ),
             (&[SIDECAR[0], SIDECAR[1], "--initial-cluster=a=http://a,b=http://b"], "the same new"),
             (

@@ -107,7 +107,7 @@ async fn restore(config: &Config, report: &mut Report) -> Result<(), RestoreErro
         Err(problem) => refused::note(&config.data_dir, &reader, &plan, problem).await,
     }
     if let (Err(_), Err(left)) = (&made, &removed) {
-        eprintln!("the next run removes the working folder: {left}");
+        eprintln!("the next run will remove the working folder: {left}");
     }
     made.and(removed)
 }

@@ -44,8 +44,8 @@ impl Report {
         };
         let [raw, stored] = [raw.size, stored.size].map(|bytes| bytes.div_ceil(1_000_000));
         print(format_args!(
-            "restoring backup {id} ({how}) of {}/{} (UID {}), begun {started} on etcd {}: {raw} MB, stored in \
-             {stored} MB",
+            "restoring backup {id} ({how}) of {}/{} (UID {}), taken at {started} from etcd {}: {raw} MB, {stored} MB \
+             compressed",
             cluster.namespace, cluster.name, cluster.uid, source.etcd_version,
         ));
         self.shortened(plan)
@@ -69,12 +69,11 @@ impl Report {
         let last = self.known.revision.unwrap_or_default();
         match self.known.bumped_revision {
             Some(bumped) => format!(
-                "its data is that of revision {last} (history from {compacted} on is in the backup and \
-                 will be compacted); the restored etcd goes on from revision {bumped}"
+                "the data is from revision {last} (the backup has history from {compacted}, which will be compacted); \
+                 the restored etcd continues from revision {bumped}"
             ),
             None => format!(
-                "its revisions {compacted} to {last} come back under their own numbers; a client that \
-                 saw later ones misses changes"
+                "revisions {compacted} to {last} keep their numbers; a client that saw later ones will miss changes"
             ),
         }
     }
@@ -115,14 +114,14 @@ impl Report {
 fn bumped(revision: u64, by: u64) -> Result<u64, RestoreError> {
     revision.checked_add(by).filter(|sum| i64::try_from(*sum).is_ok()).ok_or_else(|| {
         RestoreError::Usage(format!(
-            "revision {revision} plus {by} is more than etcd can count; give less"
+            "revision {revision} plus {by} exceeds etcd's highest revision; pass a smaller value"
         ))
     })
 }
 
 fn success(known: RestoreReport, remarks: &[String]) -> RestoreReport {
     let backup = known.backup.as_deref().unwrap_or("?");
-    let verb = if known.already_restored { "was restored before" } else { "is restored" };
+    let verb = if known.already_restored { "was already restored" } else { "is restored" };
     let revisions = match (known.revision, known.bumped_revision) {
         (Some(last), Some(bumped)) => {
             format!(": the data of revision {last}, as revision {bumped}")
@@ -131,7 +130,7 @@ fn success(known: RestoreReport, remarks: &[String]) -> RestoreReport {
         (None, _) => String::new(),
     };
     let auth = match known.auth_enabled {
-        Some(true) => "; etcd will ask for users and passwords, as it did",
+        Some(true) => "; etcd will require users and passwords, as before",
         _ => "",
     };
     let first = format!("backup {backup} {verb}{revisions}{auth}");

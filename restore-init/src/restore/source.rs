@@ -36,8 +36,11 @@ async fn open(config: &Config) -> Result<Reader, RestoreError> {
                 SidecarClient::new(&url.origin().ascii_serialization(), tls)
                     .map_err(|it| it.to_string())
             });
-            let unusable =
-                |error| RestoreError::Usage(format!("the certificates for the sidecar: {error}"));
+            let unusable = |error| {
+                RestoreError::Usage(format!(
+                    "cannot load the certificates for the sidecar: {error}"
+                ))
+            };
             Ok(Reader::new(SidecarSource::new(client.map_err(unusable)?, uid)))
         }
     }
@@ -51,14 +54,14 @@ fn print_namesakes(plan: &RestorePlan) {
     }
     let describe = |(id, size): &(archive::layout::BackupId, u64)| {
         format!(
-            "revision {}, stored in {} MB, of {}",
+            "revision {}, {} MB compressed, from {}",
             id.revision(),
             size.div_ceil(1_000_000),
             id.start()
         )
     };
     print(format_args!(
-        "other clusters of this name have backups too, and --uid chooses one; this is {}:",
+        "other clusters of this name also have backups, which you can select with --uid; this one is {}:",
         describe(&(plan.manifest.id, plan.manifest.stored.size))
     ));
     for (uid, newest) in &plan.namesakes {

@@ -19,7 +19,7 @@ async fn a_joiner_without_endpoints_fails_and_names_the_flag() {
     let output = Pod::joiner::<&str>(&[]).run().await;
 
     assert_eq!(output.status.code(), Some(1));
-    assert!(stderr(&output).contains("give --ask or --ask-service"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("pass --ask or --ask-service"), "{}", stderr(&output));
 }
 
 #[tokio::test]
@@ -27,5 +27,5 @@ async fn a_name_in_ask_is_refused_before_it_is_looked_up() {
     let output = Pod::joiner(&["http://quince-0.quince.orchard.svc:2380"]).run().await;
 
     assert_eq!(output.status.code(), Some(1));
-    assert!(stderr(&output).contains("write it as http://IP:PORT"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("use the form http://IP:PORT"), "{}", stderr(&output));
 }

@@ -107,12 +107,12 @@ async fn answer(mut stream: TcpStream, manner: Manner) {
 async fn each_misbehaviour_is_named_and_waited_out() {
     for (manner, complaint) in [
         (Manner::Deaf, "no answer within 1s"),
-        (Manner::Rude, "no HTTP answer"),
-        (Manner::Garbled, "no HTTP answer"),
-        (Manner::Body("[{\"id\":\"one\"}]"), "its answer is no member list"),
-        (Manner::Body("<html>"), "its answer is no member list"),
-        (Manner::Refusing, "it answered 503"),
-        (Manner::Flooding, "cut off or larger than 1048576 bytes"),
+        (Manner::Rude, "no HTTP response"),
+        (Manner::Garbled, "no HTTP response"),
+        (Manner::Body("[{\"id\":\"one\"}]"), "its response is not a member list"),
+        (Manner::Body("<html>"), "its response is not a member list"),
+        (Manner::Refusing, "it responded with 503"),
+        (Manner::Flooding, "truncated or larger than 1048576 bytes"),
         (Manner::Halting, "no answer within 1s"),
     ] {
         let peer = Peer::start(manner).await;

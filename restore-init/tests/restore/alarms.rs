@@ -37,7 +37,7 @@ async fn an_etcd_that_was_full_takes_writes_again(version: Version) {
 
     let report = Program::new(&backup, &target, version).run().await.restored();
 
-    let said = "that etcd was full (alarm NOSPACE); the alarm is cleared";
+    let said = "the source etcd was full (alarm NOSPACE); the alarm was cleared";
     assert!(report.message.contains(said), "{}", report.message);
     let again = Program::new(&backup, &target, version).run().await.restored();
     assert!(again.already_restored && again.message.contains(said), "{}", again.message);
@@ -53,7 +53,7 @@ async fn a_full_etcd_is_reported_with_how_to_make_room(version: Version) {
     let program = Program::new(&backup, &target, version).args(["--quota-backend-bytes", QUOTA]);
     let report = program.run().await.restored();
 
-    assert!(report.message.contains("has no room in a quota of 16 MB"), "{}", report.message);
+    assert!(report.message.contains("does not fit into a quota of 16 MB"), "{}", report.message);
     let flags = ["--quota-backend-bytes", QUOTA];
     let _restored = Process::start(version, &target.place, target.folder.path(), &flags);
     let ctl = |args: &[&str]| run_etcdctl(version, &target.place, args);

@@ -69,7 +69,7 @@ async fn an_old_etcdutl_restores_without_raising_revisions_and_that_is_said() {
     );
     let report = old.run(&backup, &target).await.restored();
     assert_eq!(report.bumped_revision, None);
-    assert!(report.message.contains("cannot raise revisions"), "{}", report.message);
+    assert!(report.message.contains("cannot bump revisions"), "{}", report.message);
     target.check(V, &contents(V, original.place(), &[])).await;
 }
 

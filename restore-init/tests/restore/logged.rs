@@ -204,7 +204,7 @@ async fn a_restore_that_ends_at_a_hole_says_how_far_the_log_goes_on() {
 
     assert_eq!(report.revision, Some(logged.backup.manifest.revision));
     let remark = report.log_refused.unwrap();
-    assert!(remark.ends_with(&format!("goes on to {}", logged.last)), "{remark}");
+    assert!(remark.ends_with(&format!("continues up to {}", logged.last)), "{remark}");
 }
 
 #[tokio::test]
@@ -221,7 +221,7 @@ async fn data_that_had_passwords_comes_back_without_them_only_on_request() {
     let report = program().args(["--without-passwords"]).run().await.restored();
 
     assert_eq!(report.revision, Some(logged.last));
-    assert!(report.message.contains("ask for passwords"), "{}", report.message);
+    assert!(report.message.contains("authentication was enabled after"), "{}", report.message);
 }
 
 /// Nothing is rebuilt here: only the backup itself can be restored.

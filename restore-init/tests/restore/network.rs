@@ -37,7 +37,7 @@ async fn the_newest_backup_comes_from_the_sidecar() {
 
     let ended = program(&sidecar, &target).run().await;
 
-    let passed_over = format!("the newer backup {DAMAGED_ID} is passed over: it has worms");
+    let passed_over = format!("the newer backup {DAMAGED_ID} was skipped: it has worms");
     assert!(ended.stderr.contains(&passed_over), "{}", ended.stderr);
     let report = ended.restored();
     assert_eq!(report.manifest_digest, Some(backup.digest.to_string()));

@@ -50,14 +50,14 @@ fn change(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 async fn a_truncated_object_is_refused() {
     let backup = stored().await;
     change(&backup.data(), |bytes| bytes.truncate(bytes.len() / 2));
-    expect_damaged(&backup, "where its manifest says").await;
+    expect_damaged(&backup, "but its manifest says").await;
 }
 
 #[tokio::test]
 async fn an_object_that_is_too_long_is_refused() {
     let backup = stored().await;
     change(&backup.data(), |bytes| bytes.push(0));
-    expect_damaged(&backup, "where its manifest says").await;
+    expect_damaged(&backup, "but its manifest says").await;
 }
 
 #[tokio::test]
@@ -110,7 +110,7 @@ async fn a_large_backup_that_was_rewritten_behind_a_sidecar_is_read_again_at_onc
         run.failed(3, "Damaged").message
     };
     let first = run().await;
-    assert!(run().await.contains("the backup is read again after"));
+    assert!(run().await.contains("the backup will be read again after"));
     sidecar.write_at("Sun, 22 Nov 2026 17:00:00 GMT");
     assert_eq!(run().await, first, "it was read once more");
 }
@@ -126,7 +126,7 @@ async fn a_refused_large_backup_is_read_again_only_after_its_data_was_rewritten(
 
     assert_eq!((first.fault, again.fault), (Some(Fault::Backup), Some(Fault::Backup)));
     assert!(again.message.starts_with(&first.message), "{again:?}");
-    assert!(again.message.contains("the backup is read again after"), "{again:?}");
+    assert!(again.message.contains("the backup will be read again after"), "{again:?}");
     assert_eq!(again.backup, Some(backup.id()));
     let [note] = &target.files()[..] else { panic!("{:?}", target.files()) };
     assert!(note.to_string_lossy().ends_with(".refused"), "{note:?}");
@@ -170,7 +170,7 @@ async fn what_a_later_version_wrote_is_refused() {
     let encrypted = |manifest: &mut Manifest| manifest.stored.encodings.push("age".into());
     let backup = Stored::of_bytes(&whole, "3.6.16", encrypted).await;
     let report = run(&backup, &[]).await.failed(3, "Unsupported");
-    assert!(report.message.contains("use a newer one"), "{}", report.message);
+    assert!(report.message.contains("use a newer version"), "{}", report.message);
 
     let backup = Stored::of_bytes(&whole, "3.6.16", |manifest| manifest.format = 2).await;
     let report = run(&backup, &[]).await.failed(3, "UnknownFormat");

@@ -54,7 +54,7 @@ async fn a_backup_with_auth_comes_back_with_auth(version: Version) {
     let report = Program::new(&backup, &target, version).run().await.restored();
 
     assert_eq!(report.auth_enabled, Some(true));
-    assert!(report.message.contains("ask for users and passwords"), "{}", report.message);
+    assert!(report.message.contains("require users and passwords"), "{}", report.message);
     let _restored = target.start(version, &user).await;
     assert_eq!(contents(version, &target.place, &user), before);
 }

@@ -270,7 +270,7 @@ async fn a_running_etcd_that_does_not_fit_is_left_alone() -> Result<()> {
             .kubectl(&["create", "service", "clusterip", "taken-client", "--tcp=2379"], "")
             .await?;
         for (name, endpoints, more, words) in [
-            ("taken", json!([named]), json!({}), "by Service taken-client"),
+            ("taken", json!([named]), json!({}), "needs the Service taken-client"),
             ("managed", json!([of_other]), json!({}), "belongs to Cluster other"),
             ("mixed", json!([named, of_other]), json!({}), "lead to two etcd clusters"),
             ("nobody", json!([nobody]), json!({}), "do not answer"),

@@ -89,7 +89,7 @@ async fn clients_never_reach_the_members_of_a_cluster_that_is_named_like_their_s
         let other = sandbox.cluster("kv-client", json!({"size": 1, "pod": nowhere})).await?;
         reported(&other, "its pod is pending").await?;
         let kv = sandbox.cluster("kv", json!({"size": 1})).await?;
-        reported(&other, "for it needs Service kv-client, and so does the Cluster kv").await?;
+        reported(&other, "because it needs Service kv-client, and so does the Cluster kv").await?;
         until("the Service of kv", TIMEOUT, async || {
             let service = request(sandbox.api::<Service>().get_opt("kv-client")).await?;
             let owner = service.and_then(|it| Some(it.owner_references().first()?.uid.clone()));
@@ -119,7 +119,7 @@ async fn a_cluster_that_needs_names_of_another_one_is_not_started() -> Result<()
         // Of two clusters that were created in the same second, either may count as the first.
         first.ready(1).await?;
         let second = sandbox.cluster("kv-backup", json!({"size": 1, "TLS": {"auto": {}}})).await?;
-        reported(&second, "the cluster is not started, for it needs Secret kv-backup-").await?;
+        reported(&second, "the cluster is not started, because it needs Secret kv-backup-").await?;
         first.condition(api::condition::BACKUP_HEALTHY).await?;
         let secret = request(sandbox.api::<Secret>().get("kv-backup-client-tls")).await?;
         ensure!(secret.owner_references()[0].uid == first.uid, "it is not the first cluster's");

@@ -54,7 +54,7 @@ async fn while_cut(
     fast: &TestCluster,
     [away, fast_away]: [&String; 2],
 ) -> Result<()> {
-    let words = "node is not ready; it is replaced at";
+    let words = "node is not ready; it will be replaced at";
     slow.until("the status says when the member is replaced", TIMEOUT, |status| {
         let message = status.message.as_deref().unwrap_or_default();
         message.contains(away) && message.contains(words)

@@ -27,8 +27,7 @@ async fn clients_keep_working_and_a_time_finds_the_cluster_that_existed_then() -
 
         let restore = json!({"backupClusterName": "kv", "target": {"time": before_mistake}});
         first.change(json!({"restore": restore})).await?;
-        wait_for_event(sandbox, reason::CLUSTER_HAS_DATA, "spec.restore is not carried out")
-            .await?;
+        wait_for_event(sandbox, reason::CLUSTER_HAS_DATA, "spec.restore is ignored").await?;
         delete_and_wait(sandbox, &first).await?;
 
         sandbox.say("created again without spec.restore, as GitOps would");

@@ -268,7 +268,7 @@ async fn a_target_is_restored_exactly_or_from_the_last_backup_before_it_also_aft
         same_keys(&by_time, &before).await?;
         let last = by_time.status().await?.last_restore.context("no restore")?;
         ensure!(last.backup.id == id && !last.backed_up, "{last:?}");
-        says(last.message.as_deref(), "which was asked for")?;
+        says(last.message.as_deref(), "before the requested")?;
         is_restored_again(sandbox, &by_time, &before, last.revision).await
     })
     .await
@@ -311,7 +311,7 @@ async fn is_restored_again(
     let last = status.last_restore.context("no restore")?;
     sandbox.say(last.message.as_deref().unwrap_or_default());
     ensure!(last.cause == RestoreCause::Recovery && last.revision > revision, "{last:?}");
-    says(last.message.as_deref(), "with which this cluster began")?;
+    says(last.message.as_deref(), "from which this cluster was created")?;
     cluster.change(json!({"backup": {"suspend": false}})).await?;
     cluster
         .until("a backup of its own", TIMEOUT, |status| {

@@ -84,7 +84,7 @@ async fn a_placement_that_no_node_fits_stops_after_the_first_member_and_can_be_r
             let status =
                 cluster.until("the change is reported as stopped", TIMEOUT, is_stopped).await?;
             let message = status.message.unwrap_or_default();
-            ensure!(message.contains("change spec.pod again"), "{message}");
+            ensure!(message.contains("correct spec.pod"), "{message}");
             let left = cluster.pods().await?;
             let left =
                 left.iter().filter(|pod| is_ready(pod) && uids(&before.pods).contains(&pod.uid()));
@@ -180,7 +180,8 @@ async fn a_member_that_does_not_start_in_its_new_pod_is_rolled_back() -> Result<
         let mut soon = on_volumes.clone();
         soon["recovery"] = json!({"replaceAfter": "30s"});
         let fails = (&wrong, json!({"etcdEnv": null}), INVALID_SETTING);
-        let waits = (&nowhere, json!({"nodeSelector": {"no-node": null}}), "no node takes it");
+        let waits =
+            (&nowhere, json!({"nodeSelector": {"no-node": null}}), "it cannot be scheduled");
         let all = [
             ("in-pods", 3, in_pods, fails.clone()),
             ("three", 3, on_volumes, fails),
@@ -223,7 +224,7 @@ async fn is_rolled_back(
     data::same_keys(cluster, &keys).await?;
     let status = cluster.until("the failure is reported", TIMEOUT, is_stopped).await?;
     let message = status.message.unwrap_or_default();
-    ensure!(message.contains(why) && message.contains("change it again"), "{message}");
+    ensure!(message.contains(why) && message.contains("revert it and apply it again"), "{message}");
     sandbox.say(&format!("{}: {message}", cluster.name));
     Ok(())
 }

@@ -13,14 +13,14 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, away_from, request, u
 
 /// Of the 2017 operator's examples: the cluster, the condition, and words of its message.
 const REPORTED: [(&str, &str, &str); 4] = [
-    ("example-etcd-cluster-with-version", UNSUPPORTED_VERSION, "lowest version is 3.5.11"),
+    ("example-etcd-cluster-with-version", UNSUPPORTED_VERSION, "supported versions are 3.5.11"),
     (
         "example-etcd-cluster-with-tls",
         TLS_READY,
         "Secret etcd-peer-tls, which spec.TLS names, is missing",
     ),
     // The etcd that this example names as its boot member does not exist.
-    ("example-self-hosted-etcd-cluster", READY, "is not taken over"),
+    ("example-self-hosted-etcd-cluster", READY, "cannot be taken over"),
     ("example-etcd-cluster-with-s3-backup", BACKUP_HEALTHY, "--backup-s3-bucket"),
 ];
 
@@ -84,7 +84,7 @@ async fn a_corrected_spec_starts_the_cluster() -> Result<()> {
         let spec = json!({"size": 1, "version": "3.1.4", "selfHosted": {}});
         let cluster: TestCluster = sandbox.cluster("corrected", spec).await?;
         let version = cluster.condition(UNSUPPORTED_VERSION).await?;
-        ensure!(version.message.contains("write version: 3.6"), "{}", version.message);
+        ensure!(version.message.contains("set version: 3.6"), "{}", version.message);
         let field = cluster.condition(UNSUPPORTED_FIELD).await?;
         ensure!(field.message.contains("spec.selfHosted"), "{}", field.message);
         cluster.phase(Phase::Failed).await?;

@@ -207,7 +207,7 @@ async fn a_version_without_an_image_changes_nothing_and_an_upgrade_waits_for_a_h
         cluster.change(json!({"version": NEW})).await?;
         let waits = |status: &ClusterStatus| {
             let message = status.message.as_deref().unwrap_or_default();
-            message.contains("waits until every member is healthy")
+            message.contains("is waiting until every member is healthy")
         };
         cluster.until("the upgrade waits", TIMEOUT, waits).await?;
         cluster.fault(&sandbox.kube, hung, ProcessFault::Continue).await?;

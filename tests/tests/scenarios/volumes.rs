@@ -150,7 +150,8 @@ async fn grown(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
         let status = cluster.status().await?;
         let condition = status.conditions.iter().find(|one| one.type_ == STORAGE_READY);
         let is_refused = condition.is_some_and(|one| {
-            one.status == "False" && one.message.contains("stays at 512Mi, for Kubernetes refuses")
+            one.status == "False"
+                && one.message.contains("stays at 512Mi, because Kubernetes refuses")
         });
         Ok(Poll::ready_if(is_refused, || format!("{condition:?}")))
     })

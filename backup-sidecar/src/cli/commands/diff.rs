@@ -75,6 +75,6 @@ pub(super) async fn run(args: DiffArgs) -> anyhow::Result<()> {
 
 fn check_order(from: &RestorePlan, to: &RestorePlan) -> anyhow::Result<()> {
     let (from, to) = (from.revision, to.revision);
-    ensure!(from <= to, "--from is revision {from} and --to is revision {to}; exchange them");
+    ensure!(from <= to, "--from is revision {from} and --to is revision {to}; swap them");
     Ok(())
 }

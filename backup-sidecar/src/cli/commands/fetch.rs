@@ -53,9 +53,8 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     let opened = OpenStore::new(&args.store, &args.scope).await?;
     let mut plan = opened.plan(args.choice.lenient(at)?).await?;
     args.choice.check(&plan)?;
-    let unwritten = || {
-        format!("{} cannot be written; check the folder and its free space", args.output.display())
-    };
+    let unwritten =
+        || format!("cannot write {}; check the folder and its free space", args.output.display());
     let beside = args.output.parent().filter(|folder| !folder.as_os_str().is_empty());
     let beside = beside.unwrap_or(Path::new("."));
     let folder = private_folder(beside, args.output.file_name().unwrap_or_default())
@@ -98,7 +97,7 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
 fn refuse_existing(args: &FetchArgs) -> anyhow::Result<()> {
     if !args.force && args.output.exists() {
         bail!(
-            "{} is there already; give another name, or --force to replace it",
+            "{} already exists; choose another name, or pass --force to replace it",
             args.output.display()
         );
     }

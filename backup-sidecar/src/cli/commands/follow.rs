@@ -43,7 +43,7 @@ pub(crate) struct FollowArgs {
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = input::duration)]
     pub keep: SignedDuration,
 
-    /// The most MB per second to read from etcd for a backup that the log starts from; 0: no limit
+    /// Maximum MB per second to read from etcd for the backups that the log needs; 0 means no limit
     #[arg(long, value_name = "MB", env = "ETCD_BACKUP_RATE", default_value_t = 0)]
     pub rate: u32,
 }
@@ -75,7 +75,7 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
     loop {
         let archive = &settings.archive;
         output::remark(format!(
-            "writing the changes of {archive} into {}; Ctrl-C ends it",
+            "writing the changes of {archive} to {}; press Ctrl-C to stop",
             store.name()
         ));
         match Box::pin(write(&owner, cluster, &settings, rate, &store, &stop)).await? {
@@ -102,7 +102,7 @@ async fn first_archive(
         return Ok((archive.clone(), None));
     }
     let found = find(members, &ClusterInfoSource::None).await?;
-    let Some(first) = found.first() else { bail!("no member of etcd has answered") };
+    let Some(first) = found.first() else { bail!("no etcd member has answered") };
     let id = first.status.cluster_id;
     Ok((owner.current_archive(store, id, None).await?, Some(id)))
 }

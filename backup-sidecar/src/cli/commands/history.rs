@@ -67,7 +67,7 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
     );
     if changes == 0 {
         output::note(
-            "no change of these keys is stored in those revisions; for a prefix, pass --prefix",
+            "no change to these keys is stored in those revisions; for a prefix, pass --prefix",
         );
     }
     Ok(())

@@ -28,7 +28,9 @@ impl ChoiceArgs {
     /// For a command that writes; see [`Self::check`].
     pub fn strict(self, mut at: Target) -> Result<Target, Usage> {
         if at.backup.zip(self.backup).is_some_and(|(one, other)| one != other) {
-            return Err(Usage("two different backups are named; pass only one of them".into()));
+            return Err(Usage(
+                "two different backups were specified; pass only one of them".into(),
+            ));
         }
         (at.backup, at.or_earlier) = (at.backup.or(self.backup), self.allow_inexact);
         Ok(at)

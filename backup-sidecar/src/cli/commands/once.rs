@@ -36,7 +36,7 @@ pub(crate) struct OnceArgs {
     #[command(flatten)]
     pub owner: OwnerArgs,
 
-    /// The reason; `before-recovery` and `final` also back up a single surviving member without quorum,
+    /// Why the backup is taken. `before-recovery` and `final` can back up a single surviving member without a quorum;
     /// `scheduled` stores nothing if nothing has changed since the last backup
     #[arg(long, value_enum, default_value_t = ReasonArg::OnDemand)]
     pub reason: ReasonArg,
@@ -45,7 +45,7 @@ pub(crate) struct OnceArgs {
     #[arg(long, value_name = "URL")]
     pub member: Option<String>,
 
-    /// The most MB per second to read from etcd, so that its clients are not slowed down; 0: no limit
+    /// Maximum MB per second to read from etcd, so that its clients are not slowed down; 0 means no limit
     #[arg(long, value_name = "MB", env = "ETCD_BACKUP_RATE", default_value_t = 0)]
     pub rate: u32,
 }
@@ -119,10 +119,9 @@ async fn finish_interrupted(
     };
     match ended {
         Some(Ok(outcome)) => Ok(outcome),
-        Some(Err(_)) => bail!("interrupted; nothing of the backup is left"),
+        Some(Err(_)) => bail!("interrupted; the partial backup was removed"),
         None => bail!(
-            "interrupted; what was sent so far is in no list, and the next `once` or `prune` after a day \
-             removes it"
+            "interrupted; the partial upload is not listed, and `once` or `prune` will remove it after a day"
         ),
     }
 }

@@ -54,7 +54,8 @@ impl OpenStore {
     pub fn explain(&self, error: archive_reader::Error) -> anyhow::Error {
         match error {
             archive_reader::Error::Store(error @ archive::Error::NotFound(_)) => {
-                let advice = format!("looked in {}; see what `list` shows", self.store.name());
+                let advice =
+                    format!("looked in {}; run `list` to see what is stored", self.store.name());
                 anyhow::Error::new(error).context(advice)
             }
             error => error.into(),
@@ -65,7 +66,7 @@ impl OpenStore {
 /// A folder in `TMPDIR` for a database or a change log.
 pub(super) fn temporary_folder() -> anyhow::Result<TempDir> {
     private_folder(&std::env::temp_dir(), "etcd-backup".as_ref())
-        .context("no temporary folder can be made; set TMPDIR to a folder with write access")
+        .context("cannot create a temporary folder; set TMPDIR to a writable folder")
 }
 
 /// A new folder that only this user can read, whatever the umask. `purpose` identifies it after a crash.

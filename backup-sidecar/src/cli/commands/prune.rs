@@ -27,11 +27,11 @@ pub(crate) struct PruneArgs {
     #[command(flatten)]
     pub keep: KeepArgs,
 
-    /// Keep this backup permanently, regardless of the rules of this and later calls. May be repeated
+    /// Keep this backup permanently, regardless of the rules of this and later calls. Can be repeated
     #[arg(long = "keep", value_name = "ID")]
     pub keep_ids: Vec<String>,
 
-    /// Undo --keep for this backup. May be repeated
+    /// Undo --keep for this backup. Can be repeated
     #[arg(long = "unkeep", value_name = "ID")]
     pub unkeep_ids: Vec<String>,
 
@@ -44,22 +44,22 @@ pub(crate) struct PruneArgs {
 #[derive(Debug, Clone, Copy, clap::Args)]
 #[group(id = "keep", required = true, multiple = true)]
 pub(crate) struct KeepArgs {
-    /// The newest N; 0 keeps all
+    /// Keep the newest N; 0 keeps all
     #[arg(long, value_name = "N")]
     pub max_backups: Option<u32>,
-    /// The newest N
+    /// Keep the newest N
     #[arg(long, value_name = "N")]
     pub keep_last: Option<u32>,
-    /// The newest of each hour, for the last N hours that have one
+    /// Keep the newest of each hour, for the last N hours that have one
     #[arg(long, value_name = "N")]
     pub keep_hourly: Option<u32>,
-    /// The newest of each day (UTC), for the last N days that have one
+    /// Keep the newest of each day (UTC), for the last N days that have one
     #[arg(long, value_name = "N")]
     pub keep_daily: Option<u32>,
-    /// The newest of each week (from Monday, UTC), for the last N weeks that have one
+    /// Keep the newest of each week (from Monday, UTC), for the last N weeks that have one
     #[arg(long, value_name = "N")]
     pub keep_weekly: Option<u32>,
-    /// The newest of each month (UTC), for the last N months that have one
+    /// Keep the newest of each month (UTC), for the last N months that have one
     #[arg(long, value_name = "N")]
     pub keep_monthly: Option<u32>,
 }
@@ -169,7 +169,7 @@ fn print_verdicts(
     output::table(["ID", "FATE", "CLUSTER", "WHY"], &rows)?;
     if leftovers > 0 {
         output::line(format!(
-            "and {leftovers} objects of uploads that were abandoned over a day ago"
+            "and {leftovers} objects from uploads that were abandoned over a day ago"
         ))?;
     }
     Ok(())

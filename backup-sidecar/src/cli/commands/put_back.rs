@@ -105,12 +105,12 @@ pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     let own_token = Token::new(plan.revision, live, &mut found.differences)?;
     ensure!(
         token.is_none_or(|token| token == own_token),
-        "the preview showed other changes than this command would make; run it without --yes to see them"
+        "the changes are no longer those of the preview; run it without --yes to see them"
     );
     if found.has_other_history && cluster == plan.manifest.cluster.etcd_cluster_id.0 {
         doubt = doubt.or(Some(format!(
-            "{url} has the backup's cluster ID but other data at the same revisions: it was restored since, or is \
-             another one"
+            "{url} has the backup's cluster ID but different data at the same revisions: it has been restored, or is \
+             a different cluster"
         )));
     }
     if args.yes {
@@ -160,7 +160,7 @@ async fn connect(members: &EtcdConnection) -> anyhow::Result<(MemberClient, Stri
 
 async fn reconnect(members: &EtcdConnection, cluster: u64) -> anyhow::Result<MemberClient> {
     let (client, url, now) = connect(members).await?;
-    ensure!(now == cluster, "{url} has become another etcd cluster meanwhile; nothing was written");
+    ensure!(now == cluster, "{url} now belongs to a different etcd cluster; nothing was written");
     Ok(client)
 }
 
@@ -184,16 +184,15 @@ async fn stranger(
         .await?;
     let is_known = all.backups.iter().any(|it| it.stored.etcd_cluster_id.as_ref() == Some(&now));
     Ok((!is_known).then(|| {
-        format!("{url} is etcd cluster {now}, and the backup is of {then}: it was restored since, or is another one")
+        format!("{url} is etcd cluster {now}, but the backup is from {then}: it has been restored, or is a different \
+                 cluster")
     }))
 }
 
 /// Fails if writing needs a flag that is missing.
 fn allow(args: &PutBackArgs, plan: &RestorePlan, doubt: Option<&str>) -> anyhow::Result<()> {
     if let Some(doubt) = doubt.filter(|_| !args.allow_other_cluster) {
-        bail!(
-            "{doubt}. Check the endpoints; to write to it all the same, pass --allow-other-cluster"
-        );
+        bail!("{doubt}. Check the endpoints; to write to it anyway, pass --allow-other-cluster");
     }
     args.choice.check(plan)
 }
@@ -245,12 +244,13 @@ fn check_matches(found: &Comparison, plan: &RestorePlan) -> anyhow::Result<()> {
     let revision = plan.revision;
     for prefix in &found.unmatched_prefixes {
         output::warn(format!(
-            "no key begins with \"{prefix}\", neither at revision {revision} nor now (a prefix has no wildcards)"
+            "no key begins with \"{prefix}\", either at revision {revision} or now (prefixes do not take wildcards)"
         ));
     }
     match found.unmatched_keys.first() {
         Some(key) => bail!(
-            "there is no key \"{}\", neither at revision {revision} nor now; see `history`, or pass --prefix for a prefix",
+            "there is no key \"{}\", either at revision {revision} or now; see `history`, or pass --prefix for a \
+             prefix",
             show_key(key)
         ),
         None => Ok(()),

@@ -14,8 +14,10 @@ const LONGEST_KEY: u64 = 16 << 20;
 
 pub(super) const KEY_HELP: &str =
     r"A key, as raw bytes or with the escapes that `keys` prints, such as \xff and \n";
-pub(super) const PREFIX_HELP: &str = "Keys that begin with this; '' means all. May be repeated";
-pub(super) const KEY_FROM_HELP: &str = "A file whose exact bytes are a key, for keys that are too long for an argument; - is standard input";
+pub(super) const PREFIX_HELP: &str =
+    "Select the keys with this prefix; '' selects all. Can be repeated";
+pub(super) const KEY_FROM_HELP: &str = "Read a key from this file, byte for byte, if it is too long for an argument; \
+     - means standard input";
 
 /// Single keys and prefixes, of which at least one must be given.
 #[derive(Debug, clap::Args)]
@@ -38,7 +40,7 @@ impl SelectionArgs {
         keys.extend(self.key_from.as_deref().map(key_from).transpose()?);
         if keys.iter().any(Vec::is_empty) || keys.is_empty() && self.prefix.is_empty() {
             return Err(
-                Usage("name a key or pass --prefix; --prefix '' means all keys".into()).into()
+                Usage("specify a key or --prefix; --prefix '' selects all keys".into()).into()
             );
         }
         Ok((keys.clone(), Selection::new(keys, readings(&self.prefix))))
@@ -64,7 +66,10 @@ pub(super) fn key_from(path: &Path) -> anyhow::Result<Vec<u8>> {
         };
         let mut key = Vec::new();
         file.take(LONGEST_KEY + 1).read_to_end(&mut key)?;
-        anyhow::ensure!(u64::try_from(key.len())? <= LONGEST_KEY, "a key has at most 16 MiB");
+        anyhow::ensure!(
+            u64::try_from(key.len())? <= LONGEST_KEY,
+            "a key cannot be larger than 16 MiB"
+        );
         Ok(key)
     };
     read().with_context(|| format!("--key-from {}", path.display()))

@@ -31,7 +31,7 @@ pub(crate) struct ShowArgs {
           allow_hyphen_values = true)]
     pub time: Option<Target>,
 
-    /// How many revisions are shown up to that moment, and after it
+    /// Number of revisions to show on each side of that moment
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub around: u64,
 
@@ -84,7 +84,7 @@ async fn changes(opened: &OpenStore, target: Target, args: &ShowArgs) -> anyhow:
     let all = opened.reader.around(&plan, args.around, temporary_folder()?.path()).await?;
     ensure!(
         !all.is_empty(),
-        "no change log has changes around revision {}; `history` and `diff` find those that backups have",
+        "no change log has changes around revision {}; use `history` or `diff` to search the backups",
         plan.revision
     );
     announce("using", &plan);
@@ -119,7 +119,7 @@ fn rows(one: &Around) -> impl Iterator<Item = [String; 4]> {
 }
 
 fn unhashed() -> String {
-    "not known; `verify --hash` computes it".to_owned()
+    "unknown; `verify --hash` computes it".to_owned()
 }
 
 /// The hash that `etcdutl snapshot status` prints, if the last verification has computed it.

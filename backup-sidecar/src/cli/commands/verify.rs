@@ -102,19 +102,19 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     let count = results.len();
     ensure!(
         bad == 0,
-        "{bad} of {count} backups could not be found good; keep the others and look at these"
+        "{bad} of {count} backups failed verification; keep the others and inspect these"
     );
     ensure!(
         !logs.contains(&LogState::Failed),
-        "the change log could not be found good; take a new backup, and see `list` for what can be restored"
+        "the change log failed verification; take a new backup, and run `list` to see what can be restored"
     );
     ensure!(
         !logs.contains(&LogState::Unknown),
-        "the change log was not checked; correct the store or TMPDIR"
+        "the change log was not checked; fix the store or TMPDIR"
     );
     ensure!(
         !args.change_log || logs.contains(&LogState::Good),
-        "no change log leads to a backup or on from one, so none was verified"
+        "no change log is connected to a backup, so none was verified"
     );
     Ok(())
 }
@@ -122,8 +122,7 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
 async fn verify(opened: &OpenStore, backup: &Backup, args: &VerifyArgs) -> anyhow::Result<Finding> {
     // The temporary file has no name, so the kernel removes it with the process.
     let spool = args.hash.then(tempfile::tempfile).transpose();
-    let spool = spool
-        .context("no temporary file can be created; set TMPDIR to a folder with write access")?;
+    let spool = spool.context("cannot create a temporary file; set TMPDIR to a writable folder")?;
     let bar = Bar::new(&backup.id.to_string(), opened.is_quiet);
     let on_progress = |received, total| bar.bytes(received, total);
     Ok(verification::run(&opened.store, &backup.archive, backup.id, spool, &on_progress).await)
@@ -239,7 +238,7 @@ async fn record(opened: &OpenStore, archive: &ArchivePath, found: &LogFinding) {
     };
     if let Err(error) = work.await {
         output::warn(format!(
-            "the result for the change log cannot be stored, so `list` will not show it: {error}"
+            "cannot store the result for the change log, so `list` will not show it: {error}"
         ));
     }
 }
@@ -256,7 +255,7 @@ fn describe(backup: &Backup, finding: &Finding) -> (String, serde_json::Value) {
         Finding::Unknown(error) => {
             ("unknown", format!("could not be read: {error}"), Some(error.to_string()), None)
         }
-        _ => ("deleted", "was deleted meanwhile".to_owned(), None, None),
+        _ => ("deleted", "was deleted in the meantime".to_owned(), None, None),
     };
     let (id, archive) = (backup.id, backup.archive.to_string());
     (

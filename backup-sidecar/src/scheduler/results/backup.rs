@@ -72,7 +72,7 @@ impl Scheduler {
         let Some(known) = known else {
             // Only a scheduled backup may end as unchanged.
             let problem =
-                BackupError::new("Unchanged", "the backup was not written; ask once more");
+                BackupError::new("Unchanged", "the backup was not written; request it again");
             return self.refuse(backup, &Refusal::Failed(problem));
         };
         match backup.origin {
@@ -113,7 +113,7 @@ impl Scheduler {
         if let Some(backup) = self.running.take().and_then(|running| running.backup) {
             let problem = BackupError::new(
                 "Stalled",
-                "the backup made no progress for minutes; see whether etcd and the store answer",
+                "the backup has made no progress for several minutes; check that etcd and the store are responding",
             );
             self.backup_ended(backup, Err(problem));
         }

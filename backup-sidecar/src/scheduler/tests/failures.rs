@@ -150,7 +150,10 @@ async fn a_backup_that_is_stored_does_not_hide_that_old_ones_cannot_be_deleted()
     let status = world.status();
     assert_eq!(status.backups, 3);
     let message = status.failing.unwrap().message;
-    assert!(message.starts_with("old backups cannot be deleted: the store fails"), "{message}");
+    assert!(
+        message.starts_with("old backups cannot be deleted: the store is failing"),
+        "{message}"
+    );
     world.faults.no_deletions.store(false, Ordering::SeqCst);
     world.minutes(30).await;
     assert_eq!((world.status().backups, world.status().failing), (1, None));

@@ -125,7 +125,7 @@ async fn a_backup_now_is_answered_when_it_is_stored_and_many_at_once_get_the_sam
 async fn orders_that_make_no_sense_are_refused_with_what_to_write() {
     let mut world = World::new();
     world.start();
-    for (reason, words) in [("nightly", "write on-demand"), ("scheduled", "write on-demand")] {
+    for (reason, words) in [("nightly", "use on-demand"), ("scheduled", "use on-demand")] {
         let refusal = world.order("order-1", reason).await.unwrap_err();
         assert!(refusal.to_string().contains(words), "{refusal}");
     }

@@ -30,11 +30,12 @@ pub(super) async fn list(
     let all = parameters.flag("all")?;
     let limit = parameters.number("limit")?.map_or(Ok(usize::MAX), usize::try_from);
     let limit = limit.ok().filter(|limit| *limit > 0);
-    let limit = limit.ok_or_else(|| Failure::bad("limit: write how many, such as 1000"))?;
+    let limit =
+        limit.ok_or_else(|| Failure::bad("invalid limit; use a positive number, such as 1000"))?;
     let archive = api.archive()?;
     let (page, next) = match parameters.text("page") {
         Some(token) => archive.next_page(token, limit).ok_or_else(|| {
-            let sentence = "the rest of that list is not kept any more; begin a new one";
+            let sentence = "this page has expired; start again from the first page";
             Failure::new(StatusCode::GONE, "NoPage", sentence)
         })?,
         None if all => archive.page(archive.catalog().await?.backups, limit),
@@ -122,7 +123,7 @@ pub(super) async fn data(
 fn not_satisfiable(size: u64) -> Result<Response, Failure> {
     use axum::response::IntoResponse;
 
-    let sentence = format!("there are no such bytes; the object has {size}");
+    let sentence = format!("the range is outside the object, which has {size} bytes");
     let failure = Failure::new(StatusCode::RANGE_NOT_SATISFIABLE, "Range", sentence);
     let mut response = failure.into_response();
     let value = format!("bytes */{size}").try_into().map_err(Failure::internal)?;

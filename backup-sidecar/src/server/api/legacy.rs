@@ -60,7 +60,7 @@ pub(super) async fn newest_of(
     uid: Option<&str>,
 ) -> Result<Arc<Backup>, Failure> {
     let catalog = archive.catalog_of(uid).await?;
-    let none = || Failure::not_found("there is no backup yet; ask for /v1/backupnow");
+    let none = || Failure::not_found("there is no backup yet; call /v1/backupnow to take one");
     let newest = catalog.latest().ok_or_else(none)?;
     if !newest.is_good() {
         // Fails with the format of its manifest.

@@ -68,7 +68,7 @@ pub(super) async fn piece(
 pub(super) async fn flush(State(api): State<Api>) -> Result<Response, Failure> {
     api.check_may_write()?;
     let log = api.shared.log.writer().ok_or_else(|| {
-        let sentence = "no change log is written; add changeLog to the backup policy";
+        let sentence = "the change log is not enabled; add changeLog to the backup policy";
         Failure::new(StatusCode::CONFLICT, "NoLog", sentence)
     })?;
     let revision = log.flush(FLUSH_TIMEOUT).await.ok_or_else(|| {

@@ -24,9 +24,7 @@ impl Parameters {
 
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>, Failure> {
         let parse = |text: &str| {
-            text.parse().map_err(|_| {
-                Failure::bad(format!("{name}={text} is no number; write one in digits"))
-            })
+            text.parse().map_err(|_| Failure::bad(format!("{name}={text} is not a number")))
         };
         self.text(name).map(parse).transpose()
     }
@@ -35,7 +33,7 @@ impl Parameters {
         match self.text(name) {
             None | Some("false") => Ok(false),
             Some("true") => Ok(true),
-            Some(text) => Err(Failure::bad(format!("{name}={text}: write true or false"))),
+            Some(text) => Err(Failure::bad(format!("{name}={text}: use true or false"))),
         }
     }
 

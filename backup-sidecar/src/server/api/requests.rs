@@ -56,7 +56,7 @@ async fn wait_for(api: &Api, request: BackupRequest, wait: Option<Duration>) -> 
 async fn find_stored(api: &Api, id: &str) -> Result<BackupRequest, Failure> {
     let own = api.archive()?.list().await?.own;
     let found = own.iter().find(|known| known.stored.request.as_deref() == Some(id));
-    let known = found.ok_or_else(|| Failure::not_found(format!("there is no order {id}")))?;
+    let known = found.ok_or_else(|| Failure::not_found(format!("there is no request {id}")))?;
     Ok(BackupRequest {
         id: id.to_owned(),
         state: RequestState::Stored,
@@ -74,16 +74,16 @@ async fn read(api: &Api, body: Body) -> Result<BackupOrder, Failure> {
         Ok(Ok(bytes)) => bytes,
         Ok(Err(_)) => {
             let sentence =
-                format!("the body must come whole and have {} bytes at most", limits.body_size);
+                format!("the body is incomplete or larger than {} bytes", limits.body_size);
             return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, "Body", sentence));
         }
         Err(_) => {
-            let sentence = "the body did not come in time; send it with the request";
+            let sentence = "timed out reading the body; send it together with the request";
             return Err(Failure::new(StatusCode::REQUEST_TIMEOUT, "Body", sentence));
         }
     };
     serde_json::from_slice(&bytes).map_err(|error| {
-        Failure::bad(format!("the body is no order ({error}); send {{\"reason\": \"on-demand\"}}"))
+        Failure::bad(format!("invalid request body ({error}); send {{\"reason\": \"on-demand\"}}"))
     })
 }
 
@@ -93,5 +93,5 @@ fn check_id(id: &str) -> Result<(), Failure> {
     if !id.is_empty() && id.len() <= 128 && id.chars().all(is_plain) {
         return Ok(());
     }
-    Err(Failure::bad("the ID of a request must have 1 to 128 letters, digits and - _ ."))
+    Err(Failure::bad("a request ID must have 1 to 128 characters: letters, digits and - _ ."))
 }

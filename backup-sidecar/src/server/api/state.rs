@@ -68,7 +68,9 @@ impl Api {
             Err(_) => Err(Failure::new(
                 StatusCode::REQUEST_TIMEOUT,
                 "Timeout",
-                format!("this has not finished within {limit:?}; it goes on, see /v1/status"),
+                format!(
+                    "this did not finish within {limit:?} and is still running; see /v1/status"
+                ),
             )),
         }
     }

@@ -28,7 +28,7 @@ impl Api {
     /// A permit to stream. Their number is limited because each stream takes memory.
     pub(super) fn permit(&self) -> Result<OwnedSemaphorePermit, Failure> {
         self.streams.clone().try_acquire_owned().map_err(|_| {
-            Failure::later("TooManyStreams", "enough backups are being read; try again in a moment")
+            Failure::later("TooManyStreams", "too many backups are being read; retry in a moment")
         })
     }
 }

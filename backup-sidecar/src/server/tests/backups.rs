@@ -236,7 +236,7 @@ async fn a_backup_with_missing_or_cut_data_is_listed_but_never_the_newest() {
     let listed: BackupList = site.get("/v1/backups").await.json();
     let damaged: Vec<_> =
         listed.backups.iter().map(|one| one.damaged.clone().unwrap_or_default()).collect();
-    assert_eq!(damaged[0], "its data has 4 bytes where its manifest says 25; delete it");
+    assert_eq!(damaged[0], "its data has 4 bytes, but its manifest says 25; delete it");
     assert_eq!(damaged[1], "its data is not in the store; delete it");
     site.world.start();
     site.until(async || site.world.status().backups > 0).await;

@@ -50,7 +50,7 @@ async fn it_is_ready_once_the_store_has_answered() {
     assert_eq!(get(address, "/healthz").await.0, 200);
     let (status, text) = get(address, "/readyz").await;
     assert_eq!(status, 503);
-    assert!(text.contains("waiting for the first answer of the store"), "{text}");
+    assert!(text.contains("waiting for the store to respond"), "{text}");
     world.start();
     let address = serve(&world).await;
     let ready = world.shared.ready.clone();

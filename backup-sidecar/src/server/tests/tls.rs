@@ -91,13 +91,13 @@ async fn at_the_start_bad_certificates_are_reported_by_their_file() {
         let error = Certificates::read(folder.path(), CHECK_INTERVAL).await.err().unwrap();
         format!("{error:#}")
     };
-    assert!(read().await.contains("tls.crt cannot be read"));
+    assert!(read().await.contains("tls.crt, which the API needs"));
     Authority::new().install(folder.path());
     std::fs::write(folder.path().join("tls.key"), "nonsense").unwrap();
-    assert!(read().await.contains("tls.key holds no private key"));
+    assert!(read().await.contains("tls.key does not contain a PEM private key"));
     let other = Authority::new().client();
     std::fs::write(folder.path().join("tls.key"), other.key).unwrap();
-    assert!(read().await.contains("tls.crt does not fit its key"));
+    assert!(read().await.contains("tls.crt does not match its key"));
     std::fs::write(folder.path().join("ca.crt"), "").unwrap();
-    assert!(read().await.contains("ca.crt holds no certificate"));
+    assert!(read().await.contains("ca.crt does not contain a PEM certificate"));
 }

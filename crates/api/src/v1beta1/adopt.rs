@@ -26,28 +26,28 @@ pub struct AdoptPolicy {
     )]
     pub endpoints: Vec<String>,
 
-    /// Join: new members join the running etcd while it serves clients. The old members are removed when all new ones
-    /// vote. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in
-    /// both directions.
+    /// Join: new members join the running etcd while it serves clients, and the old members are removed once all new
+    /// ones are voting. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each
+    /// other in both directions.
     #[serde(default)]
     pub mode: AdoptMode,
 
-    /// With mode Join: remove the old members when all new ones vote. False keeps them, so that you can check first and
-    /// go back: deleting the Cluster removes the new members again.
+    /// With mode Join: remove the old members once all new ones are voting. False keeps them, so that you can check
+    /// first and still go back: deleting the Cluster removes the new members again.
     #[serde(default = "yes")]
     pub remove_old_members: bool,
 
-    /// With mode Copy: the running etcd is made to refuse writes before the snapshot, so that the copy has every write.
-    /// The freeze remains when the new cluster serves. Deleting the Cluster before then ends the freeze.
+    /// With mode Copy: make the running etcd refuse writes before the snapshot, so that the copy has every write. It
+    /// stays frozen once the new cluster is serving. Deleting the Cluster before then ends the freeze.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub freeze: bool,
 
-    /// With freeze: if the new cluster does not serve after this time, the running etcd accepts writes again and the
-    /// copy has failed. Absent: 15m.
+    /// With freeze: if the new cluster is not serving after this time, the copy fails and the running etcd accepts
+    /// writes again. Default: 15m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub freeze_timeout: Option<Duration>,
 
-    /// With mode Copy: the client certificate for the running etcd. Absent: no TLS. Mode Join uses spec.TLS.static.
+    /// With mode Copy: the client certificate for the running etcd. Default: no TLS. Mode Join uses spec.TLS.static.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<AdoptTls>,
 
@@ -93,7 +93,7 @@ pub enum AdoptMode {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct AdoptTls {
-    /// Secret with a client certificate and the authority of the members, as in spec.TLS.static.operatorSecret.
+    /// Secret with a client certificate and the members' CA, as in spec.TLS.static.operatorSecret.
     #[cfg_attr(
         feature = "crd",
         schemars(length(max = 253), extend("x-kubernetes-validations" = rules::SECRET_NAME))
@@ -118,7 +118,7 @@ fn yes() -> bool {
     true
 }
 
-/// The adoption that is under way.
+/// The adoption in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -128,13 +128,13 @@ pub struct AdoptionStatus {
     /// The client URLs in the spec when the adoption began. They are still used if the spec changes.
     #[serde(default)]
     pub endpoints: Vec<String>,
-    /// The lowest raft index of the members at the beginning. A member below that has lost its data.
+    /// The lowest Raft index of the members when the adoption began. A member below it has lost its data.
     #[serde(default)]
     pub raft_index: i64,
     /// With mode Copy and freeze: the running etcd that refuses writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub frozen: Option<FrozenSource>,
-    /// The copy has failed, since it did not serve within freezeTimeout.
+    /// True if the copy failed because it was not serving within freezeTimeout.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub timed_out: bool,
 }
@@ -155,7 +155,7 @@ pub struct FrozenSource {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct OldMemberStatus {
-    /// etcd's own ID of the member, in hexadecimal as etcdctl prints it.
+    /// etcd's ID of the member, in hexadecimal as etcdctl prints it.
     pub id: String,
     /// The name of the member.
     pub name: String,

@@ -11,7 +11,7 @@ use super::rules;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct AuthPolicy {
     /// True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the
-    /// Secret CLUSTER-connection. A change from true to false turns it off. Absent: the operator changes nothing.
+    /// Secret CLUSTER-connection. A change from true to false turns it off. If unset, the operator does not change it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
 

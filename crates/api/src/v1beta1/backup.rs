@@ -22,8 +22,7 @@ pub struct BackupPolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pv: Option<PvSource>,
 
-    /// The bucket, with storageType S3. Empty or absent: the bucket that the operator was started
-    /// with.
+    /// The bucket, with storageType S3. If empty or unset, the bucket that the operator was started with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Source>,
 
@@ -35,7 +34,8 @@ pub struct BackupPolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub azure: Option<AzureSource>,
 
-    /// Seconds between backups. Absent or 0: 1800. A backup is skipped if nothing has changed since the last one.
+    /// Seconds between backups. Default, also for 0: 1800. A backup is skipped if nothing has changed since the last
+    /// one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -43,9 +43,8 @@ pub struct BackupPolicy {
     )]
     pub backup_interval_in_second: Option<i64>,
 
-    /// When backups are taken, in the five fields of a Kubernetes CronJob, such as 0 3 * * * for
-    /// every day at three, or as one of @hourly, @daily, @weekly, @monthly and @yearly. Instead of
-    /// backupIntervalInSecond.
+    /// When to take backups, in the five fields of a Kubernetes CronJob, such as 0 3 * * * for every day at 03:00, or
+    /// as one of @hourly, @daily, @weekly, @monthly and @yearly. Cannot be combined with backupIntervalInSecond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -53,7 +52,7 @@ pub struct BackupPolicy {
     )]
     pub schedule: Option<String>,
 
-    /// Time zone of schedule, such as Europe/Berlin. Absent: UTC.
+    /// Time zone of schedule, such as Europe/Berlin. Default: UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -66,8 +65,7 @@ pub struct BackupPolicy {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suspend: bool,
 
-    /// Number of backups to keep; older ones are deleted. Absent: 5, or only retention applies if it is set. 0: keep
-    /// all.
+    /// Number of backups to keep; older ones are deleted. 0 keeps all. Default: 5, unless retention is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::MAX_BACKUPS)))]
     pub max_backups: Option<i64>,
@@ -77,13 +75,13 @@ pub struct BackupPolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
 
-    /// Stores every change in etcd within seconds, in addition to the backups. Little data is lost, and any point in
-    /// time can be restored. Absent: only backups are stored.
+    /// Stores every change in etcd within seconds, in addition to the backups, so that any point in time can be
+    /// restored. If unset, only backups are stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change_log: Option<ChangeLog>,
 
     /// Recovery point objective, such as 1h. The condition BackupHealthy is False once the newest backup is older than
-    /// this. Absent: three intervals, or two runs of the schedule.
+    /// this. Default: three intervals, or two runs of the schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpo: Option<Duration>,
 
@@ -93,7 +91,7 @@ pub struct BackupPolicy {
     pub cleanup_backups_on_cluster_delete: bool,
 
     /// Service account of the backup sidecar and of the pod that reads backups for a restore. Without
-    /// credentialsSecret, these pods access the bucket with this identity. Absent: the service account in spec.pod.
+    /// credentialsSecret, these pods access the bucket with this identity. Default: the service account in spec.pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -101,7 +99,7 @@ pub struct BackupPolicy {
     )]
     pub service_account_name: Option<String>,
 
-    /// CPU and memory of the backup sidecar and the pod that reads backups. Absent: requests of 10m CPU (100m with a
+    /// CPU and memory of the backup sidecar and the pod that reads backups. Default: requests of 10m CPU (100m with a
     /// change log) and 64Mi, limits of 1 CPU and 256Mi. If the namespace's LimitRange refuses these, its defaults
     /// apply. {}: no requests or limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -115,11 +113,11 @@ pub struct BackupPolicy {
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::CHANGE_LOG)))]
 pub struct ChangeLog {
     /// The time within which a change is stored, while the sidecar and the store work. While clients write, the sidecar
-    /// stores one object every maxLoss/2. Absent: 2s.
+    /// stores one object every maxLoss/2. Default: 2s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_loss: Option<Duration>,
     /// How far back any point in time can be restored. Data deleted in etcd, including Secrets, stays in the store for
-    /// that long. Absent: 24h.
+    /// that long. Default: 24h.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep: Option<Duration>,
 }

@@ -23,34 +23,33 @@ use super::rules;
         shortname = "etcdbackup",
         shortname = "etcdbackups",
         namespaced,
-        doc = "One snapshot of an etcd cluster. Create one to have a snapshot taken now; the \
-               operator creates one for each that the schedule takes. It outlives its cluster, so \
-               that a restore can name it.",
+        doc = "A snapshot of an etcd cluster. Create one to take a backup now. The operator also creates one for each \
+               scheduled backup. It outlives its cluster, so that a restore can refer to it.",
         status = "BackupStatus",
         derive = "PartialEq",
         printcolumn(
             name = "Cluster",
             type_ = "string",
             json_path = ".spec.clusterName",
-            description = "The cluster that it is of."
+            description = "The cluster that was backed up."
         ),
         printcolumn(
             name = "Phase",
             type_ = "string",
             json_path = ".status.phase",
-            description = "How far it is: Stored is good enough to recover from."
+            description = "The state of the backup. Stored means that it can be restored."
         ),
         printcolumn(
             name = "Revision",
             type_ = "integer",
             json_path = ".status.revision",
-            description = "The last revision in it."
+            description = "The last revision in the backup."
         ),
         printcolumn(
             name = "Size",
             type_ = "string",
             json_path = ".status.size",
-            description = "Size of the database in it."
+            description = "The size of the database in the backup."
         ),
         printcolumn(
             name = "Taken",
@@ -63,14 +62,14 @@ use super::rules;
             type_ = "boolean",
             json_path = ".status.kept",
             priority = 1,
-            description = "Whether it is kept for good."
+            description = "Whether it is kept from retention."
         ),
         printcolumn(
             name = "Message",
             type_ = "string",
             json_path = ".status.message",
             priority = 1,
-            description = "What happens, or why it failed."
+            description = "What is happening, or why it failed."
         ),
         printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
     )
@@ -89,7 +88,7 @@ pub struct BackupSpec {
     pub deletion_policy: DeletionPolicy,
 
     /// True: retention never deletes the stored snapshot, even after this object is deleted. False removes that
-    /// protection. Absent: the protection is unchanged.
+    /// protection. If unset, the protection does not change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep: Option<bool>,
 }
@@ -110,9 +109,8 @@ pub enum DeletionPolicy {
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct BackupStatus {
-    /// Pending: not begun. Uploading: under way. Stored: complete and its structure checked while
-    /// it was written; good enough to recover from. Verified: read back. Proven: restored in a
-    /// drill. Failed: message says why.
+    /// Pending: not started. Uploading: in progress. Stored: complete, checked while it was written, and ready to be
+    /// restored. Verified: read back. Proven: restored in a drill. Failed: see message.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "BackupPhase"))]
     pub phase: Option<BackupPhase>,
@@ -186,7 +184,7 @@ pub struct BackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Ready: the backup is stored. Reconciling: it is under way. Stalled: it failed.
+    /// Ready: the backup is stored. Reconciling: it is in progress. Stalled: it failed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -198,13 +196,13 @@ pub struct BackupStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// How far a backup is.
+/// The progress of a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub enum BackupPhase {
-    /// Not begun.
+    /// Not started.
     Pending,
-    /// Under way.
+    /// In progress.
     Uploading,
     /// Complete, its structure checked while it was written.
     Stored,

@@ -12,7 +12,7 @@ pub struct BackupServiceStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recent_backup: Option<RecentBackupStatus>,
 
-    /// How many stored backups there are of this cluster.
+    /// Number of stored backups of this cluster.
     pub backups: i64,
 
     /// Total size of the stored backups, in MB.
@@ -26,11 +26,11 @@ pub struct BackupServiceStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<Time>,
 
-    /// No scheduled backups are taken, since spec.backup.suspend is true or no member runs.
+    /// True if no scheduled backups are taken, because spec.backup.suspend is true or no member is running.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub suspended: bool,
 
-    /// Number of backups in the same location from earlier clusters of this name. They stay until a person prunes them.
+    /// Number of backups in the same location from earlier clusters of this name. They stay until you prune them.
     pub earlier_backups: i64,
 
     /// The change log, with spec.backup.changeLog.
@@ -50,7 +50,7 @@ pub struct ChangeLogStatus {
     /// Any revision since this time can be restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
-    /// Changes after this time are not in the store yet. Absent while the log keeps up.
+    /// Changes after this time are not in the store yet. Unset while the log is keeping up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Time>,
     /// The newest three ranges of revisions that cannot be restored.
@@ -91,17 +91,17 @@ pub struct RecentBackupStatus {
     pub revision: i64,
 }
 
-/// What the operator remembers of the backup, or the clean-up, before the deletion of a cluster.
+/// The progress of the final backup, or of the cleanup, before a cluster is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct FinalBackupStatus {
-    /// When the backup or clean-up began or last made progress. The deletion waits at most a minute beyond this time.
+    /// When the backup or cleanup began or last made progress. The deletion waits at most a minute beyond this time.
     pub last_progress: Time,
     /// Bytes of the database received so far.
     #[serde(default)]
     pub received: i64,
-    /// Backups that a clean-up has still to remove.
+    /// Number of backups that the cleanup still has to remove.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining: Option<i64>,
     /// How many attempts have failed.

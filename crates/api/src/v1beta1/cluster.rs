@@ -23,8 +23,8 @@ use super::{ClusterStatus, rules};
         plural = "clusters",
         shortname = "etcd",
         namespaced,
-        doc = "An etcd cluster. The operator creates its members, keeps them healthy, and grows, \
-               shrinks and heals the cluster until it is as the spec says.",
+        doc = "An etcd cluster. The operator creates its members, keeps them healthy, and scales, upgrades and \
+               repairs the cluster until it matches the spec.",
         status = "ClusterStatus",
         derive = "PartialEq",
         validation = rules::NAME,
@@ -50,19 +50,19 @@ use super::{ClusterStatus, rules};
             name = "Ready",
             type_ = "string",
             json_path = ".status.ready",
-            description = "Voting members that are ready, of the size asked for."
+            description = "Ready voting members, out of the requested size."
         ),
         printcolumn(
             name = "Version",
             type_ = "string",
             json_path = ".status.currentVersion",
-            description = "The etcd version that runs."
+            description = "The running etcd version."
         ),
         printcolumn(
             name = "Backup",
             type_ = "date",
             json_path = ".status.backupServiceStatus.lastSuccess",
-            description = "How long ago the cluster was last found backed up."
+            description = "How long ago the cluster was last known to be backed up."
         ),
         printcolumn(
             name = "Restorable",
@@ -75,7 +75,7 @@ use super::{ClusterStatus, rules};
             type_ = "string",
             json_path = ".status.message",
             priority = 1,
-            description = "What happens, and who acts next."
+            description = "What is happening, and whether you need to act."
         ),
         printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
     )
@@ -86,9 +86,10 @@ pub struct ClusterSpec {
     #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::SIZE)))]
     pub size: i32,
 
-    /// etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. Absent: chosen when the cluster is created, recorded
-    /// in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to any patch, or one
-    /// minor version up, never down. The condition UnsupportedVersion reports a version that cannot be run or reached.
+    /// etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. If unset, a version is chosen when the cluster is
+    /// created, recorded in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to
+    /// any patch, or one minor version up, never down. The condition UnsupportedVersion reports a version that cannot
+    /// be run or reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -96,9 +97,9 @@ pub struct ClusterSpec {
     )]
     pub version: Option<String>,
 
-    /// Image repository of etcd, without tag. Absent: quay.io/coreos/etcd. The version gives the tag:
+    /// Image repository of etcd, without a tag. Default: quay.io/coreos/etcd. The tag comes from the version:
     /// quay.io/coreos/etcd:v3.6.16. With a digest, as in quay.io/coreos/etcd@sha256:…, exactly that image is used, and
-    /// version must name its etcd version. A change is rolled out like a change of version.
+    /// version must match it. A change is rolled out like a change of version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -106,8 +107,7 @@ pub struct ClusterSpec {
     )]
     pub repository: Option<String>,
 
-    /// While true the operator changes nothing about the cluster, not even to heal it, and the
-    /// status says so.
+    /// While true, the operator changes nothing about the cluster, not even to heal it.
     #[serde(default)]
     pub paused: bool,
 
@@ -121,12 +121,12 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<PodPolicy>,
 
-    /// Settings of etcd, such as the database quota and compaction. Absent: defaults that suit most clusters.
+    /// Settings of etcd, such as the database quota and compaction. The defaults suit most clusters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<EtcdPolicy>,
 
-    /// The backup policy. Absent: no backups are taken, and existing ones stay. The condition BackupHealthy reports the
-    /// state of backups.
+    /// The backup policy. If unset, no backups are taken, and existing ones stay. The condition BackupHealthy reports
+    /// the state of backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupPolicy>,
 
@@ -145,8 +145,8 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub self_hosted: Option<SelfHostedPolicy>,
 
-    /// Encrypt and authenticate the traffic. Absent: plain HTTP. The condition TLSReady reports the state of the
-    /// certificates. The field cannot be added or removed once the cluster has members. The size can grow.
+    /// TLS for members and clients. Default: plain HTTP. The condition TLSReady reports the state of the certificates.
+    /// The field cannot be added or removed once the cluster has members.
     #[serde(rename = "TLS", default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsPolicy>,
 
@@ -154,12 +154,12 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthPolicy>,
 
-    /// How clients outside of Kubernetes reach the cluster. A change needs no restart of members.
+    /// How clients outside Kubernetes reach the cluster. A change does not restart the members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServicePolicy>,
 
-    /// Gives each member its own volume, so that its data outlives its pod. Absent: the data is deleted with the pod.
-    /// The field cannot change once the cluster has members.
+    /// Gives each member its own volume, so that its data outlives its pod. If unset, the data is deleted with the pod.
+    /// The field cannot be added or removed once the cluster has members, but the size can grow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StoragePolicy>,
 

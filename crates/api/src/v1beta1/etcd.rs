@@ -16,7 +16,7 @@ use crate::quantity;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::ETCD)))]
 pub struct EtcdPolicy {
-    /// Maximum size of the database, 16Mi to 100Gi. At this size etcd refuses writes until data is deleted. Absent:
+    /// Maximum size of the database, 16Mi to 100Gi. At this size etcd refuses writes until data is deleted. Default:
     /// 2Gi, or half of a member's volume if that is less. The volume, or else the node's disk, must hold at least twice
     /// this size. etcd's authors recommend at most 8Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -26,19 +26,20 @@ pub struct EtcdPolicy {
     )]
     pub quota_backend_bytes: Option<Quantity>,
 
-    /// The unit of autoCompactionRetention: a duration or a number of revisions. Absent: Periodic.
+    /// The unit of autoCompactionRetention: a duration or a number of revisions. Default: Periodic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_compaction_mode: Option<CompactionMode>,
 
     /// How much history of the keys is kept: a duration such as 1h or 30m, or with mode Revision a number such as
     /// 10000. Older revisions cannot be read or watched, and their space is reused. 0: keep all history until a client
-    /// compacts it. Absent: 1h.
+    /// compacts it. Default: 1h.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(extend("maxLength" = 24)))]
     pub auto_compaction_retention: Option<IntOrString>,
 
-    /// After how many writes etcd saves its state and shortens its log, 100 to 1000000. Fewer take less
-    /// memory; more let a member that was away catch up without a copy of the whole database. Absent: 10000.
+    /// Number of writes after which etcd saves its state and truncates its Raft log, 100 to 1000000. A lower number
+    /// uses less memory; a higher one lets a lagging member catch up without a copy of the whole database. Default:
+    /// 10000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -52,7 +53,7 @@ pub struct EtcdPolicy {
     pub jwt: Option<JwtPolicy>,
 }
 
-/// The unit of autoCompactionRetention: Periodic (a duration) or Revision (a number of revisions). Absent: Periodic.
+/// The unit of autoCompactionRetention: Periodic (a duration) or Revision (a number of revisions). Default: Periodic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub enum CompactionMode {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::PinnedBackup;
 
-/// A hibernation that has begun and not yet ended.
+/// The hibernation in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]

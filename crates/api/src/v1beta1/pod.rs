@@ -17,7 +17,7 @@ use super::rules;
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct PodPolicy {
-    /// Labels that a node must have to run a member. Empty: any node.
+    /// Labels that a node must have to run a member. Default: any node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -35,12 +35,12 @@ pub struct PodPolicy {
     #[serde(default)]
     pub anti_affinity: bool,
 
-    /// CPU and memory of every container in the pod. Absent: requests of 50m CPU and 128Mi memory, and no limits. If
+    /// CPU and memory of every container in the pod. Default: requests of 50m CPU and 128Mi memory, and no limits. If
     /// the namespace's LimitRange refuses these, its defaults apply. {}: no requests or limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
 
-    /// Labels put on the pods beside the operator's own.
+    /// Labels added to the pods, besides the operator's own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -52,7 +52,7 @@ pub struct PodPolicy {
     )]
     pub labels: BTreeMap<String, String>,
 
-    /// Annotations put on the pods beside the operator's own.
+    /// Annotations added to the pods, besides the operator's own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -86,12 +86,12 @@ pub struct PodPolicy {
     )]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
 
-    /// PriorityClass of the pods. Absent: the cluster's default class.
+    /// PriorityClass of the pods. Default: the cluster's default class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub priority_class_name: Option<String>,
 
-    /// Secrets in the cluster's namespace with which images are pulled.
+    /// Image pull Secrets in the cluster's namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -116,7 +116,7 @@ pub struct PodPolicy {
     )]
     pub etcd_env: Vec<EtcdVariable>,
 
-    /// Security context of the pods. Absent fields keep the operator's defaults: runAsUser, runAsGroup and fsGroup
+    /// Security context of the pods. Unset fields keep the operator's defaults: runAsUser, runAsGroup and fsGroup
     /// 65532, runAsNonRoot, seccompProfile RuntimeDefault. Members never run as root, and their root file system is
     /// read-only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -131,7 +131,8 @@ pub struct PodPolicy {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub assigned_user: bool,
 
-    /// Service account of the pods, in the cluster's namespace. Its token is not mounted. Absent: default.
+    /// Service account of the pods, in the cluster's namespace. Its token is not mounted. Default: the account named
+    /// default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -152,7 +153,7 @@ pub struct EtcdVariable {
     )]
     pub name: String,
 
-    /// The value, as text: write numbers and true in quotes.
+    /// The value, as a string: quote numbers and booleans.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
 

@@ -10,7 +10,8 @@ use crate::duration::Duration;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct RecoveryPolicy {
     /// Applies when the data of a majority of members is gone. Automatic restores the data of a remaining member, or
-    /// else the newest backup and its change log; it needs spec.backup. Manual changes nothing and waits for a person.
+    /// else the newest backup and its change log; it needs spec.backup. Manual changes nothing until you approve the
+    /// recovery.
     pub quorum_loss: QuorumLossPolicy,
 
     /// How long a member may be failed, crash-looping or on an unreachable node before it is replaced, such as 90s, 5m
@@ -32,6 +33,6 @@ pub enum QuorumLossPolicy {
     /// Restores the data of a remaining member, or else the newest backup and its change log. Needs spec.backup.
     #[default]
     Automatic,
-    /// Nothing is changed until a person decides.
+    /// Nothing is changed until you approve the recovery.
     Manual,
 }

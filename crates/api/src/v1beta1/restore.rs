@@ -15,9 +15,9 @@ use super::stores::{AzureSource, GcsSource, S3Source};
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::RESTORE)))]
 pub struct RestorePolicy {
-    /// The cluster whose newest backup is restored. A recreated cluster may give its own name. If several clusters had
+    /// The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had
     /// the name in this namespace, the one that existed at the target is used, or else the last one. If the last one
-    /// has less history than an earlier one, the restore waits until you choose one by location.uid.
+    /// has less history than an earlier one, the restore waits until you choose one with location.uid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -35,17 +35,17 @@ pub struct RestorePolicy {
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub backup: Option<String>,
 
-    /// A location with backups. The Cluster and its Backup objects need not exist any more.
+    /// A location with backups. The Cluster and its Backup objects do not have to exist any more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<RestoreLocation>,
 
-    /// The revision or time to restore. Absent: the newest.
+    /// The revision or time to restore. Default: the newest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<RestoreTarget>,
 
-    /// Continue from the backup's own revision. Absent: the revision is raised by more than a billion, so that a client
-    /// that remembers an old revision misses no change. Set this only for a copy that no client of the old cluster will
-    /// use.
+    /// Continue from the backup's own revision. By default the revision is raised by more than a billion, so that a
+    /// client that remembers an old revision does not miss changes. Set this only for a copy that no client of the old
+    /// cluster will use.
     #[serde(default)]
     pub keep_revisions: bool,
 }
@@ -63,7 +63,7 @@ pub struct RestoreLocation {
     )]
     pub cluster_name: String,
 
-    /// The namespace of that cluster, possibly in another Kubernetes. Absent: this namespace.
+    /// The namespace of that cluster, possibly in another Kubernetes. Default: this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 63)))]
     pub namespace: Option<String>,
@@ -77,7 +77,7 @@ pub struct RestoreLocation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pv: Option<ClaimSource>,
 
-    /// A bucket at Amazon or any compatible store. Credentials are only read from this namespace.
+    /// A bucket in Amazon S3 or a compatible store. Credentials are only read from this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Source>,
 
@@ -110,8 +110,8 @@ pub struct RestoreTarget {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
 
-    /// A time, such as 2026-11-24T03:00:00Z. Without a change log it means the last backup that was complete by then.
-    /// A time in the future is refused.
+    /// A time, such as 2026-11-24T03:00:00Z. Without a change log, it selects the last backup that had finished by
+    /// then. A time in the future is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
 }

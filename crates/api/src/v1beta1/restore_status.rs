@@ -5,7 +5,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
-/// A restore that is under way.
+/// The restore in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -36,11 +36,11 @@ pub struct RestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved: Option<PinnedBackup>,
 
-    /// Backups that were refused, since they are damaged.
+    /// Backups that were refused because they are damaged.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<String>,
 
-    /// The amount added to the backup's last revision. Absent: the cluster continues from that revision.
+    /// The amount added to the backup's last revision. If unset, the cluster continues from that revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raised_by: Option<i64>,
 
@@ -53,8 +53,8 @@ pub struct RestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// The revision up to which data is restored, with spec.restore.target. Absent: as far as the backup and the change
-    /// log after it reach.
+    /// The revision up to which data is restored, with spec.restore.target. If unset, the backup and all of the change
+    /// log after it are restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
 }
@@ -75,7 +75,7 @@ pub enum RestoreCause {
 pub enum RestoreStage {
     /// The data of a surviving member is being backed up.
     Saving,
-    /// The first member is made.
+    /// The first member is being created.
     Restoring,
 }
 
@@ -87,7 +87,7 @@ pub struct PinnedBackup {
     /// The name of the backup in the store.
     pub id: String,
 
-    /// SHA-256 of its manifest, by which it is pinned.
+    /// SHA-256 of its manifest, which pins the backup.
     pub manifest_digest: String,
 
     /// The location of the backup.
@@ -100,7 +100,7 @@ pub struct PinnedBackup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft_applied_index: Option<i64>,
 
-    /// etcd's own ID of the cluster that it was taken from.
+    /// etcd's ID of the cluster that it was taken from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_cluster_id: Option<String>,
 
@@ -138,8 +138,8 @@ pub struct LastRestoreStatus {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub backed_up: bool,
 
-    /// A hash of the spec.restore that the cluster was created from. The operator reports a spec.restore that differs,
-    /// because it is not carried out.
+    /// A hash of the spec.restore that the cluster was created from. A spec.restore that differs from it is ignored,
+    /// and the operator reports that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked: Option<String>,
 }

@@ -46,20 +46,20 @@ impl From<Rule> for ValidationRule {
 /// host names and services are made of it; 48 as in [`crate::objects::CLUSTER_NAME_MAX`].
 pub(crate) const NAME: Rule = Rule {
     rule: r"self.metadata.name.size() <= 48 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-    message: "metadata.name must be at most 48 lower-case letters, digits and dashes, begin with \
-              a letter and not end with a dash, such as kv-store: host names are made of it",
+    message: "metadata.name must be at most 48 lower-case letters, digits and dashes, begin with a letter and not end \
+              with a dash, such as kv-store, because it is used in host names",
 };
 
 pub(crate) const SPEC: [Rule; 5] = [
     Rule {
         rule: "!has(self.adopt) || !has(self.restore)",
-        message: "adopt and restore exclude each other, since a new cluster gets its data from one place: leave \
-                  one of them out",
+        message: "adopt and restore are mutually exclusive, because a new cluster gets its data from one place: \
+                  remove one of them",
     },
     Rule {
         rule: "!has(self.repository) || !self.repository.contains('@') || has(self.version)",
-        message: "version must be set if repository has a digest: write the version of etcd that this image \
-                  holds, such as 3.6.16",
+        message: "version must be set if repository has a digest: set it to the etcd version in that image, such as \
+                  3.6.16",
     },
     Rule {
         rule: "!has(self.etcd) || !has(self.etcd.quotaBackendBytes) || \
@@ -70,13 +70,13 @@ pub(crate) const SPEC: [Rule; 5] = [
                !('storage' in self.storage.volumeClaimTemplate.spec.resources.requests) || \
                quantity(string(self.etcd.quotaBackendBytes)).isLessThan(quantity(string(\
                self.storage.volumeClaimTemplate.spec.resources.requests['storage'])))",
-        message: "etcd.quotaBackendBytes must be smaller than the volumes of storage, since a full disk \
-                  stops a member: write half of their size or less",
+        message: "etcd.quotaBackendBytes must be smaller than the volumes of storage, because a full disk stops a \
+                  member: set it to half of their size or less",
     },
     Rule {
         rule: "!has(self.restore) || has(self.backup)",
-        message: "backup policy must be set if restore policy is set: add spec.backup with the \
-                  storage where the backups are",
+        message: "backup policy must be set if restore policy is set: add spec.backup with the storage that holds the \
+                  backups",
     },
     Rule {
         rule: "!has(self.restore) || !has(self.backup) || \
@@ -84,14 +84,14 @@ pub(crate) const SPEC: [Rule; 5] = [
                self.restore.storageType == self.backup.storageType || \
                self.restore.storageType in ['', 'PersistentVolume'] && \
                self.backup.storageType in ['', 'PersistentVolume']",
-        message: "restore.storageType and backup.storageType must be the same: write both as \
-                  PersistentVolume or both as S3",
+        message: "restore.storageType and backup.storageType must be the same: set both to PersistentVolume or both \
+                  to S3",
     },
 ];
 
 pub(crate) const SIZE: [Rule; 1] = [Rule {
     rule: "self >= 1 && self <= 7",
-    message: "size must be 1 to 7; write 3 to outlive the loss of one member, 5 of two",
+    message: "size must be 1 to 7; use 3 to survive the loss of one member, or 5 to survive the loss of two",
 }];
 
 /// Semantic version 2.0.0 without build metadata, which an image tag cannot carry. Leading `v`s are admitted because
@@ -111,26 +111,25 @@ pub(crate) const VERSION_STAYS_UP: Rule = Rule {
            int((has(oldSelf.status.currentVersion) ? oldSelf.status.currentVersion : \
            has(oldSelf.spec.version) ? oldSelf.spec.version : \
            self.spec.version).replace('v', '').split('.')[1])",
-    message: "version cannot go down to a lower minor version, since etcd's data has another form by \
-              now: write the one in status.currentVersion or a later one, or restore a backup from \
-              before into a new cluster",
+    message: "version cannot go down to a lower minor version, because etcd has migrated its data: set it to \
+              status.currentVersion or later, or restore an earlier backup into a new cluster",
 };
 
 /// An image repository without a tag, or with a digest. A tag before a digest is ignored.
 pub(crate) const REPOSITORY: [Rule; 1] = [Rule {
     rule: r"self.matches('^([A-Za-z0-9.-]+(:[0-9]+)?/)?[a-z0-9]+([._-]+[a-z0-9]+)*(/[a-z0-9]+([._-]+[a-z0-9]+)*)*((:[A-Za-z0-9_][A-Za-z0-9_.-]*)?@sha256:[0-9a-f]{64})?$')",
-    message: "repository must be an image repository without tag, such as quay.io/coreos/etcd, since the tag is \
-              made from version; or one with a digest, such as quay.io/coreos/etcd@sha256: and 64 digits",
+    message: "repository must be an image repository without a tag, such as quay.io/coreos/etcd, because the tag \
+              comes from version; or one with a digest, such as quay.io/coreos/etcd@sha256: and 64 digits",
 }];
 
 /// A subset of what [`crate::duration`] reads, with few enough digits that nothing overflows.
 pub(crate) const DURATION: [Rule; 1] = [Rule {
     rule: r"self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && self.matches('[1-9]')",
-    message: "must be more than zero, in hours, minutes and seconds, such as 90s, 5m or 1h30m",
+    message: "must be a positive duration in hours, minutes and seconds, such as 90s, 5m or 1h30m",
 }];
 
 /// An amount of CPU, memory or storage; a bare number is one too.
 pub(crate) const QUANTITY: [Rule; 1] = [Rule {
     rule: "isQuantity(string(self))",
-    message: "must be an amount, such as 500m for CPU or 512Mi for memory",
+    message: "must be a quantity, such as 500m for CPU or 512Mi for memory",
 }];

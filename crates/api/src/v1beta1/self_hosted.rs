@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-/// An etcd on the Kubernetes that it serves.
+/// The self-hosted mode of the 2017 etcd operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct SelfHostedPolicy {
-    /// Client URL of the one-member etcd to move from. Empty: a new cluster.
+    /// Client URL of the one-member etcd to move from. Default: a new cluster.
     #[serde(default)]
     #[cfg_attr(feature = "crd", schemars(length(max = 2048)))]
     pub boot_member_client_endpoint: String,

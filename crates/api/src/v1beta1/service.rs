@@ -12,7 +12,7 @@ use super::rules;
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct ServicePolicy {
-    /// Type of the Service. Absent: ClusterIP, which only pods reach.
+    /// Type of the Service. Default: ClusterIP, which is only reachable inside Kubernetes.
     #[serde(rename = "type", default, skip_serializing_if = "Option::is_none")]
     pub type_: Option<ServiceType>,
 
@@ -24,8 +24,8 @@ pub struct ServicePolicy {
     )]
     pub annotations: BTreeMap<String, String>,
 
-    /// DNS names and IP addresses by which clients outside of Kubernetes reach the cluster. With TLS.auto
-    /// the members' certificate is valid for them; your own certificates must contain them already.
+    /// DNS names and IP addresses that clients outside Kubernetes use to reach the cluster. With TLS.auto they are
+    /// added to the members' certificate; your own certificates must already contain them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "crd",

@@ -21,18 +21,18 @@ use super::{
 pub struct ClusterStatus {
     /// The state in one word.
     ///
-    /// Creating: has not served yet. Running: as the spec says. Scaling: members are being added
-    /// or removed. Upgrading: members are brought to another version or image. Healing: a member is down or being replaced; clients are served. NoQuorum: no
-    /// majority of members answers, but their data is not known to be gone. QuorumLost: the data
-    /// of a majority is gone, and a person has to act. Recovering: the cluster is restored from a
-    /// backup. Unrecoverable: the data of a majority is gone, and there is no backup to restore.
-    /// Hibernated: the spec says so, and no member runs. Paused: the spec says so. Failed: a person has to change something.
+    /// Creating: has not served yet. Running: matches the spec. Scaling: members are being added or removed. Upgrading:
+    /// members are being moved to another version or image. Healing: a member is down or being replaced; clients are
+    /// served. NoQuorum: no majority of members answers, but their data is not known to be gone. QuorumLost: the data
+    /// of a majority is gone, and you have to act. Recovering: the cluster is being restored from a backup.
+    /// Unrecoverable: the data of a majority is gone, and there is no backup to restore. Hibernated: spec.hibernated is
+    /// true, and no member is running. Paused: spec.paused is true. Failed: you have to change something.
     #[serde(skip_serializing_if = "Option::is_none")]
     // Without this, the schema shows the enum's own documentation and not this one.
     #[cfg_attr(feature = "crd", schemars(with = "Phase"))]
     pub phase: Option<Phase>,
 
-    /// The current activity, and whether the operator or a person acts next.
+    /// What is happening, and whether you need to act.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
@@ -41,11 +41,11 @@ pub struct ClusterStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 
-    /// Number of members that etcd lists, learners and unstarted ones too.
+    /// Number of members that etcd lists, including learners and unstarted members.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<i32>,
 
-    /// Voting members that are ready, a slash, and spec.size: 3/3.
+    /// Ready voting members out of spec.size, such as 3/3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready: Option<String>,
 
@@ -68,15 +68,15 @@ pub struct ClusterStatus {
     )]
     pub member_statuses: Vec<MemberStatus>,
 
-    /// The etcd version that the members run, without v; during an upgrade the one from which it began.
+    /// The etcd version that the members run, without a leading v. During an upgrade, the version that it started from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current_version: Option<String>,
 
-    /// The etcd version that the running upgrade leads to. Absent: no upgrade.
+    /// The target version of the upgrade in progress, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_version: Option<String>,
 
-    /// The target and progress of the running upgrade. Absent: no upgrade.
+    /// The target and progress of the upgrade in progress, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "UpgradeStatus"))]
     pub upgrade: Option<UpgradeStatus>,
@@ -98,7 +98,7 @@ pub struct ClusterStatus {
     #[cfg_attr(feature = "crd", schemars(with = "FailedPods"))]
     pub failed_pods: Option<FailedPods>,
 
-    /// etcd's own ID of the cluster, in hexadecimal as etcdctl prints it.
+    /// etcd's ID of the cluster, in hexadecimal as etcdctl prints it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
 
@@ -115,16 +115,16 @@ pub struct ClusterStatus {
     /// copy of the data.
     pub served: bool,
 
-    /// How many recoveries from a lost quorum were begun.
+    /// Number of recoveries from a lost quorum that were started.
     #[serde(skip_serializing_if = "is_zero")]
     pub recoveries: i32,
 
-    /// The backup and progress of the running restore. Absent: no restore.
+    /// The backup and stage of the restore in progress, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "RestoreStatus"))]
     pub restore: Option<RestoreStatus>,
 
-    /// The progress of the hibernation, and the backup that holds the data. Absent: no hibernation.
+    /// The progress of the hibernation, if any, and the backup that holds the data.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "HibernationStatus"))]
     pub hibernation: Option<HibernationStatus>,
@@ -139,7 +139,7 @@ pub struct ClusterStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub highest_revision: Option<i64>,
 
-    /// The running etcd that is being taken over. Absent: no adoption.
+    /// The running etcd that is being taken over, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "AdoptionStatus"))]
     pub adoption: Option<AdoptionStatus>,
@@ -157,8 +157,8 @@ pub struct ClusterStatus {
     #[cfg_attr(feature = "crd", schemars(with = "BackupServiceStatus"))]
     pub backup_service_status: Option<BackupServiceStatus>,
 
-    /// Ready, Reconciling, Stalled, Available, Progressing, Degraded, Paused, BackupHealthy, Recovering, Unrecoverable, StorageReady,
-    /// TLSReady, AuthReady, UnsupportedVersion and UnsupportedField, in Kubernetes' customary form.
+    /// Standard Kubernetes conditions, such as Ready, Available, Degraded and BackupHealthy. The manual lists them all
+    /// in docs/status.md.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -181,27 +181,27 @@ fn is_zero(number: &i32) -> bool {
 pub enum Phase {
     /// Has not served yet.
     Creating,
-    /// As the spec says.
+    /// Matches the spec.
     Running,
     /// Members are being added or removed because `size` says so.
     Scaling,
-    /// Members are brought to another version or image, one at a time.
+    /// Members are being moved to another version or image, one at a time.
     Upgrading,
     /// A member is down or being replaced; the others hold a quorum.
     Healing,
     /// No majority of members answers, but their data is not known to be gone.
     NoQuorum,
-    /// The data of a majority is gone, and a person has to act.
+    /// The data of a majority is gone, and you have to act.
     QuorumLost,
-    /// It is restored from a backup, since the data of a majority is gone.
+    /// It is being restored from a backup, because the data of a majority is gone.
     Recovering,
     /// The data of a majority is gone and there is no backup to restore. Everything is kept.
     Unrecoverable,
-    /// The spec says hibernated, and no member runs.
+    /// spec.hibernated is true, and no member is running.
     Hibernated,
-    /// The spec says paused.
+    /// spec.paused is true.
     Paused,
-    /// A person has to change something.
+    /// You have to change something.
     Failed,
     /// A phase that a newer operator wrote. It is read, so that going back to an older operator
     /// works, and never written.
@@ -260,8 +260,7 @@ pub struct MemberStatus {
     /// Name of the member and of its pod.
     pub name: String,
 
-    /// etcd's own ID of the member, in hexadecimal as etcdctl prints it. Absent: etcd does not
-    /// list the member.
+    /// etcd's ID of the member, in hexadecimal as etcdctl prints it. Unset if etcd does not list the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
 
@@ -269,8 +268,7 @@ pub struct MemberStatus {
     /// etcd, never started), or Unknown when the member does not answer.
     pub role: Role,
 
-    /// Healthy: serves clients. Unhealthy: does not, and message says why. Unknown: it could not
-    /// be asked.
+    /// Healthy: serves clients. Unhealthy: does not, and message says why. Unknown: could not be contacted.
     pub health: Health,
 
     /// Why the member is not healthy.
@@ -294,7 +292,7 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub db_size_in_use_bytes: Option<i64>,
 
-    /// By how many raft entries the member is behind the leader, in powers of two. Absent: by fewer
+    /// Number of Raft entries that the member is behind the leader, rounded to a power of two. Unset if it is fewer
     /// than 1,024.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft_lag: Option<i64>,
@@ -313,7 +311,7 @@ pub struct MemberStatus {
     pub since: Option<Time>,
 }
 
-/// Part that a member plays in its cluster.
+/// The role of a member in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub enum Role {

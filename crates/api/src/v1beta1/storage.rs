@@ -24,11 +24,11 @@ pub struct StoragePolicy {
     pub keep: bool,
 }
 
-/// The claim that is made for each member.
+/// The claim that is created for each member.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct VolumeClaimTemplate {
-    /// Labels and annotations of the claims, beside the operator's own.
+    /// Labels and annotations added to the claims, besides the operator's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<TemplateMetadata>,
 
@@ -42,7 +42,7 @@ pub struct VolumeClaimTemplate {
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::CLAIM)))]
 pub struct ClaimSpec {
-    /// Access modes of the volumes. Empty: ReadWriteOnce. The field cannot change once the cluster has served.
+    /// Access modes of the volumes. Default: ReadWriteOnce. The field cannot change once the cluster has served.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -54,7 +54,7 @@ pub struct ClaimSpec {
     )]
     pub access_modes: Vec<String>,
 
-    /// The StorageClass. Absent: the default class. The field cannot change once the cluster has served.
+    /// The StorageClass. Default: the default class. The field cannot change once the cluster has served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub storage_class_name: Option<String>,

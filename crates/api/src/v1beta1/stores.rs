@@ -51,26 +51,26 @@ pub struct PvSource {
     #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::VOLUME_SIZE)))]
     pub volume_size_in_mb: i64,
 
-    /// StorageClass of the volume's claim. Absent: the default class, or that of the operator's --pv-provisioner. An
+    /// StorageClass of the volume's claim. Default: the default class, or that of the operator's --pv-provisioner. An
     /// existing claim keeps its class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub storage_class_name: Option<String>,
 }
 
-/// An S3 bucket for backups, at Amazon or any compatible store.
+/// A bucket for backups, in Amazon S3 or a compatible store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::S3)))]
 pub struct S3Source {
-    /// Name of the bucket. Absent: the operator's --backup-s3-bucket.
+    /// Name of the bucket. Default: the operator's --backup-s3-bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 63)))]
     pub bucket: Option<String>,
 
-    /// Key prefix of all objects. Absent: the root of the bucket. Several clusters may share a prefix: each cluster has
-    /// its own path below it.
+    /// Key prefix of all objects. Default: the root of the bucket. Several clusters may share a prefix: each cluster
+    /// has its own path below it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -86,14 +86,14 @@ pub struct S3Source {
     )]
     pub endpoint: Option<String>,
 
-    /// Region of the bucket. Absent: the region in the environment, or us-east-1.
+    /// Region of the bucket. Default: the region in the environment, or us-east-1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 64)))]
     pub region: Option<String>,
 
-    /// A Secret in the cluster's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with the
-    /// files of ~/.aws under the keys credentials and config. Nothing else is tried then. Absent: the
-    /// pod's own identity.
+    /// A Secret in the cluster's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with the files of
+    /// ~/.aws under the keys credentials and config. If it is set, no other credentials are tried. Default: the pod's
+    /// own identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -102,7 +102,7 @@ pub struct S3Source {
     pub credentials_secret: Option<String>,
 
     /// A Secret in the cluster's namespace with the CA certificates of the store, under ca.crt or as its only key.
-    /// Absent: the public CAs.
+    /// Default: the public CAs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -131,22 +131,21 @@ pub struct S3Source {
     )]
     pub aws_secret: Option<String>,
 
-    /// Put the bucket in the URL's path instead of the host name, as most compatible stores require. Absent: true with
+    /// Put the bucket in the URL's path instead of the host name, as most compatible stores require. Default: true with
     /// an endpoint, false without.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force_path_style: Option<bool>,
 
-    /// Uploads carry checksums that the store verifies (x-amz-checksum-sha256). Absent: used if the store is found to
-    /// support them.
+    /// Send checksums that the store verifies (x-amz-checksum-sha256) with uploads. Default: true if the store supports
+    /// them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksums: Option<bool>,
 
-    /// Write an object only if its key does not exist (If-None-Match). Absent: used if the store is found to support
-    /// it.
+    /// Write an object only if its key does not exist (If-None-Match). Default: true if the store supports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conditional_writes: Option<bool>,
 
-    /// Server-side encryption. Absent: the bucket's default.
+    /// Server-side encryption. Default: the bucket's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sse: Option<ServerSideEncryption>,
 
@@ -168,18 +167,18 @@ impl S3Source {
     }
 }
 
-/// How the store encrypts what it keeps.
+/// How the store encrypts objects at rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct ServerSideEncryption {
-    /// ID or ARN of a KMS key. Absent: keys that the store manages (SSE-S3, AES256).
+    /// ID or ARN of a KMS key. Default: keys that the store manages (SSE-S3, AES256).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 2048)))]
     pub kms_key_id: Option<String>,
 }
 
-/// For how long nobody can delete a backup.
+/// How long a backup is protected from deletion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -210,7 +209,7 @@ pub struct GcsSource {
     #[cfg_attr(feature = "crd", schemars(length(min = 3, max = 222)))]
     pub bucket: String,
 
-    /// Folder in the bucket under which everything is kept.
+    /// Key prefix of all objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -218,8 +217,8 @@ pub struct GcsSource {
     )]
     pub prefix: Option<String>,
 
-    /// A Secret in the cluster's namespace with a service account's key under credentials.json.
-    /// Absent: the pod's own identity.
+    /// A Secret in the cluster's namespace with a service account's key under credentials.json. Default: the pod's own
+    /// identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -241,7 +240,7 @@ pub struct AzureSource {
     #[cfg_attr(feature = "crd", schemars(length(min = 3, max = 24)))]
     pub account: String,
 
-    /// Folder in the container under which everything is kept.
+    /// Key prefix of all objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -249,8 +248,7 @@ pub struct AzureSource {
     )]
     pub prefix: Option<String>,
 
-    /// A Secret in the cluster's namespace with the account's key under accountKey. Absent: the
-    /// pod's own identity.
+    /// A Secret in the cluster's namespace with the account's key under accountKey. Default: the pod's own identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",

@@ -10,12 +10,12 @@ use super::rules;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::TLS)))]
 pub struct TlsPolicy {
-    /// Certificates that you make and renew, in Secrets.
+    /// Certificates that you issue and renew, in Secrets.
     #[serde(rename = "static", default, skip_serializing_if = "Option::is_none")]
     pub static_tls: Option<StaticTls>,
 
-    /// Certificates that the operator creates and renews: write auto: {}. The certificate for clients is in the Secret
-    /// CLUSTER-client-tls: ca.crt, tls.crt, tls.key.
+    /// Certificates that the operator generates and renews: set auto: {}. The client certificate is in the Secret
+    /// CLUSTER-client-tls, as ca.crt, tls.crt and tls.key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto: Option<AutoTls>,
 }
@@ -25,7 +25,7 @@ pub struct TlsPolicy {
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct AutoTls {}
 
-/// Certificates that the user makes and renews.
+/// Certificates that you issue and renew.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -34,9 +34,9 @@ pub struct StaticTls {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberSecrets>,
 
-    /// Secret with the certificate that the operator and the backup sidecar show to members as their
-    /// client: etcd-client.crt, etcd-client.key and etcd-client-ca.crt, or etcd-crt.pem, etcd-key.pem
-    /// and etcd-ca-crt.pem, or tls.crt, tls.key and ca.crt. Needed together with the Secret for clients.
+    /// Secret with the client certificate of the operator and the backup sidecar: etcd-client.crt, etcd-client.key and
+    /// etcd-client-ca.crt, or etcd-crt.pem, etcd-key.pem and etcd-ca-crt.pem, or tls.crt, tls.key and ca.crt. Required
+    /// together with member.clientSecret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -50,9 +50,9 @@ pub struct StaticTls {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct MemberSecrets {
-    /// Secret with the certificate that members show to each other, for *.CLUSTER.NAMESPACE.svc, alone
-    /// or with the cluster domain behind it: peer.crt, peer.key and peer-ca.crt, or peer-crt.pem,
-    /// peer-key.pem and peer-ca-crt.pem, or tls.crt, tls.key and ca.crt.
+    /// Secret with the members' peer certificate, for *.CLUSTER.NAMESPACE.svc with or without the cluster domain:
+    /// peer.crt, peer.key and peer-ca.crt, or peer-crt.pem, peer-key.pem and peer-ca-crt.pem, or tls.crt, tls.key and
+    /// ca.crt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -60,10 +60,9 @@ pub struct MemberSecrets {
     )]
     pub peer_secret: Option<String>,
 
-    /// Secret with the certificate that members show to clients, for the same names and for
-    /// CLUSTER-client.NAMESPACE.svc: server.crt, server.key and server-ca.crt, or client-crt.pem,
-    /// client-key.pem and client-ca-crt.pem, or tls.crt, tls.key and ca.crt. Absent: clients are served
-    /// without TLS.
+    /// Secret with the members' server certificate, for the same names as peerSecret and for
+    /// CLUSTER-client.NAMESPACE.svc: server.crt, server.key and server-ca.crt, or client-crt.pem, client-key.pem and
+    /// client-ca-crt.pem, or tls.crt, tls.key and ca.crt. If unset, clients are served without TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",

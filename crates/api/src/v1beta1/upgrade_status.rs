@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
-/// An upgrade that is under way.
+/// The upgrade in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -25,8 +25,7 @@ pub struct UpgradeStatus {
     #[serde(default)]
     pub order: i32,
 
-    /// The backup that was stored before the first member was changed. Absent: not yet, or there is
-    /// no backup policy.
+    /// The backup that was stored before the first member was changed. Unset until then, or without a backup policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
 

@@ -121,7 +121,7 @@ fn read_back(path: &Path, written: u32) -> Result<snapshot::Result<Checked>> {
         }
     }
     if sum.finalize() != written {
-        let other = "the disk returns other bytes than were written; check the disk of this node";
+        let other = "the disk returned different bytes than were written; check this node's disk";
         return Err(Error::disk(reading)(io::Error::new(ErrorKind::InvalidData, other)));
     }
     Ok(problem.map_or_else(|| checker.finish(), Err))

@@ -92,7 +92,10 @@ impl ArchiveSource for SidecarSource {
         let bytes = self.ask(|| self.client.manifest(&name, self.uid())).await?;
         let manifest = Manifest::from_bytes(&what, &bytes)?;
         if manifest.id != id {
-            return Err(Error::damaged(what, format!("its manifest is of backup {}", manifest.id)));
+            return Err(Error::damaged(
+                what,
+                format!("its manifest belongs to backup {}", manifest.id),
+            ));
         }
         Ok(Committed { manifest, digest: Digest::of(&bytes) })
     }
@@ -149,9 +152,9 @@ impl Origin for Data {
             Some((start, size)) if start == from && size == self.size => Ok(source.stream(body)),
             Some((start, size)) if start == from => Err(Error::damaged(
                 format!("backup {}", self.id),
-                format!("it has {size} bytes where its manifest says {}", self.size),
+                format!("it has {size} bytes, but its manifest says {}", self.size),
             )),
-            _ => Err(other(url, format!("the answer does not start at byte {from}"))),
+            _ => Err(other(url, format!("the response does not start at byte {from}"))),
         }
     }
 }

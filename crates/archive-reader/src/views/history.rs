@@ -71,15 +71,14 @@ impl Reader {
                 |it: &Snapshot| (it.id, &*it.uid) == (plan.manifest.id, plan.archive.uid());
             let index = histories.iter().position(|history| history.snapshots.iter().any(is_own));
             let damaged =
-                || format!("backup {} is damaged; see what `list` shows", plan.manifest.id);
+                || format!("backup {} is damaged; run `list` for details", plan.manifest.id);
             index.map(|index| (index, plan.revision)).ok_or_else(|| Error::NoBackup(damaged()))
         };
         let (start, end) = (from.map(place).transpose()?, to.map(place).transpose()?);
         if start.zip(end).is_some_and(|(start, end)| start > end) {
-            return Err(archive::Error::BadInput(
-                "--from is later than --to; exchange them".into(),
-            )
-            .into());
+            return Err(
+                archive::Error::BadInput("--from is later than --to; swap them".into()).into()
+            );
         }
         if histories.is_empty() {
             return Err(Error::NoBackup(format!("{} has no undamaged backup", self.source.name())));

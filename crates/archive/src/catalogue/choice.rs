@@ -100,7 +100,7 @@ pub fn by_id<'a>(backups: &'a [Listed], id: BackupId, uid: Option<&str>) -> Resu
         (Some(one), None) => Ok(one),
         (None, _) => Err(Error::NotFound(format!("the backup {id}"))),
         (Some(one), Some(other)) => Err(Error::BadInput(format!(
-            "{id} is in the archives of the UIDs {} and {}; say which UID is meant",
+            "{id} exists under both UID {} and UID {}; specify the UID",
             one.archive.uid(),
             other.archive.uid()
         ))),

@@ -111,8 +111,10 @@ async fn a_backup_without_its_data_or_with_a_part_of_it_is_never_the_newest() {
     let passed: Vec<_> = newest.passed_over.iter().map(|(id, _)| *id).collect();
     assert_eq!(passed, [bad, cut, gone]);
     let why = |index: usize| newest.passed_over[index].1.as_str();
-    assert!(why(0).starts_with("at 2026-11-22T14:00:00Z it was read back and found damaged"));
-    assert_eq!(why(1), "its data has 8 bytes where its manifest says 13; delete it");
+    assert!(
+        why(0).starts_with("it was found damaged when it was read back at 2026-11-22T14:00:00Z")
+    );
+    assert_eq!(why(1), "its data has 8 bytes, but its manifest says 13; delete it");
     assert_eq!(why(2), "its data is not in the store; delete it");
     assert_eq!(newest_whole(&*store, &all[..3]).await.unwrap(), None);
 }
@@ -234,7 +236,7 @@ fn an_id_that_two_archives_have_needs_the_uid() {
         [listed("a", 100, "09:00:00", "12:00:00"), listed("b", 100, "09:00:00", "12:00:00")];
     let id = backups[0].id;
     assert_eq!(by_id(&backups, id, Some("b")).unwrap().archive.uid(), "b");
-    assert!(by_id(&backups, id, None).unwrap_err().to_string().contains("say which UID"));
+    assert!(by_id(&backups, id, None).unwrap_err().to_string().contains("specify the UID"));
     let missing = by_id(&backups, BackupId::new(1, at("09:00:00")), None).unwrap_err();
     assert_eq!(
         missing.to_string(),

@@ -86,8 +86,7 @@ impl Count {
 
     fn compare(self, what: &str, which: &str, size: u64, sha256: Option<Digest>) -> Result<()> {
         if self.size != size {
-            let problem =
-                format!("{} bytes were {which} where its manifest says {size}", self.size);
+            let problem = format!("{} bytes were {which}, but its manifest says {size}", self.size);
             return Err(Error::damaged(what, problem));
         }
         if self.sha256.map(Digest::from) != sha256 {
@@ -99,5 +98,5 @@ impl Count {
 
 /// The error for a wrong digest.
 pub(super) fn other_digest(what: &str, which: &str) -> Error {
-    Error::damaged(what, format!("the SHA-256 of what was {which} is not that of its manifest"))
+    Error::damaged(what, format!("the SHA-256 of what was {which} does not match its manifest"))
 }

@@ -87,7 +87,7 @@ async fn an_object_of_another_size_is_damaged_before_its_first_byte() {
     fixture::put(&*store, fixture::archive().data(manifest.id).unwrap(), "short").await;
     let download = Download::open(store, &fixture::archive(), &manifest).unwrap();
     let error = whole(download).await.unwrap_err();
-    assert!(error.to_string().contains("it has 5 bytes where its manifest says"), "{error}");
+    assert!(error.to_string().contains("it has 5 bytes, but its manifest says"), "{error}");
 }
 
 #[tokio::test]
@@ -161,7 +161,7 @@ fn an_encoding_that_is_not_known_is_refused() {
     let mut manifest = manifest(b"", b"");
     manifest.stored.encodings = vec!["gzip".into(), "age".into()];
     let error = Download::of(breaking(Vec::new(), Vec::new()), &manifest).unwrap_err();
-    assert!(error.to_string().contains("use a newer one"), "{error}");
+    assert!(error.to_string().contains("use a newer version"), "{error}");
 }
 
 /// The thread ends only because its channel closes.

@@ -119,5 +119,5 @@ fn translate(what: &str, error: io::Error) -> Error {
 
 /// The error for invalid or incomplete gzip.
 pub(super) fn broken(what: &str, problem: impl fmt::Display) -> Error {
-    Error::damaged(what, format!("it is no whole gzip: {problem}"))
+    Error::damaged(what, format!("it is not a complete gzip file: {problem}"))
 }

@@ -43,7 +43,7 @@ impl Inflation {
     /// Waits for the raw bytes of the oldest member, or for its error. `None` if no member is left.
     pub(super) fn next(&mut self) -> Option<Result<Bytes, String>> {
         let decoded = self.in_flight.pop_front()?.blocking_recv();
-        let decoded = decoded.unwrap_or_else(|_| Err("its decoding ended early".to_owned()));
+        let decoded = decoded.unwrap_or_else(|_| Err("decompression ended early".to_owned()));
         Some(decoded.map(|(mut inflate, raw)| {
             inflate.reset(false);
             self.spare.push(inflate);
@@ -61,7 +61,7 @@ fn decode(mut inflate: Decompress, member: &[u8]) -> Decoded {
     let bad = |what: &str| Err(what.to_owned());
     let deflated = member.len().checked_sub(TRAILER).and_then(|end| member.get(HEADER..end));
     let (Some(deflated), Some((crc, length))) = (deflated, trailer(member)) else {
-        return bad("a member of it is too short");
+        return bad("a gzip member is too short");
     };
     // One byte more than expected, so that a longer member is noticed.
     let mut raw = Vec::with_capacity(length.saturating_add(1));
@@ -69,9 +69,13 @@ fn decode(mut inflate: Decompress, member: &[u8]) -> Decoded {
     let is_whole = status.map_err(|error| error.to_string())? == Status::StreamEnd
         && usize::try_from(inflate.total_in()) == Ok(deflated.len());
     if !is_whole || raw.len() != length {
-        return bad("a member of it has not the length that it says");
+        return bad("a gzip member has the wrong length");
     }
     let mut sum = Crc::new();
     sum.update(&raw);
-    if sum.sum() == crc { Ok((inflate, raw.into())) } else { bad("a CRC-32 in it is wrong") }
+    if sum.sum() == crc {
+        Ok((inflate, raw.into()))
+    } else {
+        bad("a gzip checksum (CRC-32) is wrong")
+    }
 }

@@ -92,7 +92,7 @@ impl<S: FnMut(Bytes) -> Result<()>> Unpacker<S> {
         };
         match &mut self.out {
             Out::Other(decoder) => Ok(decoder),
-            _ => Err(broken(&self.what, "its decoding had failed")),
+            _ => Err(broken(&self.what, "decompression has already failed")),
         }
     }
 

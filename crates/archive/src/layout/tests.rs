@@ -90,7 +90,9 @@ fn an_id_is_read_in_either_case_of_letters() {
 #[test]
 fn other_texts_are_no_ids() {
     for text in ["", "+00000000001e240-20261122T164906Z", "1e240-20261122T164906Z", "1-2"] {
-        assert!(text.parse::<BackupId>().unwrap_err().to_string().contains("as the list shows it"));
+        assert!(
+            text.parse::<BackupId>().unwrap_err().to_string().contains("run `list` to see the IDs")
+        );
     }
 }
 

@@ -18,12 +18,12 @@ impl Query {
         let mut options = BTreeMap::new();
         for (name, value) in url.query_pairs() {
             if options.insert(name.to_string(), value.to_string()).is_some() {
-                let text = format!("the store's URL has the option {name} twice; write it once");
+                let text = format!("the store's URL has the option {name} twice; remove one");
                 return Err(Error::BadInput(text));
             }
         }
         if url.fragment().is_some() {
-            let text = "the store's URL holds a #; write it as %23".to_owned();
+            let text = "the store's URL contains a #; encode it as %23".to_owned();
             return Err(Error::BadInput(text));
         }
         Ok(Self(options))
@@ -43,12 +43,12 @@ impl Query {
 
     pub(super) fn yes_or_no(&mut self, name: &str) -> Result<Option<bool>> {
         let Some(text) = self.text(name)? else { return Ok(None) };
-        text.parse().map(Some).map_err(|_| bad(name, &text, "write true or false"))
+        text.parse().map(Some).map_err(|_| bad(name, &text, "use true or false"))
     }
 
     pub(super) fn number(&mut self, name: &str) -> Result<Option<u32>> {
         let Some(text) = self.text(name)? else { return Ok(None) };
-        text.parse().map(Some).map_err(|_| bad(name, &text, "write a whole number"))
+        text.parse().map(Some).map_err(|_| bad(name, &text, "use a whole number"))
     }
 
     /// Fails if there are unknown options. A misspelt option must not be ignored: object lock would be off, for
@@ -61,12 +61,12 @@ impl Query {
             }
             _ => "none",
         };
-        Err(Error::BadInput(format!("{scheme}:// knows no option {name}; its options are {known}")))
+        Err(Error::BadInput(format!("{scheme}:// has no option {name}; its options are {known}")))
     }
 }
 
 fn bad(name: &str, text: &str, hint: &str) -> Error {
-    Error::BadInput(format!("{name}={text} cannot be used; {hint}"))
+    Error::BadInput(format!("{name}={text} is invalid; {hint}"))
 }
 
 /// Writes the options of a bucket for [`Query::read`].

@@ -161,7 +161,7 @@ impl Change {
             match (field, value) {
                 (1, Value::Number(revision)) => change.revision = revision,
                 (2, Value::Bytes(_)) if change.rows.len() >= MAX_ROWS => {
-                    return Err("a change has more rows than this program writes");
+                    return Err("a change has more rows than the format allows");
                 }
                 (2, Value::Bytes(row)) => change.rows.push(Row::decode(row)?),
                 (3, Value::Number(more)) => change.more = more != 0,

@@ -7,7 +7,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Changes are missing between two pieces, or at the end.
-    #[error("the change log has no revisions {first} to {last}; ask for one before or after them")]
+    #[error("the change log has no revisions {first} to {last}; choose one before or after them")]
     Gap {
         /// The first revision that is missing.
         first: u64,
@@ -15,7 +15,7 @@ pub enum Error {
         last: u64,
     },
     /// The bytes are not those that were written.
-    #[error("{piece} of the change log is damaged: {problem}; ask for a revision before it")]
+    #[error("{piece} of the change log is damaged: {problem}; choose a revision before it")]
     Damaged {
         /// The run and the piece.
         piece: String,
@@ -24,8 +24,8 @@ pub enum Error {
     },
     /// Two pieces hold different changes.
     #[error(
-        "{piece} of the change log is of another history than what comes before it, which ends at revision \
-         {revision}; ask for that revision, or for one of a single run"
+        "{piece} of the change log belongs to a different history than the piece before it, which ends at revision \
+         {revision}; choose that revision, or one within a single run"
     )]
     OtherHistory {
         /// The run and the piece.
@@ -35,7 +35,7 @@ pub enum Error {
     },
     /// Written by a later version of this program.
     #[error(
-        "{piece} of the change log has format {format}, which this version does not know; use a newer version"
+        "{piece} of the change log has format {format}, which this version does not support; use a newer version"
     )]
     UnknownFormat {
         /// The run and the piece.

@@ -76,8 +76,7 @@ impl FromStr for RunId {
         };
         parse(text).filter(|run| run.to_string() == text).ok_or_else(|| {
             Error::BadInput(format!(
-                "{text:?} is no run of a change log; write it as the list shows it, such as \
-                 20261122T164906Z-0a1b2c3d"
+                "invalid change log run {text:?}; copy it from the list, such as 20261122T164906Z-0a1b2c3d"
             ))
         })
     }
@@ -134,7 +133,7 @@ impl FromStr for PieceName {
         };
         parse(text).filter(|piece| piece.to_string() == text).ok_or_else(|| {
             Error::BadInput(format!(
-                "{text:?} is no piece of a change log; write it as the list shows it, such as \
+                "invalid change log piece {text:?}; copy it from the list, such as \
                  000000000001e241-000000000001e2b0-20261122T164911Z.gz"
             ))
         })
@@ -167,7 +166,7 @@ mod tests {
             ["", "run.json", "20261122T164906Z", "20261122T164906Z-A1B2C3D4", "20261122T164906Z-1"]
         {
             assert!(
-                text.parse::<RunId>().unwrap_err().to_string().contains("as the list"),
+                text.parse::<RunId>().unwrap_err().to_string().contains("copy it from the list"),
                 "{text}"
             );
         }

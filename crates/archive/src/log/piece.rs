@@ -17,7 +17,7 @@ use crate::digest::Digest;
 
 /// The maximum size of an entry. etcd limits a row to 1.5 MiB by default, and the client rejects responses over 32 MiB.
 const LARGEST_ENTRY: u64 = 34 << 20;
-const ENDS: Problem = "it ends too early";
+const ENDS: Problem = "it is truncated";
 
 /// Reads one piece from its compressed bytes, with memory for one entry. [`Reader`](super::Reader) reads several.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ impl<R: Read> PieceReader<R> {
         let mut source = Source::new(&what, compressed, threads);
         let head = match field(&mut source).map_err(|fault| fault.of(&what))? {
             (1, Some(head)) => Head::decode(head),
-            _ => Err("it does not begin with its head"),
+            _ => Err("it does not begin with a header"),
         };
         let head = head.map_err(|problem| damaged(&what, problem))?;
         if head.format != FORMAT {
@@ -54,7 +54,7 @@ impl<R: Read> PieceReader<R> {
         if head.run != run.to_string().as_bytes() || head.first != name.first {
             return Err(damaged(
                 &what,
-                "its name is that of another piece; was it copied or renamed?",
+                "its name belongs to another piece; was it copied or renamed?",
             ));
         }
         let revision = head.first.saturating_sub(1);
@@ -85,7 +85,7 @@ impl<R: Read> PieceReader<R> {
                     Entry::decode(entry).map_err(|problem| self.damaged(problem))?
                 }
                 (3, Some(tail)) => return self.end(tail).map(|()| None),
-                (1 | 4, _) => return Err(self.damaged("its fields are in another order")),
+                (1 | 4, _) => return Err(self.damaged("its fields are out of order")),
                 _ => None,
             };
             if let Some(entry) = entry {
@@ -99,10 +99,10 @@ impl<R: Read> PieceReader<R> {
         match entry {
             Entry::Change(change) => self.now.add(change).map_err(|misplaced| {
                 let (expected, came) = (misplaced.expected, change.revision);
-                self.damaged(&format!("revision {came} stands where {expected} should"))
+                self.damaged(&format!("found revision {came} instead of {expected}"))
             }),
             Entry::Mark(mark) if mark.revision > self.now.last().revision => {
-                Err(self.damaged("a mark stands before its revision"))
+                Err(self.damaged("a time mark comes before its revision"))
             }
             _ => Ok(()),
         }
@@ -115,17 +115,18 @@ impl<R: Read> PieceReader<R> {
             let digest = self.source.digest();
             match self.field()? {
                 (4, Some(found)) => break (digest, found),
-                (1..=3, _) => return Err(self.damaged("its fields are in another order")),
+                (1..=3, _) => return Err(self.damaged("its fields are out of order")),
                 _ => {}
             }
         };
         if *digest.as_bytes() != *found {
-            return Err(self.damaged("its SHA-256 is another one"));
+            return Err(self.damaged("its SHA-256 does not match"));
         }
         if !self.source.peek(1)?.is_empty() {
-            return Err(self.damaged("something follows its end"));
+            return Err(self.damaged("it has trailing data"));
         }
-        let end = self.now.whole().ok_or_else(|| self.damaged("its last revision is not whole"))?;
+        let end =
+            self.now.whole().ok_or_else(|| self.damaged("its last revision is incomplete"))?;
         if tail.last != end.revision || tail.last != self.name.last || tail.rows != self.now.rows {
             return Err(self.damaged("changes are missing from it"));
         }
@@ -205,7 +206,7 @@ fn field<R: Read>(source: &mut Source<R>) -> Result<(u64, Option<Bytes>), Fault>
         return if is_whole { Ok((header.field, None)) } else { Err(ENDS.into()) };
     }
     if header.body() > LARGEST_ENTRY {
-        return Err("an entry is larger than this program writes them".into());
+        return Err("an entry is larger than the format allows".into());
     }
     let length = usize::try_from(header.body()).map_err(|_| ENDS)?;
     if source.peek(length)?.len() < length {
@@ -240,7 +241,7 @@ impl Head {
             let chain = Digest::from([0; 32]);
             return Ok(Self { format, run: Bytes::new(), etcd_cluster, first, chain });
         }
-        let missing = "its head is not whole";
+        let missing = "its header is incomplete";
         Ok(Self {
             format,
             run: run.ok_or(missing)?,
@@ -268,11 +269,11 @@ impl Tail {
                 _ => {}
             }
         }
-        Ok(Self { last, rows, chain: chain.ok_or("its tail is not whole")? })
+        Ok(Self { last, rows, chain: chain.ok_or("its trailer is incomplete")? })
     }
 }
 
 fn digest(bytes: &[u8]) -> Result<Digest, Problem> {
-    let bytes: [u8; 32] = bytes.try_into().map_err(|_| "one of its hashes is no SHA-256")?;
+    let bytes: [u8; 32] = bytes.try_into().map_err(|_| "one of its hashes is not a SHA-256")?;
     Ok(bytes.into())
 }

@@ -35,8 +35,8 @@ pub async fn place(
 /// Two writers continued from the same place and wrote different changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the runs {one} and {other} of the change log have different changes up to revision {revision}, so the data of two \
-     members differs; compare them by `etcdctl endpoint hashkv --cluster`"
+    "the runs {one} and {other} of the change log have different changes up to revision {revision}, so the data of \
+     two members differs; compare them with `etcdctl endpoint hashkv --cluster`"
 )]
 pub struct Conflict {
     /// The earlier run.

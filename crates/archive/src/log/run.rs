@@ -134,11 +134,11 @@ impl RunInfo {
         let key = run.info(archive)?;
         let bytes = store.get(&key, Span::ALL).await?.bytes(MAX_SIZE).await?;
         let value: Value = serde_json::from_slice(&bytes)
-            .map_err(|error| Error::damaged(&key, format!("it is no JSON: {error}")))?;
+            .map_err(|error| Error::damaged(&key, format!("it is not valid JSON: {error}")))?;
         match value.get("format").and_then(Value::as_u64) {
             Some(FORMAT) => {}
             Some(format) => return Err(Error::UnknownFormat { what: key.to_string(), format }),
-            None => return Err(Error::damaged(&key, "it names no format")),
+            None => return Err(Error::damaged(&key, "it has no format field")),
         }
         let info: Self = serde_json::from_value(value)
             .map_err(|error| Error::damaged(&key, format!("it is incomplete: {error}")))?;
@@ -147,7 +147,7 @@ impl RunInfo {
         }
         Err(Error::damaged(
             &key,
-            format!("it is of the run {}; was it copied here by hand?", info.run),
+            format!("it belongs to the run {}; was it copied here by hand?", info.run),
         ))
     }
 }

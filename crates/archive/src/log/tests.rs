@@ -140,7 +140,7 @@ fn a_writer_takes_changes_in_order_and_marks_behind_them() {
     let change =
         |revision| Entry::Change(Change { revision, rows: vec![row(b"fig")], more: false });
     let mark = |revision| Entry::Mark(Mark { asked: time(1), answered: time(2), revision });
-    assert!(writer.add(&change(9)).unwrap_err().to_string().contains("9 came where 8"));
+    assert!(writer.add(&change(9)).unwrap_err().to_string().contains("9 instead of 8"));
     assert!(writer.add(&mark(8)).unwrap_err().to_string().contains("marked before"));
     writer.add(&change(8)).unwrap();
     writer.add(&mark(8)).unwrap();

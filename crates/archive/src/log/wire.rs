@@ -5,8 +5,8 @@ use bytes::{Buf, Bytes};
 /// What is wrong with the bytes, for a sentence that begins with "it is damaged:".
 pub(super) type Problem = &'static str;
 
-const ENDS: Problem = "it ends too early";
-const NO_PROTOBUF: Problem = "it is no protobuf";
+const ENDS: Problem = "it is truncated";
+const NO_PROTOBUF: Problem = "it is not valid protobuf";
 /// A tag and a length have at most ten bytes each.
 pub(super) const LONGEST_HEADER: usize = 20;
 

@@ -53,12 +53,12 @@ impl Writer {
         match entry {
             Entry::Change(change) => self.now.add(change).map_err(|misplaced| {
                 let (expected, came) = (misplaced.expected, change.revision);
-                Error::BadInput(format!("revision {came} came where {expected} is the next"))
+                Error::BadInput(format!("received revision {came} instead of {expected}"))
             })?,
             Entry::Mark(mark) if mark.revision > self.now.last().revision => {
                 let revision = mark.revision;
                 return Err(Error::BadInput(format!(
-                    "revision {revision} is marked before it came"
+                    "revision {revision} is marked before it was received"
                 ))
                 .into());
             }
@@ -88,7 +88,7 @@ impl Writer {
     /// Ends the piece. Fails if the last revision is not whole.
     pub fn finish(mut self) -> Result<Piece> {
         let unfinished =
-            || Error::BadInput("a revision goes on after the end of its piece".to_owned());
+            || Error::BadInput("a revision continues past the end of its piece".to_owned());
         let end = self.now.whole().ok_or_else(unfinished)?;
         let mut tail = Vec::new();
         wire::put_number(&mut tail, 1, end.revision);

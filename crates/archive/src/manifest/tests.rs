@@ -42,17 +42,17 @@ fn an_unknown_format_asks_for_a_newer_version_even_when_nothing_else_fits() {
     let error = Manifest::from_bytes("backup 7", br#"{"format": 2}"#).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "backup 7 has format 2, which this version does not know; use a newer version"
+        "backup 7 has format 2, which this version does not support; use a newer version"
     );
 }
 
 #[test]
 fn a_damaged_manifest_says_what_is_wrong() {
     for (bytes, problem) in [
-        ("{", "no JSON"),
-        ("{}", "names no format"),
+        ("{", "not valid JSON"),
+        ("{}", "has no format field"),
         (r#"{"format": 1}"#, "missing field `id`"),
-        (r#"{"format": 1, "id": "../.."}"#, "as the list shows it"),
+        (r#"{"format": 1, "id": "../.."}"#, "run `list` to see the IDs"),
     ] {
         let error = Manifest::from_bytes("backup 7", bytes.as_bytes()).unwrap_err();
         assert_eq!(error.reason(), "Damaged");

@@ -207,7 +207,7 @@ fn what_is_pinned_stays_and_what_is_locked_goes_later() {
         said,
         [
             (Fate::Keep, "the newest, one of the last 1"),
-            (Fate::Keep, "a person or a restore keeps it"),
+            (Fate::Keep, "kept by a user or for a restore"),
             (Fate::Later, "locked by the store until 2026-11-25T00:00:00Z"),
         ]
     );

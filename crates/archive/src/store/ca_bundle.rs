@@ -25,13 +25,13 @@ impl CaBundle {
     /// systems contain old ones.
     pub(super) fn read(name: &str, file: &Path) -> Result<Self> {
         let problem = |what: &str| {
-            let hint = "give the CA certificate of the store in PEM";
-            Error::Untrusted(format!("{name} names {}, {what}; {hint}", file.display()))
+            let hint = "provide the store's CA certificate in PEM format";
+            Error::Untrusted(format!("{name} points to {}, {what}; {hint}", file.display()))
         };
         let bytes = std::fs::read(file);
         let bytes = bytes.map_err(|error| problem(&format!("which cannot be read ({error})")))?;
         let found = Self::of(&bytes);
-        if found.0.is_empty() { Err(problem("which holds no certificate")) } else { Ok(found) }
+        if found.0.is_empty() { Err(problem("which contains no certificate")) } else { Ok(found) }
     }
 
     fn of(bytes: &[u8]) -> Self {
@@ -53,20 +53,21 @@ fn pem(certificate: &CertificateDer<'_>) -> String {
 }
 
 /// How to set a CA bundle.
-const HOW: &str = "by AWS_CA_BUNDLE, or in a Cluster by s3.caSecret";
+const HOW: &str = "with AWS_CA_BUNDLE, or with s3.caSecret in a Cluster";
 
 /// Makes an error with advice if a connection has failed because of the certificate.
 pub(super) fn refused(address: &str, detail: &str) -> Option<Error> {
     let (_, problem) = detail.split_once("invalid peer certificate: ")?;
     let is_unknown = ["UnknownIssuer", "BadSignature"].iter().any(|hit| problem.contains(hit));
     let hint = if is_unknown {
-        format!("give the certificate of its CA {HOW}")
+        format!("provide its CA certificate {HOW}")
     } else if problem.contains("CaUsedAsEndEntity") {
         format!(
-            "it is a CA certificate: give the server a certificate that the CA has signed, and give the CA certificate {HOW}"
+            "it is a CA certificate: give the server a certificate signed by the CA, and provide the CA certificate \
+             {HOW}"
         )
     } else {
-        "give the server another one, or correct the address".to_owned()
+        "replace the server's certificate, or correct the address".to_owned()
     };
     Some(Error::Untrusted(format!(
         "the certificate of {address} is not trusted ({problem}); {hint}"
@@ -100,9 +101,9 @@ mod tests {
     fn a_file_without_certificates_is_refused_by_name() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("ca.crt");
-        for words in ["cannot be read", "holds no certificate"] {
+        for words in ["cannot be read", "contains no certificate"] {
             let refused = CaBundle::read(VARIABLE, &file).unwrap_err().to_string();
-            let start = format!("AWS_CA_BUNDLE names {}, which ", file.display());
+            let start = format!("AWS_CA_BUNDLE points to {}, which ", file.display());
             assert!(refused.starts_with(&start) && refused.contains(words), "{refused}");
             std::fs::write(&file, "not one").unwrap();
         }
@@ -115,9 +116,10 @@ mod tests {
             super::refused("https://minio:9000", &detail).unwrap().to_string()
         };
         assert!(
-            refused("UnknownIssuer").contains("by AWS_CA_BUNDLE, or in a Cluster by s3.caSecret")
+            refused("UnknownIssuer")
+                .contains("with AWS_CA_BUNDLE, or with s3.caSecret in a Cluster")
         );
-        assert!(refused("certificate expired").contains("another one"));
+        assert!(refused("certificate expired").contains("replace the server's certificate"));
         assert_eq!(super::refused("https://minio:9000", "connection refused"), None);
     }
 }

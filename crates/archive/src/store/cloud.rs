@@ -215,6 +215,6 @@ impl HttpService for RetryThrottled {
 }
 
 fn utf8(path: &Path) -> Result<&str> {
-    let bad = || Error::BadInput(format!("{} is no UTF-8; rename the file", path.display()));
+    let bad = || Error::BadInput(format!("{} is not valid UTF-8; rename the file", path.display()));
     path.to_str().ok_or_else(bad)
 }

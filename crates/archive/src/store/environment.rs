@@ -115,9 +115,9 @@ fn open(variable: &str, name: &str) -> Result<AwsFile, Unusable> {
     let name = file.display().to_string();
     match std::fs::read(&file) {
         Ok(bytes) => AwsFile::read(&name, &bytes),
-        Err(error) if named.is_some() && error.kind() != ErrorKind::NotFound => {
-            Err(Unusable::new(format!("{name}, which {variable} names, cannot be read ({error})")))
-        }
+        Err(error) if named.is_some() && error.kind() != ErrorKind::NotFound => Err(Unusable::new(
+            format!("{name}, which {variable} points to, cannot be read ({error})"),
+        )),
         Err(error) if file.exists() => {
             Err(Unusable::new(format!("{name} cannot be read ({error})")))
         }

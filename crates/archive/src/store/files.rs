@@ -70,7 +70,7 @@ impl Files {
     /// Fails if the folder is gone, so that an unmounted volume does not look like an empty store.
     async fn check_root(&self) -> Result<()> {
         let name = &self.objects.name;
-        let exists = self.on_disk(format!("looking at {name}"), |root| Ok(root.is_dir())).await?;
+        let exists = self.on_disk(format!("inspecting {name}"), |root| Ok(root.is_dir())).await?;
         if exists { Ok(()) } else { Err(Error::NoBucket(name.clone())) }
     }
 
@@ -108,7 +108,9 @@ fn open_folder(root: &Path, name: &str) -> Result<(PathBuf, Access, LocalFileSys
     })?;
     let there = root.metadata().map_err(|error| disk::error(name, error))?;
     if !there.is_dir() {
-        return Err(Error::BadInput(format!("{name} is a file; name the folder of the backups")));
+        return Err(Error::BadInput(format!(
+            "{name} is a file; specify the folder that holds the backups"
+        )));
     }
     let files = LocalFileSystem::new_with_prefix(&root);
     let files = files.map_err(|error| translate(name, "opening", error))?;
@@ -203,12 +205,14 @@ struct FileUpload {
 impl FileUpload {
     fn take(&mut self) -> Result<Box<ObjectUpload>> {
         // Never happens: `finish` and `abort` consume the upload.
-        self.upload.take().ok_or_else(|| Error::BadInput("an upload ends once".to_owned()))
+        self.upload
+            .take()
+            .ok_or_else(|| Error::BadInput("the upload has already finished".to_owned()))
     }
 
     async fn clear(&mut self) -> Result<()> {
         let left = std::mem::take(&mut self.left);
-        let what = "removing what an upload has left".to_owned();
+        let what = "removing the leftovers of an upload".to_owned();
         self.store.on_disk(what, move |root| disk::remove_all(root, &left)).await
     }
 }

@@ -158,7 +158,7 @@ impl Objects {
                 }
             }
             if !is_complete {
-                return Err(Error::Unavailable(format!("{}: the answer is incomplete", what())));
+                return Err(Error::Unavailable(format!("{}: the response is incomplete", what())));
             }
             Ok(outcomes)
         };

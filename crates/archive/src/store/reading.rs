@@ -56,7 +56,7 @@ impl Reading {
     /// All bytes in one piece. Fails if there are more than `limit`.
     pub async fn bytes(mut self, limit: u64) -> Result<Bytes> {
         if self.left > limit {
-            let problem = format!("it has {} bytes where {limit} are the most", self.left);
+            let problem = format!("it has {} bytes, and the limit is {limit}", self.left);
             return Err(Error::damaged(&self.key, problem));
         }
         let mut whole = Vec::new();
@@ -70,13 +70,13 @@ impl Reading {
         let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         match self.left.checked_sub(length) {
             Some(left) => self.left = left,
-            None => return Err(self.broken("more bytes came than were announced")),
+            None => return Err(self.broken("more bytes arrived than were announced")),
         }
         Ok(bytes)
     }
 
     fn broken(&self, how: &str) -> Error {
-        Error::Unavailable(format!("the answer with {} is not whole: {how}", self.key))
+        Error::Unavailable(format!("the response with {} is incomplete: {how}", self.key))
     }
 }
 

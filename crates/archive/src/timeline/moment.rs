@@ -29,7 +29,7 @@ impl FromStr for Moment {
         let revision = text.parse().map(Self::Revision);
         revision.or_else(|_| text.parse().map(Self::Time)).map_err(|_| {
             Error::BadInput(format!(
-                "{text:?} is neither a revision nor a time; write 812345, 2026-11-24T03:00:00Z or latest"
+                "{text:?} is neither a revision nor a time; use a value such as 812345, 2026-11-24T03:00:00Z or latest"
             ))
         })
     }

@@ -109,7 +109,7 @@ impl Pieces {
                 let is_other = reader.etcd_cluster() != etcd_cluster.map(|id| id.0);
                 Some(match entry {
                     Ok(_) if is_other => {
-                        Err("it is of another etcd cluster than the backup".into())
+                        Err("it belongs to a different etcd cluster than the backup".into())
                     }
                     Ok(entry @ (Entry::Mark(_) | Entry::Auth(_))) => {
                         users.lock().unwrap_or_else(PoisonError::into_inner).add(&entry, until);

@@ -69,7 +69,9 @@ impl Iterator for Entries {
         }
         let batches = self.batches.take()?;
         let Ok(batch) = batches.recv() else {
-            return Some(Err("its reading has ended early; please report this".into()));
+            return Some(
+                Err("reading it stopped unexpectedly; please report this as a bug".into()),
+            );
         };
         self.batches = (!batch.is_empty()).then_some(batches);
         self.batch = batch.into_iter();

@@ -21,7 +21,7 @@ pub enum Refusal {
         after: Option<u64>,
     },
     /// All backups are newer than the requested time.
-    #[error("no backup is from {wanted} or before; the first is from {first}")]
+    #[error("there is no backup from {wanted} or earlier; the first is from {first}")]
     Time {
         /// The requested time.
         wanted: Timestamp,
@@ -38,7 +38,8 @@ pub enum Refusal {
     },
     /// The revision is in several histories, for example before and after a restore that kept revisions.
     #[error(
-        "revision {wanted} was written twice, in different histories; name the backup, too: --backup {one} or --backup {other}"
+        "revision {wanted} was written twice, in different histories; choose one with --backup {one} or --backup \
+         {other}"
     )]
     Histories {
         /// The requested revision.

@@ -51,8 +51,7 @@ fn what_cannot_be_had_is_answered_by_what_can() {
     let refused = |text| chosen(&all, text).unwrap_err();
     assert_eq!(refused("99"), "revision 99 cannot be restored; the nearest is 100");
     assert_eq!(refused("901"), "revision 901 cannot be restored; the nearest is 900");
-    let first =
-        "no backup is from 1970-01-01T00:29:59Z or before; the first is from 1970-01-01T00:30:00Z";
+    let first = "there is no backup from 1970-01-01T00:29:59Z or earlier; the first is from 1970-01-01T00:30:00Z";
     assert_eq!(refused("1970-01-01T00:29:59Z"), first);
     assert_eq!(chosen(&[], "7"), Err("there is no undamaged backup".to_owned()));
 }
@@ -81,7 +80,7 @@ fn other_texts_are_no_moments() {
     assert_eq!("latest".parse::<Moment>().unwrap(), Moment::Latest);
     for text in ["", "newest", "-7", "2026-11-24"] {
         let error = text.parse::<Moment>().unwrap_err().to_string();
-        assert!(error.contains("write 812345"), "{text}: {error}");
+        assert!(error.contains("such as 812345"), "{text}: {error}");
     }
 }
 

@@ -17,11 +17,12 @@ const SEARCHED_PIECES: usize = 32;
 pub enum OtherUsers {
     /// Anybody could read the restored data.
     #[error(
-        "etcd began to ask for passwords after the backup, and does not any more; the next backup has its users"
+        "authentication was enabled after this backup was taken, so the restored data would be unprotected; use a \
+         later backup"
     )]
     Opened,
     /// Users or roles differ.
-    #[error("users and roles are the backup's, and were others at that revision")]
+    #[error("users and roles come from the backup, and were different at that revision")]
     Changed,
 }
 

@@ -38,7 +38,7 @@ fn said(head: &str, status: u16, headers: &str, body: &str) -> Answer {
     answer(status, headers, if is(head, "head") { "" } else { body })
 }
 
-const REGION: &str = "the bucket plums is in the region eu-west-1, not in us-east-1; write region=";
+const REGION: &str = "the bucket plums is in the region eu-west-1, not in us-east-1; add region=";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_region_of_a_bucket_is_named_by_every_call() {
@@ -61,7 +61,8 @@ async fn a_redirect_is_reported_with_where_it_leads() {
         return;
     }
     let location = "Location: https://minio.example/\r\n";
-    every_call_says("sends on to https://minio.example/", move |_| answer(308, location, "")).await;
+    every_call_says("redirects to https://minio.example/", move |_| answer(308, location, ""))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,7 +71,7 @@ async fn a_console_is_distinguished_from_a_store() {
         return;
     }
     let (kind, page) = ("Content-Type: text/html\r\n", "<!doctype html><title>Console</title>");
-    every_call_says("port of the store's console", move |head| said(head, 200, kind, page)).await;
+    every_call_says("the store's console", move |head| said(head, 200, kind, page)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -83,12 +84,12 @@ async fn a_server_that_knows_nothing_is_no_empty_store() {
     let listed = store.list(&key("v1")).try_collect::<Vec<_>>().await.unwrap_err();
     let put = store.put_if_absent(&key("x"), Bytes::from_static(b"x"), None).await.unwrap_err();
     for error in [listed, put] {
-        assert!(error.to_string().contains("address of an S3 store"), "{error}");
+        assert!(error.to_string().contains("address of the S3 API"), "{error}");
     }
     let twice = format!("s3://plums?endpoint={}/plums", server.endpoint);
     let store = open(&twice, crate::faults::SHORT).await;
     let listed = store.list(&key("v1")).try_collect::<Vec<_>>().await.unwrap_err();
-    assert!(listed.to_string().contains("leave it out"), "{listed}");
+    assert!(listed.to_string().contains("remove it from the endpoint"), "{listed}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -107,7 +108,7 @@ async fn a_port_without_tls_is_reported() {
     let url = format!("s3://plums?endpoint=https://{address}");
     let store = open(&url, crate::faults::SHORT).await;
     let error = store.get(&key("x"), Span::ALL).await.unwrap_err().to_string();
-    assert!(error.contains(&format!("write http://{address} as the endpoint")), "{error}");
+    assert!(error.contains(&format!("use http://{address} as the endpoint")), "{error}");
 }
 
 /// `AWS_ENDPOINT_URL` has the same effect as `endpoint` in the URL: the bucket is in the path.

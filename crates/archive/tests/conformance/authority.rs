@@ -54,8 +54,8 @@ async fn a_bucket_behind_an_authority_of_ones_own_is_reached_by_each_way_to_name
         .unwrap();
     std::fs::copy(Front::before(&server.endpoint).await.authority(), &other).unwrap();
     let url = format!("s3://plums?endpoint={}", front.endpoint);
-    let unknown = "give the certificate of its CA by AWS_CA_BUNDLE, or in a Cluster by s3.caSecret";
-    let missing = "AWS_CA_BUNDLE names /nowhere.crt, which cannot be read";
+    let unknown = "provide its CA certificate with AWS_CA_BUNDLE, or with s3.caSecret in a Cluster";
+    let missing = "AWS_CA_BUNDLE points to /nowhere.crt, which cannot be read";
     for (more, expected) in [
         (&[("AWS_CA_BUNDLE", text(&authority))][..], ""),
         (&[("AWS_CONFIG_FILE", text(&config))], ""),

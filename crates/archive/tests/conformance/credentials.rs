@@ -184,20 +184,23 @@ async fn where_credentials_are_named_nothing_else_is_tried() {
         child::run(test, &format!("{url} {expected}"), &[&always, more].concat());
     };
     let file = ("AWS_SHARED_CREDENTIALS_FILE", &*name);
-    run("has no keys of the profile default (it is missing or empty)", &[file]);
+    run("has no keys for the profile default (it is missing or empty)", &[file]);
     for (text, expected) in [
-        ("[other]\naws_access_key_id = plum\n", "no keys of the profile default (it has other)"),
-        ("aws_access_key_id = plum\n", "credentials, line 1 belongs to no profile"),
-        ("[default]\naws_access_key_id = plum\n", "credentials, line 2: aws_access_key_id has no"),
+        ("[other]\naws_access_key_id = plum\n", "no keys for the profile default (it has other)"),
+        ("aws_access_key_id = plum\n", "credentials, line 1 is outside any profile"),
+        (
+            "[default]\naws_access_key_id = plum\n",
+            "credentials, line 2: aws_access_key_id is set but",
+        ),
     ] {
         std::fs::write(&name, text).unwrap();
         run(expected, &[file]);
     }
     std::fs::write(&name, "[default]\nnothing of use\n").unwrap();
     let keys = [("AWS_ACCESS_KEY_ID", "plum"), ("AWS_SECRET_ACCESS_KEY", "plum")];
-    run("line 2 is no setting", &[keys[0], keys[1], ("AWS_CONFIG_FILE", file.1)]);
+    run("line 2 is not a setting", &[keys[0], keys[1], ("AWS_CONFIG_FILE", file.1)]);
     run("AWS_SECRET_ACCESS_KEY is not", &[("AWS_ACCESS_KEY_ID", "plum")]);
-    run("AWS_ACCESS_KEY_ID holds a line end", &[("AWS_ACCESS_KEY_ID", "plum\nfig")]);
+    run("AWS_ACCESS_KEY_ID contains a line break", &[("AWS_ACCESS_KEY_ID", "plum\nfig")]);
     run("AWS_PROFILE names the profile backups", &[("AWS_PROFILE", "backups")]);
     run("AWS_ROLE_ARN is not", &[("AWS_WEB_IDENTITY_TOKEN_FILE", "/nowhere")]);
     assert_eq!((container.heads().len(), server.heads().len()), (0, 0));

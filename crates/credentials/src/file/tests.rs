@@ -45,12 +45,15 @@ fn a_profile_without_credentials_is_reported_with_the_line_that_was_meant_to_hav
     for (text, said) in [
         (
             "[default]\nexport AWS_ACCESS_KEY_ID=plum\n",
-            "credentials, line 2: export aws_access_key_id is no setting of AWS; write aws_access_key_id = …",
+            "credentials, line 2: export aws_access_key_id is not an AWS setting; set aws_access_key_id = …",
         ),
-        ("[default]\naws_access_key = plum\n", "credentials, line 2: aws_access_key is no setting"),
+        (
+            "[default]\naws_access_key = plum\n",
+            "credentials, line 2: aws_access_key is not an AWS setting",
+        ),
         (
             "[profile default]\naws_access_key_id = plum\n",
-            "credentials, line 2 stands below [profile default]; write [default] in this file",
+            "credentials, line 2 is under [profile default]; use [default] in this file",
         ),
     ] {
         let refused = refused(text);
@@ -64,22 +67,22 @@ fn a_profile_without_credentials_is_reported_with_the_line_that_was_meant_to_hav
 #[test]
 fn what_cannot_be_used_is_reported_with_its_line_and_without_its_value() {
     for (text, said) in [
-        ("aws_access_key_id = plum", "credentials, line 1 belongs to no profile; write [default]"),
-        ("{\"accessKeyId\": \"plum\"}", "credentials, line 1 belongs to no profile"),
-        ("\n[default\n", "credentials, line 2: the name of a profile has no ]"),
-        ("[default]\nplum", "credentials, line 2 is no setting; write it as NAME = VALUE"),
-        ("[default]\n= plum", "credentials, line 2 is no setting"),
+        ("aws_access_key_id = plum", "credentials, line 1 is outside any profile; put [default]"),
+        ("{\"accessKeyId\": \"plum\"}", "credentials, line 1 is outside any profile"),
+        ("\n[default\n", "credentials, line 2: the profile name has no closing ]"),
+        ("[default]\nplum", "credentials, line 2 is not a setting; use the form NAME = VALUE"),
+        ("[default]\n= plum", "credentials, line 2 is not a setting"),
         (
             "[default]\naws_access_key_id = plum",
-            "credentials, line 2: aws_access_key_id has no aws_secret_access_key beside it",
+            "credentials, line 2: aws_access_key_id is set but aws_secret_access_key is not",
         ),
         (
             "[default]\n\naws_secret_access_key = plum\naws_access_key_id =",
-            "credentials, line 3: aws_secret_access_key has no aws_access_key_id beside it",
+            "credentials, line 3: aws_secret_access_key is set but aws_access_key_id is not",
         ),
         (
             "[default]\naws_access_key_id = plum tree",
-            "credentials, line 2: aws_access_key_id holds a",
+            "credentials, line 2: aws_access_key_id contains a",
         ),
     ] {
         let sentence = refused(text);
@@ -89,7 +92,10 @@ fn what_cannot_be_used_is_reported_with_its_line_and_without_its_value() {
     let latin = b"[default]\naws_access_key_id = x\naws_secret_access_key = pl\xFCm\n";
     let file = AwsFile::read("credentials", latin).unwrap();
     let sentence = file.keys("default").unwrap_err().to_string();
-    assert!(sentence.starts_with("credentials, line 3: aws_secret_access_key holds"), "{sentence}");
+    assert!(
+        sentence.starts_with("credentials, line 3: aws_secret_access_key contains"),
+        "{sentence}"
+    );
 }
 
 #[test]

@@ -60,6 +60,9 @@ fn files_without_what_is_wanted_are_named() {
 
     assert_eq!(missing.reason(), "CertificateUnreadable");
     assert!(missing.to_string().contains("none.crt cannot be read"), "{missing}");
-    assert!(swapped.to_string().contains("own.key holds no PEM certificate"), "{swapped}");
-    assert!(keyless.to_string().contains("ca.crt holds no unencrypted private key"), "{keyless}");
+    assert!(swapped.to_string().contains("own.key contains no PEM certificate"), "{swapped}");
+    assert!(
+        keyless.to_string().contains("ca.crt contains no unencrypted PEM private key"),
+        "{keyless}"
+    );
 }

@@ -110,7 +110,7 @@ fn alone(kv: &Bytes, key: Bytes) -> Bytes {
 }
 
 fn unreadable(error: &DecodeError) -> WatchEnd {
-    let message = format!("an event of the watch cannot be read: {error}");
+    let message = format!("cannot decode a watch event: {error}");
     Error::Other { code: "Internal".into(), message }.into()
 }
 
@@ -143,7 +143,7 @@ mod tests {
         for event in [event.into(), Bytes::from_static(b"\xff")] {
             let answer = WatchAnswer { events: vec![event], ..WatchAnswer::default() };
             let end = answer.revisions(None).unwrap_err();
-            assert!(end.to_string().contains("cannot be read"), "{end}");
+            assert!(end.to_string().contains("cannot decode"), "{end}");
         }
     }
 }

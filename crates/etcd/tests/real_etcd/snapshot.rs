@@ -157,7 +157,7 @@ async fn a_member_that_stops_in_mid_stream_ends_at_the_idle_limit() {
     };
     cluster.members[0].signal("CONT");
 
-    assert!(error.to_string().contains("sent nothing of its snapshot for 1s"), "{error}");
+    assert!(error.to_string().contains("stalled for 1s"), "{error}");
 }
 
 /// The URL of a proxy that counts what the member sends to its one client.

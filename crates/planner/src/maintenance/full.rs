@@ -36,7 +36,7 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
     }
     if let Some((number, database)) = short(view) {
         return Err(format!(
-            "{} % of the quota of {} is in use, which no defragmentation changes: delete keys{}, or raise \
+            "{} % of the quota of {} is in use, so defragmentation will not help: delete keys{}, or raise \
              spec.etcd.quotaBackendBytes",
             percent(database.in_use, database.quota),
             view.desired.cluster.member(number),
@@ -46,8 +46,9 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
     let mut gaining = view.observed.space.databases.iter().filter(|(_, it)| may_gain(view, it));
     if let Some((version, fix)) = gaining.find_map(|(&number, _)| flaw(view, number)) {
         return Err(format!(
-            "the database is full and stays so: etcd {version} can lose data when it is defragmented; raise \
-             spec.etcd.quotaBackendBytes by a quarter, then go to {fix} or later (spec.version)"
+            "the database is full, but it is not defragmented, because etcd {version} can lose data when it is \
+             defragmented; raise spec.etcd.quotaBackendBytes by a quarter, then upgrade to {fix} or later \
+             (spec.version)"
         ));
     }
     let why = |_, database: &Database| {
@@ -60,7 +61,7 @@ fn clear(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let databases = &view.observed.space.databases;
     let has_room = |number| databases.get(&number).is_some_and(Database::has_room);
     let is_over = view.all().all(|member| member.number.is_some_and(has_room));
-    let why = "clearing the NOSPACE alarm: there is room again";
+    let why = "clearing the NOSPACE alarm: there is free space again";
     is_over.then_some((Step::ClearAlarm(alarm(view)?), why.to_owned()))
 }
 
@@ -78,10 +79,10 @@ fn when_freed(auto_compaction: AutoCompaction) -> String {
             " and compact (`etcdctl compact REVISION`), since auto-compaction is off".into()
         }
         AutoCompaction::Periodic(period) => {
-            format!(" (auto-compaction frees their room after {period:#})")
+            format!(" (auto-compaction frees their space after {period:#})")
         }
         AutoCompaction::Revision(kept) => {
-            format!(" (auto-compaction frees their room after {kept} more changes)")
+            format!(" (auto-compaction frees their space after {kept} more changes)")
         }
     }
 }

@@ -35,7 +35,7 @@ pub(crate) fn survivor(restoring: RestoreContext<'_>) -> Option<Plan> {
     }
     let loss = QuorumLoss::of(desired, observed, restore.first);
     if !loss.is_lost() {
-        let why = "the recovery waits, since it may come back";
+        let why = "the recovery is waiting, because it may come back";
         return Some(wait_for_quorum(desired, observed, &loss, why));
     }
     if loss.has_no_survivor() {
@@ -58,14 +58,12 @@ pub(crate) fn survivor(restoring: RestoreContext<'_>) -> Option<Plan> {
 /// Why this backup is not known to be stored.
 fn unseen(archive: &Archive, saved: &BackupRef) -> Option<String> {
     match archive {
-        Archive::NoPolicy => {
-            Some("there is no backup policy any more: set spec.backup again".into())
-        }
+        Archive::NoPolicy => Some("the backup policy was removed: set spec.backup again".into()),
         Archive::Unknown(why) => Some(format!("the backup sidecar does not answer: {why}")),
         Archive::Known { .. } if archive.holds(saved) => None,
-        Archive::Known { .. } => {
-            Some("it is gone or damaged, and those that are left hold less: bring it back".into())
-        }
+        Archive::Known { .. } => Some(
+            "it is missing or damaged, and the remaining backups are older: bring it back".into(),
+        ),
     }
 }
 
@@ -88,7 +86,7 @@ fn replace(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) 
     let unreachable: Vec<u32> = unreachable.collect();
     if !unreachable.is_empty() || loss.unmanaged.are_left() {
         return wait(format!(
-            "recovering: more may be left than backup {} holds, so nothing is deleted until {}",
+            "recovering: newer data than backup {} may still exist, so nothing is deleted until {}",
             saved.id,
             recovery::until_all_tell(desired, observed, loss, &unreachable)
         ));
@@ -99,12 +97,12 @@ fn replace(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) 
     };
     if let Some(why) = unseen(&observed.archive, saved) {
         return wait(format!(
-            "recovering: nothing is deleted while the archive is not seen to hold backup {}: {why}",
+            "recovering: nothing is deleted until backup {} is listed in the store: {why}",
             saved.id
         ));
     }
     let why = format!(
-        "deleting pod {}: all that it holds is in backup {} (revision {})",
+        "deleting pod {}: all of its data is in backup {} (revision {})",
         desired.cluster.member(survivor.number),
         saved.id,
         saved.revision

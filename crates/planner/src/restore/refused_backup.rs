@@ -24,7 +24,7 @@ pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Pla
         Ok(None) => return nothing_else(restoring, refused, &message),
         Err(why) => {
             let message =
-                format!("{message}; waiting for the backup sidecar to name another: {why}");
+                format!("{message}; waiting for the backup sidecar to list another: {why}");
             return Plan::wait(Phase::Recovering, Requeue::Later, message);
         }
     };
@@ -51,7 +51,7 @@ fn nothing_else(restoring: RestoreContext<'_>, refused: BTreeSet<String>, messag
     let Some(newest) = newest.filter(|newest| saved.is_none() && newest.id != backup.id) else {
         return plan;
     };
-    let why = format!("{}; the newest, {}, is tried again", plan.message, newest.id);
+    let why = format!("{}; retrying the newest, {}", plan.message, newest.id);
     let stage = RestoreStage::Restoring { backup: newest.clone(), saved: None };
     let step =
         Step::SaveRecord(RecordChange::Restore(Restore { stage, refused, ..restore.clone() }));
@@ -75,7 +75,7 @@ fn next<'a>(
             unusable_backups::unread(archive, newest).map_or(Ok(newest), Err)
         }
         Archive::Unknown(why) => Err(why.clone()),
-        Archive::NoPolicy => Err("there is no backup policy any more".into()),
+        Archive::NoPolicy => Err("the backup policy was removed".into()),
     }
 }
 
@@ -83,12 +83,12 @@ fn next<'a>(
 fn manual(restoring: RestoreContext<'_>, message: &str) -> Plan {
     let another = match &restoring.observed.source {
         RestoreSource::Before(before) => {
-            format!("name another one in spec.restore; the one before it is {before}")
+            format!("choose another one in spec.restore; the one before it is {before}")
         }
-        _ => "name another one in spec.restore".to_owned(),
+        _ => "choose another one in spec.restore".to_owned(),
     };
     let message = format!(
-        "{message}; nothing else is restored by itself, and nothing starts empty: {another}"
+        "{message}; no other backup is restored automatically, and nothing starts empty: {another}"
     );
     Plan::wait(Phase::Failed, Requeue::Later, message)
 }
@@ -96,13 +96,12 @@ fn manual(restoring: RestoreContext<'_>, message: &str) -> Plan {
 fn unrecoverable(restoring: RestoreContext<'_>, message: &str) -> Plan {
     let why = match restoring.saved {
         Some(saved) => format!(
-            "{message}; backup {} is all that the last members held, and no older one is restored in \
-             its place",
+            "{message}; backup {} holds the data of the last members, so no older backup is restored in its place",
             saved.id
         ),
         None if restoring.observed.archive.backups().len() > 1 => format!(
-            "{message}; there is no other backup that was not refused; the newest is tried again and \
-             again; if only an older one can be brought back, remove the newer ones from the archive"
+            "{message}; all other backups were refused too, so the newest keeps being retried; if you can only bring \
+             back an older one, remove the newer ones from the archive"
         ),
         None => format!("{message}; there is no other backup"),
     };

@@ -34,7 +34,7 @@ pub(crate) fn plan(
             desired,
             observed,
             &loss,
-            "the recovery waits, since it may come back",
+            "the recovery is waiting, because it may come back",
         );
     }
     let member = desired.cluster.member(saving.survivor);
@@ -43,18 +43,19 @@ pub(crate) fn plan(
             .unwrap_or_else(|| recovery::begin(desired, observed, &loss));
     }
     let wait = |why: &str| {
-        let message = format!("recovering: {why}; no member is deleted before {member} is saved");
+        let message =
+            format!("recovering: {why}; no member is deleted until {member} is backed up");
         Plan::wait(Phase::Recovering, Requeue::Later, message)
     };
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until: None };
     match &observed.archive {
-        Archive::NoPolicy => wait("there is no backup policy any more: set spec.backup again"),
+        Archive::NoPolicy => wait("the backup policy was removed: set spec.backup again"),
         Archive::Unknown(why) => wait(&format!("the backup sidecar does not answer: {why}")),
         Archive::Known { order, .. } => match OrderStep::next(Some(order), &retry, now) {
             OrderStep::Order => order_snapshot(observed, saving, &member)
-                .unwrap_or_else(|| wait("the record does not say for which recovery")),
+                .unwrap_or_else(|| wait("the status does not say for which recovery")),
             OrderStep::TryAgain => {
-                again(restore, saving, &format!("ordering the snapshot of {member} again"))
+                again(restore, saving, &format!("requesting the snapshot of {member} again"))
             }
             OrderStep::Wait | OrderStep::GiveUp => wait(&order.message()),
             OrderStep::Done(backup) => stored(observed, restore, saving, backup),
@@ -77,7 +78,7 @@ fn survivor_is_gone(observed: &Observed, member: &str) -> Option<Plan> {
 fn order_snapshot(observed: &Observed, saving: SurvivorOrder, member: &str) -> Option<Plan> {
     let id = observed.record.order_id()?;
     let step = Step::OrderBackup { id, member: Some(saving.survivor) };
-    Some(Plan::act(Phase::Recovering, step, format!("storing what {member} holds")))
+    Some(Plan::act(Phase::Recovering, step, format!("backing up the data of {member}")))
 }
 
 fn again(restore: &Restore, saving: SurvivorOrder, why: &str) -> Plan {
@@ -94,14 +95,20 @@ fn stored(
     saved: &BackupRef,
 ) -> Plan {
     if observed.leaderless.get(&saving.survivor).is_some_and(|held| !saved.contains(*held)) {
-        return again(restore, saving, "the survivor holds more by now: storing that too");
+        return again(
+            restore,
+            saving,
+            "the surviving member now has newer data: backing it up again",
+        );
     }
     let record_id = observed.record.cluster_id;
     let Some(backup) = observed.archive.with_most_data(saved, record_id, &restore.refused) else {
-        return again(restore, saving, "what was stored was refused before: storing it once more");
+        return again(restore, saving, "the stored backup was refused earlier: taking another one");
     };
-    let why =
-        format!("recording that backup {} (revision {}) is restored", backup.id, backup.revision);
+    let why = format!(
+        "recording that backup {} (revision {}) is being restored",
+        backup.id, backup.revision
+    );
     let stage = RestoreStage::Restoring { backup: backup.clone(), saved: Some(saved.clone()) };
     Plan::act(Phase::Recovering, record(restore, stage), why)
 }

@@ -130,7 +130,7 @@ pub(super) fn of_template(
     // An autoscaler adds a node only while the pod waits.
     let unschedulable = revision.unschedulable.as_ref().filter(|_| !is_kept_out);
     if let Some(it) = unschedulable.filter(|it| is_over(it.since, desired.replace_after)) {
-        return Some(format!("no node takes it: {}", it.why));
+        return Some(format!("it cannot be scheduled: {}", it.why));
     }
     let failure = revision.failure.as_ref()?;
     (failure.ended || is_over(failure.since, NOT_CREATED_AFTER)).then(|| failure.why.clone())
@@ -170,11 +170,11 @@ pub(super) fn blocked_by(
     }
     let why = |number, revision: &MemberRevision| {
         let unschedulable = revision.unschedulable.as_ref().filter(|it| is_late(it, now));
-        let unschedulable = unschedulable.map(|it| format!("no node takes it: {}", it.why));
+        let unschedulable = unschedulable.map(|it| format!("it cannot be scheduled: {}", it.why));
         let failure = || revision.failure.as_ref().map(|it| it.why.clone());
         let state = &observed.pods.get(&number)?.state;
         let crashes =
-            || matches!(state, PodState::CrashLooping(_)).then(|| "it crash-loops".into());
+            || matches!(state, PodState::CrashLooping(_)).then(|| "it is crash-looping".into());
         unschedulable.or_else(failure).or_else(crashes)
     };
     with_desired_template(desired, observed)

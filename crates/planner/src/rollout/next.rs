@@ -147,7 +147,7 @@ pub(super) fn remove_replaced(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let why = if voters > view.desired.size {
         "a new member has taken its place"
     } else if voters >= 3 && needs_node_of_member(view, voters) {
-        "the new member finds no other node"
+        "the new member cannot be scheduled on another node"
     } else {
         return None;
     };
@@ -182,7 +182,7 @@ pub(super) fn progress(view: &ClusterView<'_>, member: &Member, rollout: &Rollou
         return if has_volume {
             format!("recreating the pod of {name} from the new template {count}")
         } else {
-            format!("replacing {name} by a new member with the new template {count}")
+            format!("replacing {name} with a new member from the new template {count}")
         };
     }
     let from = revision.map(|it| it.change.as_ref().map_or(&it.image, |change| &change.from));

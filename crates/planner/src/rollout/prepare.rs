@@ -93,7 +93,7 @@ pub(super) fn pull_problem(
 /// Stores a backup if the version changes and there is a backup policy. Then members may be changed.
 fn backup(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     let roll = |rollout: Rollout| {
-        let why = format!("going on with {}", rollout.name());
+        let why = format!("continuing with {}", rollout.name());
         Ok(Some((
             Step::SaveRecord(RecordChange::Rollout(Rollout { rolling: true, ..rollout })),
             why,
@@ -102,7 +102,7 @@ fn backup(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     if !rollout.wants_backup() {
         return roll(rollout.clone());
     }
-    let wait = |why: &str| Err(format!("no member is changed before a backup is stored: {why}"));
+    let wait = |why: &str| Err(format!("no member is changed until a backup is stored: {why}"));
     let order = match &view.observed.archive {
         Archive::NoPolicy => return roll(rollout.clone()),
         Archive::Unknown(why) => {
@@ -128,7 +128,7 @@ fn backup(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
             let attempt = rollout.attempt.saturating_add(1);
             let step =
                 Step::SaveRecord(RecordChange::Rollout(Rollout { attempt, ..rollout.clone() }));
-            Ok(Some((step, "ordering the backup before the upgrade again".to_owned())))
+            Ok(Some((step, "requesting the backup before the upgrade again".to_owned())))
         }
         OrderStep::Wait | OrderStep::GiveUp => wait(&order.message()),
     }

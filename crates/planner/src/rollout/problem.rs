@@ -20,8 +20,8 @@ pub(crate) fn failed_template(desired: &Desired, observed: &Observed) -> Option<
     let failed = observed.record.failed_template.as_ref();
     let failed = failed.filter(|_| template_for_new_pods(desired, observed) != desired.template)?;
     Some(format!(
-        "new pods get the last good template, since the last change of spec.pod or spec.etcd has failed: {}; \
-         change it again, or write what was there before and then this once more",
+        "new pods get the last good template, because the last change to spec.pod or spec.etcd failed: {}; correct \
+         it, or to retry, revert it and apply it again",
         failed.why
     ))
 }
@@ -32,35 +32,33 @@ pub(super) fn problem(desired: &Desired, observed: &Observed, now: Timestamp) ->
     let name = rollout.name();
     if let Some(why) = &rollout.stopped {
         return Some(format!(
-            "{name} stopped: {why}; write another version, or this one again after {}",
+            "{name} stopped: {why}; set another version, or to retry, set {} and then this version again",
             rollout.from.version
         ));
     }
     if let Some((number, why)) = blocked_by(desired, observed, now) {
-        return Some(format!("{name} waits: {}", advice(desired, observed, number, &why)));
+        return Some(format!("{name} is waiting: {}", advice(desired, observed, number, &why)));
     }
     let kept =
-        if rollout.rolling { "it is not changed before that" } else { "no member was changed" };
+        if rollout.rolling { "it is not changed until then" } else { "no member was changed" };
     let why = pull_problem(desired, observed, now)?;
-    Some(format!("{name} waits: {why}; {kept}"))
+    Some(format!("{name} is waiting: {why}; {kept}"))
 }
 
 /// What a person can do when the new pod with this number does not start.
 fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> String {
     let new = desired.cluster.member(number);
     if observed.pod_refusal.is_some() {
-        return format!("{new} keeps the pod that it has ({why}): change spec.pod again");
+        return format!("{new} keeps its current pod ({why}): correct spec.pod");
     }
     let recreating = observed.record.rollout.as_ref().and_then(|rollout| rollout.recreating);
     let is_there = |old: &u32| *old != number && observed.pods.contains_key(old);
     let Some(old) = recreating.filter(is_there) else {
-        return format!(
-            "{new} is down ({why}) and no other member is changed: change spec.pod again"
-        );
+        return format!("{new} is down ({why}) and no other member is changed: correct spec.pod");
     };
     let old = desired.cluster.member(old);
     format!(
-        "{new} is to take the place of {old} ({why}) and every member stays until it does: change \
-         spec.pod again, or make room for one more"
+        "{new} is meant to replace {old} ({why}), and all members stay until it does: correct spec.pod, or make room \
+         for one more pod"
     )
 }

@@ -98,12 +98,12 @@ fn step(
         (may_need_snapshot && !change.again, may_need_snapshot && change.again);
     let mut record = Rollout::clone(rollout);
     if is_first && record.again.insert(number) {
-        let why = format!("{name} did not start ({why}): it is rolled back and tried once more");
+        let why = format!("{name} did not start ({why}): rolling it back to try once more");
         return (Step::SaveRecord(RecordChange::Rollout(record)), why);
     }
     // The other members need a quorum while this one is replaced.
     if is_second && voters >= 3 && record.replaced.insert(number) {
-        let why = format!("{name} did not start again ({why}): it is rolled back and replaced");
+        let why = format!("{name} failed to start again ({why}): rolling it back to replace it");
         return (Step::SaveRecord(RecordChange::Rollout(record)), why);
     }
     let goes_on = is_first || rollout.replaced.contains(&number);

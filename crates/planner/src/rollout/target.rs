@@ -48,7 +48,8 @@ pub(super) fn target(desired: &Desired, observed: &Observed) -> Target {
             Target { to: Some(rollout.to.clone()), message: Some(why) }
         }
         Some(why) => {
-            let message = format!("the upgrade to {} is finished first: {why}", rollout.to.version);
+            let message =
+                format!("the upgrade to {} has to finish first: {why}", rollout.to.version);
             Target { to: Some(rollout.to.clone()), message: Some(message) }
         }
     }
@@ -138,14 +139,14 @@ fn allowed(from: &Version, to: &Version) -> Result<(), String> {
     let (lowest, newest) = (version::LOWEST, version::DEFAULT);
     if !to.is_supported() {
         return Err(format!(
-            "etcd {to} cannot be run: the lowest version is {lowest}, the highest 3.7; write \
-             version: {from} or a later one, such as {newest}"
+            "etcd {to} cannot be run: the supported versions are {lowest} to 3.7; set version: {from} or a later one, \
+             such as {newest}"
         ));
     }
     if to.minor < from.minor {
         return Err(format!(
-            "etcd does not go down from {from} to {to}, since its data has another form by now: \
-             write version: {from}, or restore a backup from before into a new cluster"
+            "etcd cannot be downgraded from {from} to {to}, because it has migrated its data: set version: {from}, or \
+             restore an earlier backup into a new cluster"
         ));
     }
     if to.minor == from.minor {
@@ -156,14 +157,13 @@ fn allowed(from: &Version, to: &Version) -> Result<(), String> {
         let via = FLOORS.iter().find(|(minor, ..)| *minor == between);
         let via = via.map_or_else(|| format!("{}.{between}.0", from.major), |it| it.2.to_owned());
         return Err(format!(
-            "etcd goes up one minor version at a time, and the members run {from}: write version: \
-             {via} first"
+            "etcd can only be upgraded one minor version at a time, and the members run {from}: set version: {via} \
+             first"
         ));
     }
     match FLOORS.iter().find(|(minor, ..)| *minor == from.minor) {
         Some((_, floor, tested)) if from.patch < *floor => Err(format!(
-            "{}.{} is entered from {}.{}.{floor} or a later one, and the members run {from}: write \
-             version: {tested} first",
+            "an upgrade to {}.{} needs {}.{}.{floor} or later, and the members run {from}: set version: {tested} first",
             to.major, to.minor, from.major, from.minor
         )),
         _ => Ok(()),
@@ -184,7 +184,7 @@ mod tests {
             ("3.5.25", "3.6.16", Some("version: 3.5.35 first")),
             ("3.6.10", "3.7.3", Some("version: 3.6.16 first")),
             ("3.5.35", "3.7.3", Some("version: 3.6.16 first")),
-            ("3.6.16", "3.5.35", Some("does not go down")),
+            ("3.6.16", "3.5.35", Some("cannot be downgraded")),
             ("3.6.16", "3.8.0", Some("cannot be run")),
             ("3.6.16", "2.3.7", Some("cannot be run")),
         ] {

@@ -196,7 +196,7 @@ fn a_cluster_does_not_hibernate_beside_old_members() {
     cluster.desired.adopts = Some(OldMembers::Stay);
     cluster.desired.hibernated = true;
     let message = cluster.waits();
-    assert!(message.contains("spec.hibernated waits: the adopted etcd"), "{message}");
+    assert!(message.contains("spec.hibernated is waiting: the adopted etcd"), "{message}");
 }
 
 #[test]

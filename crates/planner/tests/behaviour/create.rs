@@ -147,7 +147,7 @@ fn a_cluster_that_served_is_never_seeded_again() {
 #[test]
 fn without_a_number_left_nothing_is_created() {
     let used_up = unserved().seed(u32::MAX, PodState::Gated).terminating(u32::MAX);
-    assert!(used_up.waits().contains("no member number is left"));
+    assert!(used_up.waits().contains("all member numbers are used up"));
 }
 
 #[test]

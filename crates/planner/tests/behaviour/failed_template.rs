@@ -74,7 +74,8 @@ fn a_member_whose_new_pod_does_not_start_gets_the_last_good_template() {
     let rolled_back = failed.fail_template();
     assert_eq!(rolled_back.new_pod_template(), "earlier");
     let waits = rolled_back.problem().unwrap();
-    for words in ["orders-0005 does not start", "etcd ended with 1", "change it again"] {
+    for words in ["orders-0005 does not start", "etcd ended with 1", "revert it and apply it again"]
+    {
         assert!(waits.contains(words), "{words}: {waits}");
     }
     let back = rolled_back.pod_is(SECOND, PodState::Outdated);
@@ -92,7 +93,7 @@ fn a_member_whose_new_pod_does_not_start_gets_the_last_good_template() {
     };
     let mut rests = there.edit_record(|record| record.rollout = None);
     assert_eq!(rests.step(), None);
-    assert!(rests.waits().contains("change it again"), "{}", rests.waits());
+    assert!(rests.waits().contains("revert it and apply it again"), "{}", rests.waits());
     // The members get another version in the pods that they have.
     rests.desired.image = Some(image(NEW));
     assert_eq!(rests.recorded_rollout().to, image(NEW));

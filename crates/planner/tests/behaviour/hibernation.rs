@@ -82,7 +82,7 @@ fn recorded_by(step: Option<Step>) -> Option<Hibernation> {
 #[test]
 fn without_volumes_and_without_a_backup_policy_no_member_ends() {
     let cluster = cluster(3).hibernated(true);
-    assert!(cluster.waits().contains("write spec.backup"), "{}", cluster.waits());
+    assert!(cluster.waits().contains("set spec.backup"), "{}", cluster.waits());
     assert_eq!(cluster.phase(), Phase::Running);
 }
 
@@ -165,7 +165,7 @@ fn a_cluster_is_hibernated_only_once_every_member_has_ended() {
     let mut still_running = ended;
     still_running.observed.still_running.insert(FIRST);
     for cluster in [terminating, away, still_running] {
-        assert!(cluster.waits().contains("has ended"));
+        assert!(cluster.waits().contains("to stop"));
         assert_eq!(cluster.phase(), Phase::Scaling);
     }
 }
@@ -189,7 +189,7 @@ fn while_a_quorum_stays_the_end_of_the_freeze_brings_the_cluster_back() {
 #[test]
 fn a_quorum_that_does_not_answer_does_not_end() {
     for cluster in [ending().no_quorum(), ending().no_quorum().hibernated(false)] {
-        assert!(cluster.frozen(&[]).waits().contains("before one says that etcd is frozen"));
+        assert!(cluster.frozen(&[]).waits().contains("until one confirms that etcd is frozen"));
     }
 }
 
@@ -297,5 +297,5 @@ fn without_its_backup_policy_a_cluster_without_volumes_says_why_it_cannot_return
 #[test]
 fn a_new_cluster_says_that_it_starts_once_before_it_hibernates() {
     let new = unserved().seed(0, PodState::Pending("no node fits".into())).hibernated(true);
-    assert!(new.waits().contains("spec.hibernated waits"), "{}", new.waits());
+    assert!(new.waits().contains("spec.hibernated is waiting"), "{}", new.waits());
 }

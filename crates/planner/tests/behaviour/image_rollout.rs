@@ -155,9 +155,15 @@ fn an_upgrade_is_recorded_first() {
 #[test]
 fn an_upgrade_does_not_begin_while_a_member_is_not_healthy_and_says_so() {
     let waits = upgrade_requested().down(THIRD).waits();
-    assert!(waits.contains("the upgrade to 3.7.3 waits until every member is healthy"), "{waits}");
+    assert!(
+        waits.contains("the upgrade to 3.7.3 is waiting until every member is healthy"),
+        "{waits}"
+    );
     let waits = rolling().down(THIRD).waits();
-    assert!(waits.contains("the upgrade to 3.7.3 waits until every member is healthy"), "{waits}");
+    assert!(
+        waits.contains("the upgrade to 3.7.3 is waiting until every member is healthy"),
+        "{waits}"
+    );
     // The upgrade does not begin while a member is missing either.
     assert!(!matches!(
         upgrade_requested().size(4).step(),
@@ -210,7 +216,7 @@ fn a_member_that_has_moved_to_another_node_is_changed_once_that_node_has_the_ima
         assert!(waits.contains("pulling r.test/etcd:v3.7.3"), "{waits}");
     }
     let fails = moved(Some(PullState::Fails("not found".into())));
-    let expected = "the node of orders-0005: not found; it is not changed before that";
+    let expected = "the node of orders-0005: not found; it is not changed until then";
     assert!(fails.waits().contains(expected), "{}", fails.waits());
     let problem = planner::rollout_problem(&fails.desired, &fails.observed, now());
     assert_eq!(problem, Some(fails.waits()));
@@ -535,7 +541,7 @@ fn a_version_out_of_reach_waits_until_the_upgrade_under_way_is_finished() {
     let cluster =
         upgrade_requested().edit_revision(SECOND, |it| *it = revision("3.5.35")).rollout(from_3_5);
     let refusal = planner::version_refusal(&cluster.desired, &cluster.observed).unwrap();
-    assert!(refusal.contains("the upgrade to 3.6.16 is finished first"), "{refusal}");
+    assert!(refusal.contains("the upgrade to 3.6.16 has to finish first"), "{refusal}");
     assert_eq!(cluster.step(), Some(set(SECOND, OLD)));
 }
 

@@ -208,7 +208,7 @@ fn a_failed_task_is_retried_with_backoff() {
         let ago = |minutes| ago(SignedDuration::from_mins(minutes));
         let message = fragmented.clone().failed(times, ago(minutes - 1)).waits();
         let said = message.contains("defragmenting orders-0005 failed: no space left on device");
-        assert!(said && message.contains("it is tried again at"), "{message}");
+        assert!(said && message.contains("it will be retried at"), "{message}");
         assert!(fragmented.clone().failed(times, ago(minutes)).step().is_some(), "{times}");
     }
 }
@@ -319,7 +319,7 @@ fn no_member_is_replaced_while_no_majority_has_the_same_data() {
     disputed.observed.space.is_disputed = true;
     let plan = disputed.plan();
     assert_eq!(plan.step, None);
-    assert!(plan.message.contains("no majority holds the same"), "{}", plan.message);
+    assert!(plan.message.contains("no majority agrees"), "{}", plan.message);
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn members_whose_labels_were_changed_are_not_lost() {
         cluster(3).pod_is(5, PodState::Unlabelled).pod_is(6, PodState::Unlabelled).no_quorum();
     let (phase, message) = phase_and_message(&relabelled);
     assert_eq!(phase, Phase::NoQuorum, "{message}");
-    assert!(message.contains("put them back"), "{message}");
+    assert!(message.contains("revert them"), "{message}");
 }
 
 /// A restored backup had authentication on, or a person enabled it.
@@ -52,7 +52,7 @@ fn members_that_require_authentication_are_not_changed() {
     let one = cluster(3).pod_is(5, PodState::AuthRequired { ready: true }).down(6).no_quorum();
     let (phase, message) = phase_and_message(&one);
     assert_eq!(phase, Phase::NoQuorum, "one of three is no quorum: {message}");
-    assert!(message.contains("orders-0005 (its etcd asks for a user"), "{message}");
+    assert!(message.contains("orders-0005 (its etcd requires a user"), "{message}");
     let answering = cluster(3).pod_state(5, PodState::AuthRequired { ready: true });
     assert_ne!(answering.phase(), Phase::Failed, "authentication was just disabled");
 }
@@ -74,7 +74,7 @@ fn a_pod_that_vanished_from_an_unreachable_node_is_not_lost() {
         .no_quorum();
     let (phase, message) = phase_and_message(&vanished);
     assert_eq!(phase, Phase::NoQuorum);
-    assert!(message.contains("it may still run there"), "{message}");
+    assert!(message.contains("it may still be running there"), "{message}");
 }
 
 /// The container runtime of the node hangs: the node reports, and ends no process.
@@ -108,7 +108,7 @@ fn a_majority_gone_with_its_data_is_a_lost_quorum() {
 fn a_cluster_without_members_and_policy_is_unrecoverable() {
     let (phase, message) = phase_and_message(&cluster(1).without_pod(4).no_quorum());
     assert_eq!(phase, Phase::Unrecoverable, "{message}");
-    assert!(message.contains("nothing is started empty"), "{message}");
+    assert!(message.contains("nothing starts empty"), "{message}");
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn learners_do_not_count_as_voters() {
 }
 
 /// The operator was killed, or the quorum was lost, between a promotion and the write of the status. A person who
-/// corrects the status ends the wait (docs/disasters.md).
+/// corrects the status ends the wait (docs/runbook.md).
 #[test]
 fn a_voter_that_the_status_lists_as_a_learner_is_waited_for() {
     let known = |voter: bool| {
@@ -142,5 +142,5 @@ fn a_status_without_voters_is_reported() {
     let forgotten = cluster(3).no_quorum().edit_record(|record| record.members.clear());
     let (phase, message) = phase_and_message(&forgotten);
     assert_eq!(phase, Phase::NoQuorum);
-    assert!(message.contains("does not say who the voters are"), "{message}");
+    assert!(message.contains("does not list the voters"), "{message}");
 }

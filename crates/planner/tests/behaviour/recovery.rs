@@ -167,7 +167,7 @@ fn the_message_does_not_advise_to_delete_a_member_that_requires_authentication()
     };
     for waiting in [alone, saved] {
         let message = waiting.waits();
-        for part in ["orders-0004 never will", "do not delete its pod", "member/snap/db"] {
+        for part in ["orders-0004 cannot report it", "do not delete its pod", "member/snap/db"] {
             assert!(message.contains(part), "{message}");
         }
         assert!(!message.contains("to declare one lost"), "{message}");
@@ -178,7 +178,7 @@ fn the_message_does_not_advise_to_delete_a_member_that_requires_authentication()
 fn the_message_says_how_to_declare_a_member_with_a_failed_pod_lost() {
     let failed = three_without(&[]).pod_state(5, PodState::Failed(long_ago()));
     let failed = failed.pod_state(6, PodState::Failed(long_ago()));
-    assert!(failed.waits().contains("never starts again: delete it"), "{}", failed.waits());
+    assert!(failed.waits().contains("will not restart: delete it"), "{}", failed.waits());
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn no_recovery_begins_while_no_survivor_reports_its_revision() {
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost));
     assert!(plan.message.contains("orders-0005 (does not answer)"), "{}", plan.message);
     // An etcd that starts without a quorum answers no request, and this may be the last copy.
-    for part in ["copy the file member/snap/db", "first; to declare one lost, delete its pod"] {
+    for part in ["copy the file member/snap/db", "directory; to declare one lost, delete its pod"] {
         assert!(plan.message.contains(part), "{}", plan.message);
     }
 }
@@ -237,7 +237,7 @@ fn no_backup_older_than_an_unreadable_one_is_restored() {
 fn with_neither_survivors_nor_backups_nothing_starts_empty() {
     let plan = three_without(&[4, 5, 6]).archive(vec![]).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Unrecoverable));
-    assert!(plan.message.contains("nothing is started empty"), "{}", plan.message);
+    assert!(plan.message.contains("nothing starts empty"), "{}", plan.message);
 }
 
 /// The cluster was restored from another one and lost all members before its own first backup.
@@ -299,7 +299,7 @@ fn without_a_policy_the_message_says_how_to_save_a_survivor() {
     let mut encrypted = three_without(&[5, 6]).holds(4, 950).no_policy();
     encrypted.desired.client_secret = Some("orders-operator-tls".into());
     let message = encrypted.plan().message;
-    for part in ["https://localhost:2379 --cacert=ca.crt", "in Secret orders-operator-tls"] {
+    for part in ["https://localhost:2379 --cacert=ca.crt", "from Secret orders-operator-tls"] {
         assert!(message.contains(part), "{message}");
     }
 }
@@ -308,7 +308,7 @@ fn without_a_policy_the_message_says_how_to_save_a_survivor() {
 fn without_survivors_and_policy_the_message_advises_to_set_one() {
     let plan = three_without(&[4, 5, 6]).no_policy().plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Unrecoverable));
-    assert!(plan.message.contains("set spec.backup to where they are"), "{}", plan.message);
+    assert!(plan.message.contains("set spec.backup to their location"), "{}", plan.message);
 }
 
 #[test]
@@ -322,7 +322,7 @@ fn a_manual_recovery_waits_for_the_approval_of_exactly_this_loss() {
         format!("kubectl annotate --overwrite etcd orders etcd.coreos.com/recover={wanted}");
     assert!(plan.message.contains(&command), "{}", plan.message);
     assert!(
-        plan.message.contains("what orders-0004 holds (up to revision 950)"),
+        plan.message.contains("the data of orders-0004 (up to revision 950)"),
         "{}",
         plan.message
     );
@@ -341,7 +341,7 @@ fn pods_that_vanished_from_unreadable_nodes_are_lost_only_with_an_approval() {
     });
     let plan = unreadable.plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost));
-    assert!(plan.message.contains("may still run"), "{}", plan.message);
+    assert!(plan.message.contains("may still be running"), "{}", plan.message);
     let approved = unreadable.approved("orders-0004,orders-0005,orders-0006");
     assert!(matches!(approved.recorded_restore().stage, RestoreStage::Restoring { .. }));
 }
@@ -352,12 +352,12 @@ fn the_snapshot_is_ordered_once_the_recovery_is_recorded() {
     assert_eq!(saving().step(), Some(Step::OrderBackup { id, member: Some(4) }));
     let failing = OrderState::Pending { why: Some("the store is full".into()) };
     for (state, expected) in [
-        (OrderState::Pending { why: None }, "waits for its turn"),
-        (failing, "failed and is tried again: the store is full"),
+        (OrderState::Pending { why: None }, "is queued"),
+        (failing, "failed and will be retried: the store is full"),
         (OrderState::Uploading, "storing a backup"),
     ] {
         let waits = saving().order(state).waits();
-        assert!(waits.contains("no member is deleted before orders-0004 is saved"), "{waits}");
+        assert!(waits.contains("no member is deleted until orders-0004 is backed up"), "{waits}");
         assert!(waits.contains(expected), "{waits}");
     }
 }
@@ -444,7 +444,7 @@ fn a_survivor_whose_backup_is_gone_again_is_saved_once_more() {
     assert_eq!(record.cause, RestoreCause::Recovery(4));
     assert_eq!(record.stage, RestoreStage::Saving { survivor: 4, order: 0 });
     // The member that held more was deleted by then.
-    assert!(gone().holds(4, 940).waits().contains("hold less: bring it back"));
+    assert!(gone().holds(4, 940).waits().contains("are older: bring it back"));
     assert!(saved().no_policy().waits().contains("set spec.backup again"));
     assert!(saved().sidecar_is_unreachable().waits().contains("connection refused"));
 }
@@ -453,7 +453,7 @@ fn a_survivor_whose_backup_is_gone_again_is_saved_once_more() {
 fn a_survivor_that_does_not_report_its_revision_is_not_deleted() {
     let mut unreachable = saved();
     unreachable.observed.leaderless.clear();
-    assert!(unreachable.waits().contains("more may be left than backup b-3 holds"));
+    assert!(unreachable.waits().contains("newer data than backup b-3 may still exist"));
 }
 
 /// There was a quorum for a moment.

@@ -48,7 +48,7 @@ fn the_first_member_is_replaced_like_any_other() {
 fn an_unhealthy_member_is_removed_after_the_timeout() {
     for (unhealthy, expected) in [
         (cluster(3).pod_is(THIRD, PodState::Failed(recently())), "its pod failed"),
-        (cluster(3).pod_is(THIRD, PodState::CrashLooping(recently())), "it crash-loops"),
+        (cluster(3).pod_is(THIRD, PodState::CrashLooping(recently())), "it is crash-looping"),
         (cluster(3).node_is(THIRD, NodeState::Away(recently())), "its node is not ready"),
         (
             cluster(3).node_is(THIRD, NodeState::Away(recently())).without_pod(THIRD),
@@ -56,7 +56,10 @@ fn an_unhealthy_member_is_removed_after_the_timeout() {
         ),
     ] {
         let message = unhealthy.waits();
-        assert!(message.contains(expected) && message.contains("it is replaced at"), "{message}");
+        assert!(
+            message.contains(expected) && message.contains("it will be replaced at"),
+            "{message}"
+        );
     }
     for overdue in [
         cluster(3).pod_is(THIRD, PodState::Failed(long_ago())),
@@ -179,7 +182,7 @@ fn members_that_answer_on_unreachable_nodes_are_not_removed_one_after_the_other(
 fn a_member_that_answers_is_not_lost() {
     let contradiction =
         cluster(3).without_pod(THIRD).edit_member(THIRD, |member| member.healthy = true);
-    assert!(contradiction.waits().contains("it answers although its pod is not there"));
+    assert!(contradiction.waits().contains("it answers although its pod is gone"));
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn a_restored_first_member_with_authentication_stays_until_that_is_disabled() {
     let locked = manual().restored(0, "b-2", PodState::AuthRequired { ready: true });
     let plan = locked.plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Failed), "{}", plan.message);
-    assert!(plan.message.contains("orders-0000 is restored, and no client"), "{}", plan.message);
+    assert!(plan.message.contains("orders-0000 is restored, but clients"), "{}", plan.message);
     assert!(plan.message.contains("auth disable"), "{}", plan.message);
     let step = answers(locked, 0, RESTORED_ID).edit_pod(0, |pod| pod.state = running()).step();
     assert_eq!(step, Some(Step::MarkHasData { number: 0 }), "the restore continues");
@@ -143,7 +143,7 @@ fn a_restore_that_the_spec_no_longer_asks_for_is_finished_and_the_message_says_s
     let begun = taken_back(manual());
     assert_eq!(begun.step(), Some(Step::CreatePod { number: 0, data }));
     let waits = begun.restored(0, "b-2", PodState::Pending("connection refused".into()));
-    for part in ["connection refused", "spec.restore is gone", "put spec.restore back"] {
+    for part in ["connection refused", "spec.restore was removed", "set spec.restore again"] {
         assert!(waits.waits().contains(part), "{}", waits.waits());
     }
     let serves = answers(waits.edit_pod(0, |pod| pod.state = running()), 0, RESTORED_ID);
@@ -244,7 +244,7 @@ fn after_a_refused_backup_the_one_before_it_is_restored() {
     assert_eq!(second.step(), Some(Step::DeletePod { number: NEW }));
     let plan = second.without_pod(NEW).restored(8, "b-1", refused()).plan();
     assert_eq!(plan.phase, Phase::Unrecoverable);
-    assert!(plan.message.contains("there is no other backup"), "{}", plan.message);
+    assert!(plan.message.contains("all other backups were refused too"), "{}", plan.message);
 }
 
 /// A person may replace damaged backups by intact copies. Then the newest one is wanted, not the one that was tried
@@ -259,7 +259,7 @@ fn after_all_backups_were_refused_the_newest_is_tried_again() {
     let last = last.restored(8, "b-1", refused());
     let plan = last.plan();
     assert_eq!(plan.phase, Phase::Unrecoverable);
-    assert!(plan.message.contains("the newest, b-2, is tried again"), "{}", plan.message);
+    assert!(plan.message.contains("retrying the newest, b-2"), "{}", plan.message);
     let record = last.recorded_restore();
     assert_eq!(
         record.stage,
@@ -326,7 +326,7 @@ fn no_older_backup_replaces_the_data_of_a_survivor() {
     let refused = saved().without_pod(4).restored(NEW, "b-3", refused());
     let plan = refused.plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Unrecoverable));
-    assert!(plan.message.contains("no older one is restored in its place"), "{}", plan.message);
+    assert!(plan.message.contains("no older backup is restored in its place"), "{}", plan.message);
 }
 
 /// The survivor lagged behind, so a scheduled backup with more data was tried before the survivor's.

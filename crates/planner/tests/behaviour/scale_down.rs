@@ -43,7 +43,7 @@ fn no_member_is_removed_without_a_healthy_quorum() {
         (cluster(5).down(5).down(6).terminating(7), 3),
     ] {
         let message = short.clone().size(size).waits();
-        assert!(message.contains("as soon as the others hold a healthy quorum"), "{message}");
+        assert!(message.contains("as soon as the others have a healthy quorum"), "{message}");
     }
 }
 

@@ -65,7 +65,7 @@ fn a_member_is_added_when_its_pod_waits_and_its_name_is_published() {
         waiting.clone().edit_pod(THIRD, |pod| pod.state = PodState::Pending("pulling".into()));
     assert!(pending.waits().contains("orders-0006: pulling"));
     let unpublished = waiting.edit_pod(THIRD, |pod| pod.published = false);
-    assert!(unpublished.waits().contains("the name of orders-0006"));
+    assert!(unpublished.waits().contains("the DNS record of orders-0006"));
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn a_waiting_pod_with_an_earlier_spec_is_recreated() {
 #[test]
 fn a_member_with_data_is_not_replaced_for_an_outdated_pod() {
     let pending = cluster(3).pod_is(THIRD, PodState::Outdated).down(THIRD);
-    assert!(pending.waits().contains("pending and was made from an earlier spec"));
+    assert!(pending.waits().contains("pending and was created from an earlier spec"));
 }
 
 #[test]
@@ -273,7 +273,7 @@ fn a_pod_that_fails_before_it_joined_is_not_recreated_at_once() {
 #[test]
 fn nothing_is_added_while_voters_are_missing() {
     let missing = cluster(3).size(5).waiting(7).waiting(8).down(THIRD);
-    assert!(missing.waits().contains("orders-0006: it does not answer"));
+    assert!(missing.waits().contains("orders-0006: it is not responding"));
     let enough = cluster(5).size(6).waiting(9).down(8);
     assert_eq!(enough.step(), Some(Step::AddLearner { number: 9 }));
 }

@@ -85,7 +85,11 @@ fn a_member_without_a_volume_stays_until_a_new_one_votes() {
     assert_eq!((voter.planned_step(), voter.kept_running()), (removal(SECOND), vec![SECOND]));
     let late = voter.clone().edit_revision(FOURTH, |revision| revision.lag = Some(100_000));
     assert_eq!(late.step(), None, "it lacks much of the data");
-    assert!(late.waits().contains("orders-0005: its pod is to end and stays until a new member"));
+    assert!(
+        late.waits().contains(
+            "orders-0005: its pod is being deleted, but keeps running until a new member"
+        )
+    );
     let hands_over = voter.leader(SECOND).planned_step();
     assert_eq!(hands_over, Step::MoveLeader { to: id(FIRST), number: FIRST });
 }
@@ -143,7 +147,7 @@ fn a_member_on_a_volume_ends_once_the_others_hold_the_quorum() {
     );
     let ending = leaving.clone().terminating(SECOND).down(SECOND);
     assert_eq!((ending.step(), ending.kept_running()), (None, vec![FIRST, THIRD]));
-    assert!(ending.waits().contains("until the others hold a healthy quorum without it"));
+    assert!(ending.waits().contains("until the others have a healthy quorum without it"));
     let back = leaving.edit_pod(SECOND, |pod| pod.shutting_down = false);
     assert_eq!(back.planned_step(), recreation(THIRD));
 }

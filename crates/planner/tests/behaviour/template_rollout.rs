@@ -92,7 +92,10 @@ fn a_template_change_is_recorded_and_needs_neither_an_image_pull_nor_a_backup() 
     assert_eq!(template_changed(3).rollout(begun).recorded_rollout(), template_only());
     assert_eq!(template_changed(3).down(THIRD).step(), None);
     let waits = template_changed(3).down(THIRD).waits();
-    assert!(waits.contains("the change of the members' pods waits until every member"), "{waits}");
+    assert!(
+        waits.contains("the change of the members' pods is waiting until every member"),
+        "{waits}"
+    );
 }
 
 #[test]
@@ -110,7 +113,7 @@ fn pods_are_recreated_although_the_desired_version_is_refused() {
     assert_eq!(begun.to, image(OLD));
     let refused = refused.rollout(begun);
     let refusal = planner::version_refusal(&refused.desired, &refused.observed).unwrap();
-    assert!(refusal.starts_with("etcd does not go down"), "{refusal}");
+    assert!(refusal.starts_with("etcd cannot be downgraded"), "{refusal}");
 }
 
 #[test]
@@ -160,7 +163,7 @@ fn a_member_makes_room_for_its_successor_if_the_others_hold_the_quorum() {
     let two = template_changed(2).rollout(recreating(SECOND)).waiting(FOURTH).recreated(FOURTH);
     let two = two.blocked_by_anti_affinity(FOURTH, 2, 60);
     assert_eq!(two.step(), None);
-    assert!(two.problem().unwrap().contains("no node takes it"));
+    assert!(two.problem().unwrap().contains("it cannot be scheduled"));
 }
 
 /// For example, a quota has no room for another pod.
@@ -173,7 +176,7 @@ fn a_refused_pod_does_not_block_a_change_of_the_image() {
     let cluster = refused(replacing(SECOND));
     assert_eq!(cluster.step(), None, "no successor is created");
     let problem = cluster.problem().unwrap();
-    assert!(problem.contains("orders-0005 keeps the pod that it has"), "{problem}");
+    assert!(problem.contains("orders-0005 keeps its current pod"), "{problem}");
     let mut newer = replacing(SECOND);
     newer.desired.image = Some(image(NEW));
     let all = Rollout { to: image(NEW), ..recreating(SECOND) };
@@ -226,7 +229,7 @@ fn no_member_is_removed_for_an_unschedulable_new_one_and_the_message_says_what_t
     };
     assert_eq!((waiting(1).step(), waiting(1).problem()), (None, None));
     let waits = waiting(60).waits();
-    for words in ["0/3 nodes are available", "change spec.pod again", "make room for one more"] {
+    for words in ["0/3 nodes are available", "correct spec.pod", "make room for one more"] {
         assert!(waits.contains(words), "{words}: {waits}");
     }
     assert!(waits.contains(&waiting(60).problem().unwrap()));
@@ -295,7 +298,7 @@ fn an_unschedulable_pod_blocks_the_rollout_and_is_recreated_when_the_spec_is_rev
         .recreated(SECOND)
         .unschedulable(SECOND, 60);
     let waits = cluster.waits();
-    assert!(waits.contains("no other member is changed: change spec.pod again"), "{waits}");
+    assert!(waits.contains("no other member is changed: correct spec.pod"), "{waits}");
     assert_eq!(cluster.phase(), Phase::Upgrading);
     cluster.desired.template = "earlier".into();
     let retargeted = cluster.recorded_rollout();
@@ -317,7 +320,7 @@ fn a_recreated_pod_that_crash_loops_keeps_its_volume() {
         template_changed(3).on_volumes().down(SECOND).recreated(SECOND).pod_is(SECOND, crashing);
     let returning = cluster.clone().rollout(recreating(SECOND));
     assert_eq!(returning.step(), None);
-    assert!(returning.waits().contains("change spec.pod again"), "{}", returning.waits());
+    assert!(returning.waits().contains("correct spec.pod"), "{}", returning.waits());
     // A member that crash-loops for another reason is replaced.
     let removal = Step::RemoveMember { id: id(SECOND), number: SECOND };
     assert_eq!(cluster.rollout(recreating(THIRD)).step(), Some(removal));

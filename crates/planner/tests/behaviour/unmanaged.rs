@@ -59,7 +59,7 @@ fn another_etcd_cluster_s_answer_is_reported_when_the_quorum_may_come_back() {
     }
     let plan = other_cluster.plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::NoQuorum));
-    assert!(plan.message.contains("another etcd cluster (c1a6)"), "{}", plan.message);
+    assert!(plan.message.contains("a different etcd cluster (c1a6)"), "{}", plan.message);
 }
 
 /// An operator that trusted this list would delete every pod.
@@ -69,7 +69,7 @@ fn a_member_list_without_voters_changes_nothing() {
     if let Membership::Known(members) = &mut empty.observed.membership {
         members.members.clear();
     }
-    assert!(empty.waits().contains("names no voter"));
+    assert!(empty.waits().contains("contains no voter"));
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn a_second_first_member_is_deleted() {
     let late = cluster(3).seed(9, running());
     let plan = late.plan();
     assert_eq!(plan.step, Some(Step::DeletePod { number: 9 }));
-    assert!(plan.message.contains("has its first member already"), "{}", plan.message);
+    assert!(plan.message.contains("already has its first member"), "{}", plan.message);
 }
 
 #[test]

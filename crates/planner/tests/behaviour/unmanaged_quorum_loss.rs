@@ -37,7 +37,10 @@ fn an_unmanaged_voter_is_not_lost_with_the_managed_ones() {
 fn unmanaged_voters_may_have_the_quorum() {
     let plan = with_unmanaged(1, &[0xf0, 0xf1]).without_pod(4).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::NoQuorum), "{}", plan.message);
-    for part in ["2 of 3 voters are needed", "foreign-f0 (not ours), foreign-f1 (not ours)"] {
+    for part in [
+        "2 of 3 voters are needed",
+        "foreign-f0 (not managed by the operator), foreign-f1 (not managed by the operator)",
+    ] {
         assert!(plan.message.contains(part), "{}", plan.message);
     }
     assert!(plan.message.contains("=orders-0004,foreign-f0,foreign-f1`"), "{}", plan.message);
@@ -76,7 +79,10 @@ fn a_survivor_is_saved_at_once_and_deleted_only_when_unmanaged_members_are_decla
     assert_eq!(lost.recorded_restore().stage, RestoreStage::Saving { survivor: 4, order: 0 });
     let stored = add_unmanaged(saved());
     let message = stored.waits();
-    assert!(message.contains("than backup b-3 holds, so nothing is deleted"), "{message}");
+    assert!(
+        message.contains("than backup b-3 may still exist, so nothing is deleted"),
+        "{message}"
+    );
     assert!(message.contains("=orders-0005,orders-0006,foreign-f0`"), "{message}");
     let declared = stored.approved("orders-0005,orders-0006,foreign-f0");
     assert_eq!(declared.step(), Some(Step::DeletePod { number: 4 }));
@@ -142,5 +148,5 @@ fn the_message_names_managed_and_unmanaged_members() {
     let both = with_unmanaged(2, &[0xf0]).without_pod(5).pod_state(4, crashing);
     let message = both.waits();
     assert!(message.contains("orders-0004 (crash-looping"), "{message}");
-    assert!(message.contains(", foreign-f0 (not ours)"), "{message}");
+    assert!(message.contains(", foreign-f0 (not managed by the operator)"), "{message}");
 }

@@ -91,7 +91,7 @@ fn a_cluster_that_lost_all_pods_returns_on_its_volumes() {
         gone = gone.pod_of_returned(number);
     }
     let waits = gone.waits();
-    assert!(waits.contains("no quorum answers (2 of 3 voters are needed)"), "{waits}");
+    assert!(waits.contains("there is no quorum (2 of 3 voters are needed)"), "{waits}");
 }
 
 impl Cluster {
@@ -124,7 +124,7 @@ fn a_pod_on_a_node_that_is_gone_is_deleted_and_the_member_returns_elsewhere() {
     let gone = durable().node_is(SECOND, NodeState::Gone);
     assert_eq!(gone.step(), Some(Step::RecreatePod { number: SECOND, image: None }));
     let going = gone.terminating(SECOND);
-    assert!(going.waits().contains("returns on its volume once its pod is gone"));
+    assert!(going.waits().contains("will return on its volume once its pod is gone"));
     // A member that answers is not deleted for the state of its node.
     let answers = durable().answering_on(SECOND, NodeState::Gone);
     assert!(!matches!(answers.step(), Some(Step::RecreatePod { .. } | Step::DeletePod { .. })));
@@ -150,7 +150,7 @@ fn far_from_its_volume(since: Timestamp) -> Cluster {
 #[test]
 fn a_member_far_from_its_volume_is_replaced_after_the_timeout_while_others_hold_a_quorum() {
     let waits = far_from_its_volume(recently()).down(SECOND).waits();
-    assert!(waits.contains("on a node that is not there; it is replaced at"), "{waits}");
+    assert!(waits.contains("on a node that is unavailable; it will be replaced at"), "{waits}");
     let late = far_from_its_volume(long_ago()).down(SECOND);
     assert_eq!(late.step(), Some(Step::RemoveMember { id: id(SECOND), number: SECOND }));
     assert!(!matches!(late.down(THIRD).step(), Some(Step::RemoveMember { .. })));
@@ -159,7 +159,7 @@ fn a_member_far_from_its_volume_is_replaced_after_the_timeout_while_others_hold_
 #[test]
 fn without_a_quorum_the_message_says_what_to_do_about_a_volume_on_a_missing_node() {
     let message = far_from_its_volume(long_ago()).no_quorum().waits();
-    for expected in ["is not there", "delete the PersistentVolumeClaim data-orders-0005"] {
+    for expected in ["is unavailable", "delete the PersistentVolumeClaim data-orders-0005"] {
         assert!(message.contains(expected), "{expected}: {message}");
     }
 }

@@ -146,7 +146,7 @@ pub(crate) fn of_recoveries() -> Vec<Property<Clusters>> {
 /// What must happen in some state while clusters hibernate.
 pub(crate) fn of_hibernation() -> Vec<Property<Clusters>> {
     vec![
-        Property::sometimes("no member runs", |_, world: &World| {
+        Property::sometimes("no member is running", |_, world: &World| {
             world.spec.hibernated && world.pods.is_empty() && world.status.hibernation.is_some()
         }),
         Property::sometimes("a cluster returns from its last backup", |_, world: &World| {

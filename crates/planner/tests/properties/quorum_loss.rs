@@ -256,7 +256,7 @@ pub(crate) fn unmanaged(input: &Input) -> Vec<(u64, bool)> {
     all.filter(|(id, _)| !is_lost(*id)).collect()
 }
 
-/// The recorded members that are lost, as `docs/disasters.md` defines it: without a pod and without anything that could
+/// The recorded members that are lost, as `docs/runbook.md` defines it: without a pod and without anything that could
 /// run it, or with a pod without data.
 pub(crate) fn gone(input: &Input) -> BTreeSet<u32> {
     let record = &input.observed.record;

@@ -17,7 +17,7 @@ pub enum Error {
     #[error("the new database cannot be written: {0}")]
     Write(#[from] io::Error),
     /// The caller of [`Builder`](super::Builder) gave rows out of order, or before the first bucket.
-    #[error("rows must come in the order of their keys, and below a bucket")]
+    #[error("rows must be in key order, and inside a bucket")]
     Order,
     /// The revision was compacted before the snapshot was taken.
     #[error("revision {wanted} was compacted before this backup was taken; its oldest is {oldest}")]
@@ -28,7 +28,7 @@ pub enum Error {
         oldest: u64,
     },
     /// Neither the snapshot nor the log reaches the revision.
-    #[error("revision {wanted} is not there yet; the last one is {last}")]
+    #[error("revision {wanted} does not exist yet; the last one is {last}")]
     Beyond {
         /// The revision that was asked for.
         wanted: u64,
@@ -40,7 +40,7 @@ pub enum Error {
     Log(LogError),
     /// Revisions are missing in the log, or between snapshot and log.
     #[error(
-        "the change log goes on with revision {found} where {expected} follows; ask for one before it"
+        "the change log continues with revision {found} instead of {expected}; choose an earlier revision"
     )]
     Gap {
         /// The expected revision.
@@ -49,12 +49,14 @@ pub enum Error {
         found: u64,
     },
     /// Snapshot and log have different changes at the same revision.
-    #[error("the change log is not of this backup: both have revision {0}, and it differs")]
+    #[error("the change log does not belong to this backup: they differ at revision {0}")]
     OtherHistory(u64),
     /// The versions of a key are not consecutive.
-    #[error("a change is missing in the change log before revision {0}; ask for an earlier one")]
+    #[error(
+        "a change is missing from the change log before revision {0}; choose an earlier revision"
+    )]
     Lost(u64),
     /// A row of the log cannot be decoded.
-    #[error("revision {0} in the change log cannot be read; ask for one before it")]
+    #[error("revision {0} in the change log cannot be read; choose an earlier revision")]
     Unreadable(u64),
 }

@@ -74,5 +74,5 @@ impl Pages {
 }
 
 fn too_large() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidInput, "a row is larger than a page of bbolt can be")
+    io::Error::new(io::ErrorKind::InvalidInput, "a row is larger than the largest bbolt page")
 }

@@ -163,7 +163,7 @@ pub fn status_of(stored: &StoredBackup) -> BackupStatus {
     let (phase, message) = match (&stored.damaged, stored.verified) {
         (Some(damage), _) => (BackupPhase::Failed, format!("it cannot be used: {damage}")),
         (None, Some(at)) => (BackupPhase::Verified, format!("read back at {}", seconds(at).0)),
-        (None, None) => (BackupPhase::Stored, "complete and checked while it was written".into()),
+        (None, None) => (BackupPhase::Stored, "complete, and checked while it was written".into()),
     };
     BackupStatus {
         phase: Some(phase),

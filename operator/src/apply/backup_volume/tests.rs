@@ -72,7 +72,7 @@ fn a_refusal_counts_for_the_size_that_was_refused() {
     refusals.note(&small, "128Mi", Some("no room".into()), clock::now());
     assert_eq!(
         refused_size(&small, &volume(128), &refusals).unwrap(),
-        "the backup volume stays at 64Mi, since Kubernetes refuses to make it 128Mi: no room"
+        "the backup volume stays at 64Mi, because Kubernetes refuses to resize it to 128Mi: no room"
     );
     assert_eq!(refused_size(&small, &volume(96), &refusals), None, "the policy has changed");
     let grown = claim("Bound", "128Mi");

@@ -31,14 +31,14 @@ fn is_frozen(current: &ClusterState) -> bool {
 
 /// The query for the copy. The error says why none is taken yet.
 pub(super) fn query(current: &ClusterState) -> Result<BackupQuery, String> {
-    let policy = current.cluster.spec.copied().ok_or("spec.adopt is gone")?;
+    let policy = current.cluster.spec.copied().ok_or("spec.adopt was removed")?;
     let copied = match &current.copied {
         Some(Ok(copied)) => copied,
         Some(Err(why)) => return Err(why.clone()),
-        None => return Err("the running etcd was not asked yet".into()),
+        None => return Err("the running etcd has not been contacted yet".into()),
     };
     if policy.freeze && !is_frozen(current) {
-        return Err("the running etcd does not refuse writes yet".into());
+        return Err("the running etcd is not frozen yet".into());
     }
     let since = frozen(&current.cluster).map(|frozen| frozen.since.0.to_string());
     let (endpoints, tls) = (policy.endpoints.clone(), copied.tls.clone());
@@ -51,6 +51,6 @@ pub(super) fn message(current: &ClusterState, backup: &BackupRef) -> Option<Stri
     let (revision, finished) = (backup.revision, backup.finished);
     let endpoints = policy.endpoints.join(", ");
     Some(format!(
-        "all up to revision {revision} of the etcd at {endpoints}, complete at {finished}"
+        "everything up to revision {revision} of the etcd at {endpoints}, finished at {finished}"
     ))
 }

@@ -298,7 +298,7 @@ async fn missing_volume(query: &BackupQuery, at: &BackupContext<'_>) -> Option<S
         }
     };
     Some(format!(
-        "PersistentVolumeClaim {claim} does not exist, on which the backups of {} would be; {there}",
+        "PersistentVolumeClaim {claim} does not exist, and it should hold the backups of {}; {there}",
         query.cluster
     ))
 }

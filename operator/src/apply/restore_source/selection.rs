@@ -91,7 +91,7 @@ pub fn exact(
     let before = match query.target {
         BackupTarget::Revision(wanted) if wanted != point.revision => {
             let missing = wanted.saturating_sub(point.revision);
-            format!(", {missing} revisions before revision {wanted}, which was asked for")
+            format!(", {missing} revisions before the requested revision {wanted}")
         }
         BackupTarget::Time(wanted) => match point.time {
             Some(time) => format!(", the last one at {time}, for {wanted}"),
@@ -129,8 +129,8 @@ fn damaged(
 ) -> BackupSelection {
     let Some(before) = before else { return none(query, &[chosen]) };
     BackupSelection::None(format!(
-        "backup {} (revision {}, complete at {}) of {} is selected and damaged: {why}; the operator restores no \
-         older one by itself; the one before it is {before}: name it in spec.restore",
+        "the selected backup {} (revision {}, finished at {}) of {} is damaged: {why}; the operator does not fall \
+         back to an older one; to use the one before it, {before}, set that in spec.restore",
         chosen.id,
         chosen.revision,
         chosen.finish_time,
@@ -153,7 +153,7 @@ pub fn same(
     let found = all.iter().find(is_it);
     let Some(backup) = found.filter(|backup| backup.damaged.is_none()) else {
         let damage = found.and_then(|backup| backup.damaged.as_deref());
-        let why = damage.unwrap_or("it is not there any more");
+        let why = damage.unwrap_or("it no longer exists");
         return BackupSelection::None(format!("of {}: {why}", description(query)));
     };
     let (id, last, time) = (&backup.id, backup.revision, backup.finish_time);
@@ -164,8 +164,8 @@ pub fn same(
         backup: Box::new(reference(backup)),
         before: None,
         message: format!(
-            "backup {id} (revision {last}, complete at {time}) of {}, with which this cluster \
-             began: it has not stored a backup of its own yet{missing}",
+            "backup {id} (revision {last}, finished at {time}) of {}, from which this cluster was created: it has not \
+             stored a backup of its own yet{missing}",
             description(query)
         ),
         highest: highest(all),
@@ -210,21 +210,21 @@ fn none(query: &BackupQuery, damaged: &[&StoredBackup]) -> BackupSelection {
 fn too_early(query: &BackupQuery, meant: &[&StoredBackup]) -> BackupSelection {
     let oldest = meant.last().map_or_else(String::new, |oldest| {
         format!(
-            "; the oldest is {} (revision {}, complete at {})",
+            "; the oldest is {} (revision {}, finished at {})",
             oldest.id, oldest.revision, oldest.finish_time
         )
     });
     let target = match query.target {
         BackupTarget::Latest => "at all".to_owned(),
         BackupTarget::Revision(revision) => format!("at or before revision {revision}"),
-        BackupTarget::Time(time) => format!("that was complete at {time}"),
+        BackupTarget::Time(time) => format!("that had finished by {time}"),
     };
     BackupSelection::None(format!("there is no backup of {} {target}{oldest}", description(query)))
 }
 
 fn message(query: &BackupQuery, chosen: &StoredBackup, all: &[StoredBackup]) -> String {
     let mut words = format!(
-        "backup {} (revision {}, complete at {}) of {}",
+        "backup {} (revision {}, finished at {}) of {}",
         chosen.id,
         chosen.revision,
         chosen.finish_time,
@@ -234,11 +234,11 @@ fn message(query: &BackupQuery, chosen: &StoredBackup, all: &[StoredBackup]) -> 
         BackupTarget::Latest => words,
         BackupTarget::Revision(revision) => {
             let before = revision.saturating_sub(chosen.revision);
-            format!("{words}, {before} revisions before revision {revision}, which was asked for")
+            format!("{words}, {before} revisions before the requested revision {revision}")
         }
         BackupTarget::Time(time) => {
             let before = time.duration_since(chosen.finish_time);
-            format!("{words}, {before:#} before {time}, which was asked for")
+            format!("{words}, {before:#} before the requested time {time}")
         }
     };
     format!("{words}{}", others(query, chosen, all))
@@ -252,7 +252,7 @@ fn others(query: &BackupQuery, chosen: &StoredBackup, all: &[StoredBackup]) -> S
         return String::new();
     }
     format!(
-        "; of the cluster with UID {}: for another cluster of this name, set its uid in spec.restore.location ({})",
+        "; from the cluster with UID {}: for another cluster of this name, set its uid in spec.restore.location ({})",
         chosen.cluster_uid,
         Vec::from_iter(others).join(", ")
     )
@@ -391,7 +391,7 @@ mod tests {
     fn a_target_selects_the_last_backup_at_or_before_it_and_the_message_says_how_far_that_is() {
         let (id, _, message) = chosen(&query(BackupTarget::Revision(29)), &all());
         assert_eq!(id, "b");
-        assert!(message.contains("9 revisions before revision 29"), "{message}");
+        assert!(message.contains("9 revisions before the requested revision 29"), "{message}");
         assert_eq!(chosen(&query(BackupTarget::Revision(30)), &all()).0, "c");
         let time = "2026-11-24T03:19:59Z".parse().unwrap();
         let (id, _, message) = chosen(&query(BackupTarget::Time(time)), &all());
@@ -442,7 +442,7 @@ mod tests {
         let BackupSelection::None(why) = choose(&query(BackupTarget::Latest), &all) else {
             panic!()
         };
-        for part in ["backup d (revision 40", "read back and found", "the one before it is c"] {
+        for part in ["backup d (revision 40", "read back and found", "the one before it, c,"] {
             assert!(why.contains(part), "{why}");
         }
         assert_eq!(chosen(&query(BackupTarget::Revision(39)), &all).0, "c", "it is not asked for");
@@ -493,7 +493,7 @@ mod tests {
         for gone in [origin("z", "ab"), origin("b", "cd")] {
             let choice = same(&query(BackupTarget::Latest), &gone, 17, &all());
             assert!(
-                matches!(choice, BackupSelection::None(why) if why.contains("not there any more"))
+                matches!(choice, BackupSelection::None(why) if why.contains("no longer exists"))
             );
         }
         let damaged = [stored("new", "b", 20, 20, &json!({"damaged": "page 7 is damaged"}))];

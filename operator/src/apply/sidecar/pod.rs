@@ -92,9 +92,9 @@ impl BackupContext<'_> {
 /// Source: Kubernetes documentation, "Non-graceful node shutdown handling".
 fn remedy(pod: &str, node: &str) -> String {
     format!(
-        "node {node} does not answer and keeps the backup volume; if that machine is off, free the volume \
-         by `kubectl taint nodes {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, or \
-         by `kubectl delete pod {pod} --force`, which takes some minutes"
+        "node {node} is unreachable and still holds the backup volume; if that machine is off, release the volume \
+         with `kubectl taint nodes {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, or with `kubectl \
+         delete pod {pod} --force`, which takes a few minutes"
     )
 }
 

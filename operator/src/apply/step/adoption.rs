@@ -64,7 +64,9 @@ impl StepRunner<'_> {
         let source = match &self.current.copied {
             Some(Ok(copied)) => copied.client.clone(),
             Some(Err(why)) => return Ok(StepOutcome::NotYet(why.clone())),
-            None => return Ok(StepOutcome::NotYet("the running etcd was not asked".into())),
+            None => {
+                return Ok(StepOutcome::NotYet("the running etcd has not been contacted".into()));
+            }
         };
         let call = |source| Error::Etcd { what, source };
         if !is_frozen {

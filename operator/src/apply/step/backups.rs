@@ -31,7 +31,7 @@ impl StepRunner<'_> {
             etcd_cluster_id: status.and_then(|status| status.cluster_id.clone()),
         };
         let ordered = sidecar.order(id, &order, Duration::ZERO).await;
-        let what = "ordering a backup";
+        let what = "requesting a backup";
         ordered.map(|_| StepOutcome::Done).map_err(|source| Error::Sidecar { what, source })
     }
 }

@@ -30,7 +30,7 @@ const LEAP: i64 = 1_000_000_000;
 
 /// For users who remember that etcd refused writes when the backup was taken.
 const WAS_FULL: &str =
-    "that etcd was full; its alarm NOSPACE came back with the data and is cleared";
+    "the source etcd was full; its NOSPACE alarm was restored with the data and has been cleared";
 
 impl StepRunner<'_> {
     /// Replaces the record whole.
@@ -92,7 +92,7 @@ impl StepRunner<'_> {
         let Some(sidecar) = &self.sidecar else { return };
         if let Err(error) = sidecar.flush_log().await {
             let name = &self.cluster.name.name;
-            tracing::warn!(name, %error, "the newest changes may be missing in the restored data");
+            tracing::warn!(name, %error, "the newest changes may be missing from the restored data");
         }
     }
 
@@ -162,8 +162,8 @@ impl StepRunner<'_> {
 fn pause(frozen: &FrozenSource, now: Timestamp) -> String {
     let seconds = now.duration_since(frozen.since.0).as_secs();
     format!(
-        "that etcd refused writes for {seconds} s until this cluster served, and still does: `etcdctl alarm disarm` \
-         there ends that"
+        "the source etcd refused writes for {seconds} s until this cluster was serving, and still does: to end that, \
+         run `etcdctl alarm disarm` there"
     )
 }
 
@@ -203,11 +203,11 @@ fn conclude(
     let refused: Vec<String> = refused.into_iter().filter(|id| *id != backup.id).collect();
     let refused = match refused.as_slice() {
         [] => String::new(),
-        refused => format!("; refused before it, since damaged: {}", refused.join(", ")),
+        refused => format!("; skipped as damaged: {}", refused.join(", ")),
     };
     let what = message.unwrap_or_else(|| {
         format!(
-            "backup {} (revision {}, complete at {}) from {}",
+            "backup {} (revision {}, finished at {}) from {}",
             backup.id, backup.revision, backup.finish_time.0, backup.location
         )
     });
@@ -216,7 +216,7 @@ fn conclude(
         RestoreCause::Manual => format!("restored, as spec.restore asks: {what}"),
         RestoreCause::Recovery if has_slept => format!("back from hibernation: {what}{refused}"),
         RestoreCause::Recovery => {
-            format!("restored, since the data of a majority of members was gone: {what}{refused}")
+            format!("restored, because a majority of members lost their data: {what}{refused}")
         }
     };
     let logged = (up_to.is_none() && last > backup.revision)

@@ -87,7 +87,7 @@ impl StepRunner<'_> {
         let Some(pod) = self.current.pods.get(&number) else { return Ok(StepOutcome::Done) };
         let annotations = json!({annotations::IMAGE_CHANGE: null});
         self.annotate_volume(number, &annotations).await?;
-        self.patch("ending the change of a pod", pod, &annotations, &json!({})).await
+        self.patch("finishing the change of a pod", pod, &annotations, &json!({})).await
     }
 
     /// The API server refuses the patch if the pod has changed since it was read.

@@ -298,7 +298,7 @@ fn a_member_that_waits_for_its_volume_is_reported_and_one_that_waits_for_a_node_
     };
     let found = problem("pod has unbound immediate PersistentVolumeClaims").unwrap();
     assert_eq!((found.reason, found.blocks), (reason::VOLUME_PENDING, false));
-    assert!(found.message.contains("can be changed until the cluster serves"), "{found:?}");
+    assert!(found.message.contains("can be changed until the cluster starts serving"), "{found:?}");
     assert_eq!(problem("0/3 nodes are available: 3 Insufficient cpu"), None);
 }
 

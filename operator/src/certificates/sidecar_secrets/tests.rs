@@ -227,7 +227,7 @@ async fn the_store_s_authorities_are_found_and_their_change_restarts_the_sidecar
     put("not a certificate");
     let message = ensure(&table, &backup, clock::now()).await.err().unwrap().message();
     assert!(
-        message.starts_with("ConfigMap company cannot be used: ca.crt holds no cert"),
+        message.starts_with("ConfigMap company cannot be used: ca.crt contains no PEM cert"),
         "{message}"
     );
     let mut versions = Vec::new();

@@ -144,7 +144,7 @@ async fn an_authority_gives_way_only_to_one_that_every_member_trusts_since_its_s
     let others = ["other,authorities".to_owned(), trusts.clone()];
     let held = ensure(&table, &others, due).await.unwrap();
     assert_eq!(stored(&table, old, "tls.crt"), before);
-    assert!(held.notice.unwrap().contains("are recreated, one at a time"));
+    assert!(held.notice.unwrap().contains("are recreated one at a time"));
     assert_eq!(held.next_authorities.len(), 2);
     assert!(held.next_authorities.iter().all(|next| trusts.split(',').any(|one| one == next)));
 
@@ -303,10 +303,10 @@ async fn a_problem_is_reported_in_one_sentence() {
     mixed.key = pair(&authority, &good, Purpose::Server, now).key;
     let rows = [
         (keyless, "Secret servers lacks server.key: add it"),
-        (server(&mixed), "does not fit its key"),
+        (server(&mixed), "does not match its key"),
         (
             server(&pair(&authority, &["*.orders.other.svc"], Purpose::Server, now)),
-            "make it for *.orders.shop.svc.home.arpa or *.orders.shop.svc",
+            "issue it for *.orders.shop.svc.home.arpa or *.orders.shop.svc",
         ),
         (
             server(&pair(&authority, &["orders-0000.orders.shop.svc"], Purpose::Server, now)),
@@ -314,7 +314,7 @@ async fn a_problem_is_reported_in_one_sentence() {
         ),
         (server(&pair(&authority, &good, Purpose::Server, now - DAY * 400)), "it has expired"),
         (server(&pair(&authority, &good, Purpose::Server, now + DAY)), "it is not valid yet"),
-        (server(&pair(&other, &good, Purpose::Server, now)), "does not hold its authority"),
+        (server(&pair(&other, &good, Purpose::Server, now)), "does not contain its CA"),
         (server(&pair(&authority, &good, Purpose::Client, now)), "lacks server authentication"),
         (
             secret(

@@ -116,7 +116,7 @@ async fn the_user_is_reminded_three_weeks_before_a_certificate_ends() {
     };
     assert_eq!(notice(22).await, None);
     let message = notice(20).await.unwrap();
-    assert!(message.contains("peer.crt in Secret peers ends on 20"), "{message}");
+    assert!(message.contains("peer.crt in Secret peers expires on 20"), "{message}");
 }
 
 /// A certificate for connecting and being connected to, and a Secret that trusts these.
@@ -147,11 +147,9 @@ async fn an_authority_that_ends_is_reported_and_one_that_has_ended_starts_nothin
     let given = of(DAY * 20).await;
     assert_eq!(given.problem, None);
     let notice = given.notice.unwrap();
-    assert!(
-        notice.starts_with("the authority of the certificate peer.crt in Secret peers ends on")
-    );
+    assert!(notice.starts_with("the CA of the certificate peer.crt in Secret peers expires on"));
     let problem = of(-DAY).await.problem.unwrap();
-    assert!(problem.message.contains("its authority, in peer-ca.crt of Secret peers, has expired"));
+    assert!(problem.message.contains("its CA, in peer-ca.crt of Secret peers, expired"));
 }
 
 /// etcd knows the others by the URLs with which they were added.
@@ -176,7 +174,7 @@ async fn a_new_certificate_is_for_the_names_by_which_the_members_that_run_know_e
         match given.problem {
             None => assert!(is_good && given.tls.peers.domain.as_deref() == known_by),
             Some(problem) => {
-                assert!(!is_good && problem.message.contains("know each other"), "{problem:?}");
+                assert!(!is_good && problem.message.contains("use for each other"), "{problem:?}");
             }
         }
     }

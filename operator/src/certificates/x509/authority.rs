@@ -22,7 +22,7 @@ use crate::error::CertificateError;
 /// How long sidecars and the operator trust a successor before it signs. A changed Secret reaches a pod within two
 /// minutes. The rest is for times without an operator.
 const WEEK: SignedDuration = SignedDuration::from_hours(7 * 24);
-const WHAT: &str = "a certificate authority";
+const WHAT: &str = "a CA";
 
 /// The authority of the operator, which signs for sidecars.
 pub const OF_SIDECARS: AuthorityOptions<'static> = AuthorityOptions {

@@ -31,7 +31,7 @@ impl CertifiedKey {
     /// Signs with the certificate and key of an authority.
     pub fn issuer(&self) -> Result<Issuer<'static, KeyPair>, CertificateError> {
         let unreadable = |error: rcgen::Error| CertificateError::Read {
-            what: "a certificate authority",
+            what: "a CA",
             detail: error.to_string(),
         };
         let key = KeyPair::from_pem(self.key.expose()).map_err(unreadable)?;

@@ -84,7 +84,8 @@ async fn one_step(cached: &Backup, ctx: &Context) -> Result<Action, Error> {
         (BackupStep::Remove(id), None)
             if next_step::is_late(&backup, clock::now(), ctx.started) =>
         {
-            let note = format!("the stored backup {id} stays, since no backup sidecar runs");
+            let note =
+                format!("the stored backup {id} remains, because no backup sidecar is running");
             release(&backup, Some(next_step::kept(note)), ctx).await
         }
         (BackupStep::Wait | BackupStep::Remove(_) | BackupStep::Order, _) => {
@@ -113,7 +114,9 @@ async fn source(backup: &Backup, ctx: &Context) -> (BackupSource, Option<Arc<Sid
         _ if cluster.spec.backup.is_none() => (BackupSource::NoPolicy, None),
         Ok(Some(sidecar)) if is_hibernated => (BackupSource::Hibernated { uid }, Some(sidecar)),
         Ok(Some(sidecar)) => (BackupSource::Ready { uid }, Some(sidecar)),
-        Ok(None) => (BackupSource::Unreachable("the backup sidecar does not run yet".into()), None),
+        Ok(None) => {
+            (BackupSource::Unreachable("the backup sidecar is not running yet".into()), None)
+        }
         Err(error) => (BackupSource::Unreachable(error.message()), None),
     }
 }
@@ -223,7 +226,11 @@ async fn set_kept(
     match sidecar.set_kept(id, status.cluster_uid.as_deref(), is_kept).await {
         Ok(()) => report(backup, BackupStatus { kept: is_kept, ..status }, ctx).await,
         Err(error) => {
-            tracing::warn!(backup = id, is_kept, "what spec.keep says is repeated: {error}");
+            tracing::warn!(
+                backup = id,
+                is_kept,
+                "applying spec.keep failed and will be retried: {error}"
+            );
             Ok(Action::requeue(KEEP_AGAIN))
         }
     }
@@ -239,12 +246,12 @@ async fn remove(
     match sidecar.remove(id).await {
         Ok(()) => release(backup, None, ctx).await,
         Err(SidecarError::Refused { status, message, .. }) if status.is_client_error() => {
-            let note = format!("the stored backup {id} stays: {message}");
+            let note = format!("the stored backup {id} remains: {message}");
             release(backup, Some(next_step::kept(note)), ctx).await
         }
         Err(error) if next_step::is_late(backup, clock::now(), ctx.started) => {
             let note =
-                format!("the stored backup {id} stays, since it could not be removed: {error}");
+                format!("the stored backup {id} remains, because it could not be removed: {error}");
             release(backup, Some(next_step::kept(note)), ctx).await
         }
         Err(_) => Ok(Action::requeue(AGAIN)),

@@ -164,7 +164,7 @@ fn delete(
     }
     let location = status.and_then(|status| status.location.clone()).unwrap_or_default();
     let note = format!(
-        "the stored backup {id} stays in {location}, since no backup sidecar of its cluster runs any more"
+        "the stored backup {id} remains in {location}, because its cluster no longer has a backup sidecar"
     );
     BackupStep::Release(Some(kept(note)))
 }
@@ -179,7 +179,7 @@ pub fn in_another_store(backup: &Backup, id: &str) -> ClusterEvent {
     let status = backup.status.as_ref();
     let location = status.and_then(|status| status.location.as_deref()).unwrap_or_default();
     kept(format!(
-        "the stored backup {id} stays in {location}, since spec.backup of the cluster now names another store"
+        "the stored backup {id} remains in {location}, because the cluster's spec.backup now points to another store"
     ))
 }
 
@@ -199,7 +199,7 @@ fn order(backup: &Backup, source: &BackupSource, now: Timestamp) -> BackupStep {
         }
         BackupSource::Ready { .. } => {
             return failed(format!(
-                "the cluster {name} that this backup was ordered from is gone: create another Backup"
+                "the cluster {name} that this backup was requested for is gone: create another Backup"
             ));
         }
         BackupSource::Deleted { .. } => {
@@ -218,8 +218,7 @@ fn order(backup: &Backup, source: &BackupSource, now: Timestamp) -> BackupStep {
             "there is no Cluster {name} in this namespace; create it first, then a Backup of it"
         ),
         BackupSource::NoPolicy => format!(
-            "the cluster {name} has no backup policy that says where to; add spec.backup to it, then \
-             create another Backup"
+            "the cluster {name} has no backup policy; add spec.backup to it, then create another Backup"
         ),
     };
     if is_new { pending(problem, backup) } else { failed(problem) }

@@ -46,7 +46,7 @@ pub async fn cancel(
                 release(cluster, Some(event), ctx).await
             }
             Err(why) => {
-                let what = "the running etcd may still refuse writes: end that with `etcdctl alarm disarm`";
+                let what = "the running etcd may still be refusing writes: to end that, run `etcdctl alarm disarm`";
                 give_up(cluster, format!("{what} ({why})"), ctx).await
             }
         };
@@ -58,7 +58,8 @@ pub async fn cancel(
     let etcd = Box::pin(ask(cluster, &name, ctx)).await?;
     match Box::pin(leave(&etcd, &name)).await {
         Ok(Left::OldMembers) => {
-            let note = "its members have left the running etcd, which goes on as before".to_owned();
+            let note =
+                "its members have left the running etcd, which continues as before".to_owned();
             let reason = "AdoptionCancelled";
             release(cluster, Some(ClusterEvent { warning: false, reason, note, pod: None }), ctx)
                 .await

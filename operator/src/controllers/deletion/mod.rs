@@ -127,7 +127,7 @@ async fn record(
     ctx: &Context,
 ) -> Result<Action, Error> {
     let mut status = cluster.status.clone().unwrap_or_default();
-    status.message = Some("the cluster is being deleted; its backups come first".into());
+    status.message = Some("the cluster is being deleted; its backups are handled first".into());
     let again = if progress.failures > 0 { AGAIN } else { AT_ONCE };
     status.backup_service_status.get_or_insert_default().final_backup = Some(progress);
     cluster_status::write(&ctx.client, cluster, status).await?;
@@ -241,7 +241,7 @@ impl Deletion<'_> {
     ) -> SidecarAnswer {
         let client = match backups.sidecar().await {
             Ok(Some(client)) => client,
-            Ok(None) => return SidecarAnswer::Unreachable("no backup sidecar runs".into()),
+            Ok(None) => return SidecarAnswer::Unreachable("no backup sidecar is running".into()),
             Err(error) => return SidecarAnswer::Unreachable(error.message()),
         };
         let answer = match task {
@@ -294,7 +294,7 @@ impl Deletion<'_> {
         let own = found.backups.iter().filter(|it| it.cluster_uid == self.validated.uid).count();
         if own > 0 {
             // Another sidecar that is being replaced has stored it.
-            let why = "one more backup was stored meanwhile".into();
+            let why = "one more backup was stored in the meantime".into();
             return SidecarAnswer::Left { remaining: i64::try_from(own).unwrap_or(i64::MAX), why };
         }
         // A sidecar that still has an earlier policy has listed another store.

@@ -114,7 +114,8 @@ fn end_of_clean_up(answer: &SidecarAnswer) -> Option<ClusterEvent> {
             Some(event(false, "BackupsRemoved", note.to_owned()))
         }
         SidecarAnswer::Locked(why) => {
-            let note = format!("backups of this cluster stay, since the store locks them: {why}");
+            let note =
+                format!("backups of this cluster remain, because the store has locked them: {why}");
             Some(event(true, "BackupsKept", note))
         }
         _ => None,
@@ -153,12 +154,12 @@ fn is_more(received: u64, before: i64) -> bool {
 /// The Event at the beginning: `kubectl delete` prints nothing while it waits.
 pub fn begun(task: DeletionTask) -> ClusterEvent {
     let (reason, note) = match task {
-        DeletionTask::Save => ("FinalBackupBegun", "the deletion waits for a last backup"),
+        DeletionTask::Save => ("FinalBackupBegun", "the deletion is waiting for a last backup"),
         DeletionTask::CleanUp => {
-            ("BackupsRemoving", "the deletion waits until the backups are removed")
+            ("BackupsRemoving", "the deletion is waiting for the backups to be removed")
         }
     };
-    event(false, reason, format!("{note}; it stops waiting after a minute without progress"))
+    event(false, reason, format!("{note}; it gives up after a minute without progress"))
 }
 
 /// The Event when the deletion stops waiting.
@@ -170,7 +171,7 @@ pub fn failure(task: DeletionTask, answer: &SidecarAnswer) -> ClusterEvent {
         SidecarAnswer::Left { why, .. }
         | SidecarAnswer::Unreachable(why)
         | SidecarAnswer::Locked(why) => why.clone(),
-        SidecarAnswer::Gone => "its backup sidecar was deleted before it".into(),
+        SidecarAnswer::Gone => "its backup sidecar was deleted first".into(),
         SidecarAnswer::Removed => String::new(),
     };
     match task {
@@ -291,7 +292,7 @@ mod tests {
     fn a_deletion_does_not_wait_for_a_sidecar_that_was_deleted_too() {
         for task in [DeletionTask::Save, DeletionTask::CleanUp] {
             let step = next(task, &begin(at(0)), &SidecarAnswer::Gone, at(1));
-            assert!(released(&step).note.ends_with("its backup sidecar was deleted before it"));
+            assert!(released(&step).note.ends_with("its backup sidecar was deleted first"));
         }
     }
 

@@ -316,7 +316,7 @@ async fn after_a_minute_an_event_says_what_was_not_saved_and_the_cluster_goes() 
     let events = events(&table);
     assert_eq!(events[0].0, "FinalBackupFailed");
     assert!(events[0].1.contains("was not saved"), "{events:?}");
-    assert!(events[0].1.contains("no backup sidecar runs"), "{events:?}");
+    assert!(events[0].1.contains("no backup sidecar is running"), "{events:?}");
     assert_eq!(finalizers(&table), json!(["other/one"]));
 }
 
@@ -348,7 +348,7 @@ async fn a_deletion_does_not_wait_for_a_sidecar_that_was_deleted() {
     table.put(POD, pod("Succeeded"));
     reconcile_once(&table).await.unwrap();
     let events = events(&table);
-    assert!(events[0].1.contains("its backup sidecar was deleted before it"), "{events:?}");
+    assert!(events[0].1.contains("its backup sidecar was deleted first"), "{events:?}");
     assert_eq!(finalizers(&table), json!(["other/one"]));
 }
 

@@ -45,22 +45,22 @@ pub(super) fn found<'a>(
         .collect();
     let errors = || answers.iter().filter_map(|one| one.answer.status.as_ref().err());
     if errors().any(|error| matches!(error, etcd::Error::AuthRequired(_))) {
-        return Err("it asks for a user and a password: create a Secret of type kubernetes.io/basic-auth with those \
-                    of its user root, and name it in spec.auth.rootSecret"
+        return Err("it requires a user and a password: create a Secret of type kubernetes.io/basic-auth with root's \
+                    credentials, and name it in spec.auth.rootSecret"
             .into());
     }
     if let Some((first, rest)) = statuses.split_first()
         && let Some(other) = rest.iter().find(|one| one.1.cluster_id != first.1.cluster_id)
     {
         return Err(format!(
-            "spec.adopt.endpoints lead to two etcd clusters, {} at {} and {} at {}: name the members of one",
+            "spec.adopt.endpoints lead to two etcd clusters, {} at {} and {} at {}: list the members of only one",
             first.1.cluster_id, first.0, other.1.cluster_id, other.0
         ));
     }
     let Some(list) = list else {
         return Err(match errors().next() {
             Some(error) => format!("spec.adopt.endpoints do not answer: {error}"),
-            None => "no quorum of its members answers: start those that are down".into(),
+            None => "it has no quorum: start the members that are down".into(),
         });
     };
     let mut members = Vec::new();
@@ -69,21 +69,21 @@ pub(super) fn found<'a>(
         let status = statuses.iter().map(|(_, status)| *status).find(|it| it.member_id == id);
         if member.is_learner || name.is_empty() {
             return Err(format!(
-                "its member {id} has no vote or has not started: promote or start it, or remove it with `etcdctl \
+                "its member {id} is a learner or has not started: promote or start it, or remove it with `etcdctl \
                  member remove {id}`"
             ));
         }
         let Some(status) = status else {
             return Err(format!(
-                "its member {name} does not answer at {}: start it, add the URL at which it does to \
-                 spec.adopt.endpoints, or remove it with `etcdctl member remove {id}`",
+                "its member {name} does not answer at {}: start it, add its working URL to spec.adopt.endpoints, or \
+                 remove it with `etcdctl member remove {id}`",
                 member.client_urls.join(", ")
             ));
         };
         let version = status.version.parse::<Version>().ok().filter(Version::is_supported);
         let Some(version) = version else {
             return Err(format!(
-                "its member {name} runs etcd {}, and this operator runs {LOWEST} to 3.7: upgrade it first",
+                "its member {name} runs etcd {}, and this operator supports {LOWEST} to 3.7: upgrade it first",
                 status.version
             ));
         };
@@ -94,7 +94,9 @@ pub(super) fn found<'a>(
         return Err("its members run different minor versions: finish the upgrade first".into());
     }
     if statuses.iter().any(|(_, status)| status.is_frozen()) {
-        return Err("it is frozen and refuses writes: `etcdctl alarm disarm` ends that".into());
+        return Err(
+            "it is frozen and refuses writes: to end that, run `etcdctl alarm disarm`".into()
+        );
     }
     let mut alarms = statuses.iter().flat_map(|(_, status)| status.alarms());
     if let Some(alarm) = alarms.next() {

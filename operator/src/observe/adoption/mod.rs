@@ -83,7 +83,7 @@ async fn has_client_service(client: &Client, cluster: &ValidatedCluster) -> Resu
         return Ok(());
     }
     Err(format!(
-        "clients would reach this Cluster by Service {name}, and another one has that name: create the Cluster under \
+        "this Cluster needs the Service {name} for its clients, and that name is taken: create the Cluster under \
          another name"
     ))
 }
@@ -97,7 +97,7 @@ async fn to_join(
     let found = found(&current.etcd.old, current.etcd.list.as_ref().map(|(list, _)| list))?;
     is_free(&found, &cluster.name, |name| is_unseen(name, caches) || exists(name, caches))?;
     if let Some(ClusterName { name, namespace }) = owner(found.list, cluster, caches) {
-        return Err(format!("Cluster {name} in namespace {namespace} has taken it over already"));
+        return Err(format!("Cluster {name} in namespace {namespace} has already taken it over"));
     }
     is_first(&found, &current.cluster, &caches.clusters.state())?;
     fits(&found, cluster, current.cluster.spec.tls.as_ref())?;

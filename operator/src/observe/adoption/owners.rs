@@ -85,7 +85,7 @@ pub(super) fn is_first(
     let mut others = all.iter().filter_map(|it| it.0.as_ref().ok()).filter(joins);
     others.find(|other| age(other) < age(own)).map_or(Ok(()), |other| {
         Err(format!(
-            "Cluster {} in namespace {} is to take it over, too: delete one of the two",
+            "Cluster {} in namespace {} is also set to take it over: delete one of the two",
             other.name_any(),
             other.namespace().unwrap_or_default()
         ))

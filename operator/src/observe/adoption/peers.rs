@@ -28,21 +28,20 @@ pub(super) fn fits(
     for (member, _) in &found.members {
         for url in &member.peer_urls {
             let (is_encrypted, name) = (url.starts_with("https:"), &member.name);
-            let by_hand =
-                "write TLS.static with certificates of the authority that its members trust";
+            let by_hand = "set TLS.static with certificates from the CA that its members trust";
             if is_encrypted && tls.is_none_or(|tls| tls.static_tls.is_none()) {
-                return Err(format!("its member {name} talks to others by https: {by_hand}"));
+                return Err(format!("its member {name} uses TLS between peers: {by_hand}"));
             }
             if !is_encrypted && cluster.tls.peers.encrypted {
                 return Err(format!(
-                    "its member {name} talks to others without TLS, and all members of one etcd do the same: leave \
-                     spec.TLS out"
+                    "its member {name} does not use TLS between peers, and all members of an etcd cluster must match: \
+                     remove spec.TLS"
                 ));
             }
             if is_loopback(url) {
                 return Err(format!(
-                    "its member {name} tells others to reach it at {url}, which leads nowhere from another machine: \
-                     `etcdctl member update {} --peer-urls=` with its address first",
+                    "its member {name} advertises the peer URL {url}, which other machines cannot reach: first set \
+                     its real address with `etcdctl member update {} --peer-urls=`",
                     member.id
                 ));
             }
@@ -55,8 +54,8 @@ pub(super) fn has_room(size: u64, cluster: &ValidatedCluster) -> Result<(), Stri
     let quota = cluster.etcd.settings().quota_backend_bytes;
     if size >= quota {
         return Err(format!(
-            "its database has {} MiB, and spec.etcd.quotaBackendBytes allows {}: raise that, since new members would \
-             refuse writes for all",
+            "its database has {} MiB, and spec.etcd.quotaBackendBytes allows {}: raise the quota, or the new members \
+             would make the whole cluster refuse writes",
             size >> 20,
             quota >> 20
         ));
@@ -101,8 +100,8 @@ pub(super) async fn is_reached(
     let completed = short_names::complete(announced, namespace).await;
     connect(&completed).await.map_err(|why| {
         format!(
-            "new members must reach {name} at {url}, which does not work from here ({why}): correct its peer URL with \
-             `etcdctl member update {id} --peer-urls=`, or open the way"
+            "new members must reach {name} at {url}, which is unreachable from here ({why}): correct its peer URL \
+             with `etcdctl member update {id} --peer-urls=`, or allow the connection"
         )
     })?;
     let Some(tls) = tls else { return Ok(()) };
@@ -115,8 +114,8 @@ pub(super) async fn is_reached(
     };
     match etcd::refusal(&endpoint, Some(tls), CONNECT).await {
         Some(etcd::Error::Tls { detail, .. }) => Err(format!(
-            "its member {name} and the certificate of TLS.static.member.peerSecret do not trust each other ({detail}): \
-             sign that with the authority of --peer-trusted-ca-file"
+            "its member {name} and the certificate of TLS.static.member.peerSecret do not trust each other \
+             ({detail}): sign that certificate with the CA in --peer-trusted-ca-file"
         )),
         _ => Ok(()),
     }

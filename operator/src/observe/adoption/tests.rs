@@ -81,7 +81,7 @@ fn each_flaw_of_the_running_cluster_is_named_with_what_to_do() {
     check(Ok(of_version("3.4.27")), Some(&whole), "runs etcd 3.4.27");
     check(Ok(of_version("3.6.16")), Some(&whole), "finish the upgrade first");
     check(Ok(status(1)), Some(&learns), "etcdctl member remove 1");
-    check(Ok(status(1)), None, "no quorum of its members");
+    check(Ok(status(1)), None, "it has no quorum");
     check(Err(etcd::Error::Timeout("late".into())), None, "do not answer: the call timed out");
 }
 
@@ -146,7 +146,7 @@ fn members_that_new_ones_cannot_talk_to_are_refused() {
     for (url, spec, words) in [
         ("https://10.1.2.3:2380", &plain, "TLS.static"),
         ("https://10.1.2.3:2380", &auto, "TLS.static"),
-        ("http://10.1.2.3:2380", &auto, "leave spec.TLS out"),
+        ("http://10.1.2.3:2380", &auto, "remove spec.TLS"),
         ("http://localhost:2380", &plain, "etcdctl member update 0"),
         (
             "http://10.1.2.3:2380",

@@ -26,7 +26,7 @@ pub fn state(restore: &ContainerStatus) -> Option<PodState> {
         return Some(PodState::RestoreRefused(report.message.clone()));
     }
     let how =
-        if now.is_some_and(|now| now.running.is_some()) { "is tried again" } else { "failed" };
+        if now.is_some_and(|now| now.running.is_some()) { "will be retried" } else { "failed" };
     let why = report.map_or_else(|| without_report(ended), |report| report.message);
     Some(PodState::Pending(format!("the restore {how}: {why}")))
 }
@@ -68,7 +68,7 @@ fn is_refusal(report: &RestoreReport) -> bool {
 /// limit.
 fn without_report(ended: &ContainerStateTerminated) -> String {
     let reason = ended.reason.as_deref().unwrap_or("Unknown");
-    format!("it ended without a message ({reason}, exit code {})", ended.exit_code)
+    format!("it exited without a message ({reason}, exit code {})", ended.exit_code)
 }
 
 fn beginning(state: Option<&ContainerState>) -> String {
@@ -78,7 +78,7 @@ fn beginning(state: Option<&ContainerState>) -> String {
     let waiting = state.and_then(|state| state.waiting.as_ref());
     let words = waiting.map(|waiting| [waiting.reason.as_deref(), waiting.message.as_deref()]);
     let words: Vec<&str> = words.into_iter().flatten().flatten().collect();
-    if words.is_empty() { "the restore begins".into() } else { words.join(": ") }
+    if words.is_empty() { "the restore is starting".into() } else { words.join(": ") }
 }
 
 fn exit_code(state: &ContainerState) -> Option<i32> {
@@ -158,7 +158,7 @@ mod tests {
             };
             assert_eq!(
                 words,
-                "the restore failed: it ended without a message (OOMKilled, exit code 137)"
+                "the restore failed: it exited without a message (OOMKilled, exit code 137)"
             );
         }
         let waiting =
@@ -198,7 +198,7 @@ mod tests {
         let Some(PodState::Pending(words)) = running else { panic!("{running:?}") };
         assert!(words.contains("being fetched"), "{words}");
         let again = state(&container(&json!({"running": {}}), &refusal("store", true)));
-        assert_eq!(again, Some(PodState::Pending("the restore is tried again: why".into())));
+        assert_eq!(again, Some(PodState::Pending("the restore will be retried: why".into())));
         let pulling =
             state(&container(&json!({"waiting": {"reason": "ErrImagePull"}}), &json!({})));
         assert_eq!(pulling, Some(PodState::Pending("ErrImagePull".into())));

@@ -62,7 +62,7 @@ fn waiting_or_failing(container: &ContainerStatus, since: Timestamp) -> PodState
         None => {
             let code =
                 exit_code(container).map_or_else(String::new, |code| format!(" with {code}"));
-            PodState::Pending(format!("{} ended{code} and is started again", container.name))
+            PodState::Pending(format!("{} exited{code} and is being restarted", container.name))
         }
     }
 }
@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn an_etcd_that_ended_once_does_not_crash_loop() {
         let state = state_of("Running", &(exited(0), json!({})), &(exited(2), json!({})));
-        assert_eq!(state, PodState::Pending("etcd ended with 2 and is started again".into()));
+        assert_eq!(state, PodState::Pending("etcd exited with 2 and is being restarted".into()));
     }
 
     #[test]

@@ -60,7 +60,7 @@ pub async fn serve(listener: TcpListener, routes: Router, limits: ConnectionLimi
                 places.push_back(connections.spawn(serve_one(stream, routes.clone(), limits)));
             }
             Err(error) => {
-                tracing::warn!(%error, "no connection can be accepted");
+                tracing::warn!(%error, "cannot accept connections");
                 sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -78,7 +78,7 @@ async fn serve_one(stream: TcpStream, routes: Router, limits: ConnectionLimits) 
     match timeout(limits.whole, answered).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::debug!(%error, "a request for probes or metrics failed"),
-        Err(_) => tracing::debug!("a client did not take its answer in time"),
+        Err(_) => tracing::debug!("a client did not read its response in time"),
     }
 }
 

@@ -63,7 +63,7 @@ pub async fn serve(
     let listener = listener.with_context(|| {
         let address =
             listen.map_or_else(|| format!("port {OPERATOR}"), |listen| listen.to_string());
-        format!("{address} cannot be listened on; choose another --listen")
+        format!("cannot listen on {address}; choose another --listen")
     })?;
     let routes = Router::new()
         .route("/healthz", get(|| async { "ok\n" }))

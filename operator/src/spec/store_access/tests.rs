@@ -114,5 +114,5 @@ fn an_authority_is_ca_crt_or_the_only_key_and_has_to_be_a_certificate() {
     assert_eq!(of(&[("service-ca.crt", pem())]).unwrap(), "service-ca.crt");
     assert!(of(&[("a", pem()), ("b", pem())]).unwrap_err().ends_with("it has a, b"));
     let refused = of(&[("ca.crt", other())]).unwrap_err();
-    assert!(refused.starts_with("ca.crt holds no certificate"), "{refused}");
+    assert!(refused.starts_with("ca.crt contains no PEM certificate"), "{refused}");
 }

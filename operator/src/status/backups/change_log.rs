@@ -52,7 +52,7 @@ pub(super) fn behind(
         return Some(unhealthy(reason::LOG_CONFLICT, conflict.clone()));
     }
     let slow = (report.waiting > 0)
-        .then(|| "clients write faster than the store accepts changes".to_owned());
+        .then(|| "clients are writing faster than the store accepts changes".to_owned());
     let problem = report.problem.clone().or(slow)?;
     let max_loss = policy.max_loss.map_or(DEFAULT_MAX_LOSS, api::duration::Duration::get);
     let allowed = max_loss.saturating_mul(10).max(LEAST_DELAY);
@@ -60,7 +60,7 @@ pub(super) fn behind(
     let message = match report.until {
         Some(until) if now.duration_since(until) <= allowed => return None,
         Some(until) => {
-            format!("what was written since {} is not in the store: {problem}", seconds(until).0)
+            format!("changes made since {} are not in the store: {problem}", seconds(until).0)
         }
         None => format!("no change is in the store yet: {problem}"),
     };
@@ -117,7 +117,7 @@ mod tests {
         assert_eq!(after(30, None), None);
         let condition = after(31, None).unwrap();
         assert_eq!(condition.reason, "LogBehind");
-        assert!(condition.message.contains("04:00:00Z is not in the store: no such bucket"));
+        assert!(condition.message.contains("04:00:00Z are not in the store: no such bucket"));
         assert_eq!(after(50, Some("5s")), None);
         assert!(after(51, Some("5s")).is_some());
         assert!(after(61, Some("10m")).is_some());

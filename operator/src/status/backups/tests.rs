@@ -80,7 +80,7 @@ fn a_young_backup_is_healthy_and_the_message_does_not_age() {
     let seen = state(Some(good("2026-11-24T09:59:58.7Z")));
     let (condition, after) = reconciled(&ClusterStatus::default(), &seen, now());
     assert_eq!((condition.status.as_str(), condition.reason.as_str()), ("True", "BackedUp"));
-    assert_eq!(condition.message, "the last good backup is of 2026-11-24T09:59:58Z");
+    assert_eq!(condition.message, "the last good backup is from 2026-11-24T09:59:58Z");
     let (_, later) = reconciled(&after, &seen, at("2026-11-24T10:30:00Z"));
     assert_eq!(after, later, "nothing is written while nothing happens");
 }
@@ -114,7 +114,11 @@ fn one_failed_attempt_is_nothing_and_two_are_reported() {
     assert_eq!(failing(1).status, "True");
     let reported = failing(2);
     assert_eq!((reported.status.as_str(), reported.reason.as_str()), ("False", "storedenied"));
-    assert!(reported.message.starts_with("backups fail since 2026-11-24T09:50:00Z: access denied"));
+    assert!(
+        reported
+            .message
+            .starts_with("backups have been failing since 2026-11-24T09:50:00Z: access denied")
+    );
 }
 
 #[test]
@@ -138,12 +142,14 @@ fn a_sidecar_whose_pod_is_refused_is_reported_at_once_in_the_words_of_kubernetes
     let refused = |seen| BackupState { refusal: Some(words.into()), ..seen };
     let never = first(&refused(state(None)));
     assert_eq!((never.status.as_str(), never.reason.as_str()), ("False", "FailedCreate"));
-    assert!(never.message.contains(words) && never.message.ends_with("no backup was stored yet"));
+    assert!(
+        never.message.contains(words) && never.message.ends_with("no backup has been stored yet")
+    );
     let (_, healthy) =
         reconciled(&ClusterStatus::default(), &state(Some(good("2026-11-24T09:30:00Z"))), now());
     let (later, _) = reconciled(&healthy, &refused(state(None)), now());
     assert!(
-        later.message.ends_with("the last good backup is of 2026-11-24T09:30:00Z"),
+        later.message.ends_with("the last good backup is from 2026-11-24T09:30:00Z"),
         "{later:?}"
     );
 }
@@ -215,7 +221,7 @@ fn while_suspended_no_age_is_too_high_and_the_first_backup_afterwards_has_its_ti
     let suspended = with(true, good(last));
     let (condition, before) = reconciled(&ClusterStatus::default(), &suspended, now());
     assert_eq!((&*condition.status, &*condition.reason), ("True", "Suspended"));
-    assert!(condition.message.ends_with("the last good backup is of 2026-11-20T10:00:00Z"));
+    assert!(condition.message.ends_with("the last good backup is from 2026-11-20T10:00:00Z"));
     let service = before.backup_service_status.as_ref();
     assert!(service.unwrap().suspended && deadline(&suspended, service).is_none());
     assert_eq!(first(&with(true, SidecarStatus::default())).reason, "Suspended");

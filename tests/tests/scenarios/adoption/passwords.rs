@@ -96,7 +96,7 @@ async fn needs_the_root_password(name: &str, version: &str) -> Result<()> {
         };
         for secret in ["typo", "app"] {
             for spec in [copy(secret, true), join(&old, secret)] {
-                refused(sandbox, "wrong", spec, "those of its user root").await?;
+                refused(sandbox, "wrong", spec, "root's credentials").await?;
             }
         }
         old.etcdctl(sandbox, "--user=root:plum put fig leaf").await?;

@@ -191,7 +191,7 @@ async fn deleting_the_backup_volume_claim_is_reported_before_and_after_backups_a
         sandbox.kubectl(&["delete", "pvc", BACKUP_PVC, "--wait=false"], "").await?;
         let condition = unhealthy(&cluster).await?;
         ensure!(condition.reason == "VolumeGoing", "{condition:?}");
-        for words in ["the backups on it go with it", "persistentVolumeReclaimPolicy"] {
+        for words in ["the backups on it will be lost", "persistentVolumeReclaimPolicy"] {
             ensure!(condition.message.contains(words), "{}", condition.message);
         }
         sandbox.kubectl(&["delete", "pod", "-l", "app=etcd_backup_tool"], "").await?;

@@ -51,7 +51,7 @@ async fn what_cannot_be_restored_is_refused_with_a_sentence_and_nothing_is_chang
             (&keys, "credentials"),
             (&missing, "not-there"),
             (&old, "3.5"),
-            (&cut, "where its manifest says"),
+            (&cut, "but its manifest says"),
             (&swapped, "refused backup"),
         ] {
             refused(sandbox, cluster, words).await?;

@@ -28,7 +28,7 @@ pub(super) fn preview(mut differences: Sorted, revision: u64) -> anyhow::Result<
     output::lines(Difference::all(&mut differences)?.map(|it| it.map(&mut row)))?;
     if expired > 0 {
         output::line(format!(
-            "{expired} of these keys had a lease that has expired, and will not expire again"
+            "{expired} of these keys had a lease that has expired, so they will be permanent"
         ))?;
     }
     let writes = counted(differences.count() - deletions, "key");
@@ -103,7 +103,7 @@ pub(super) fn result(
         })?;
     } else if written + deleted + changed.count() + refused.count() > 0 {
         output::lines(left.map(|key| {
-            key.map(|key| format!("left as it is, because it was changed meanwhile: {key}"))
+            key.map(|key| format!("skipped, because it has changed in the meantime: {key}"))
         }))?;
         output::lines(
             failed.map(|it| it.map(|it| format!("not put back: {}: {}", it.key.key, it.reason))),
@@ -113,7 +113,7 @@ pub(super) fn result(
     }
     ensure!(
         refused.count() == 0,
-        "{} could not be put back; the output names them",
+        "{} could not be put back; they are listed above",
         counted(refused.count(), "key")
     );
     ensure!(

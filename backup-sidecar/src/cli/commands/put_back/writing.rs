@@ -223,7 +223,7 @@ impl Writer<'_> {
             let before = client.put_leased(&it.key, value, it.lease).await? - 1;
             if !is_unchanged(before).await? {
                 let why = format!(
-                    "it was written over a client's change, which revision {before} still has"
+                    "it overwrote a client's change, which is still available at revision {before}"
                 );
                 return Ok(self.refused.push(&it.key, why.as_bytes())?);
             }

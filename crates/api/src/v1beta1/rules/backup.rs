@@ -5,8 +5,7 @@ use super::Rule;
 pub(crate) const BACKUP: [Rule; 5] = [
     Rule {
         rule: "self.storageType in ['S3', 'GCS', 'Azure'] || has(self.pv)",
-        message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 512}, or \
-                  write storageType: S3",
+        message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 512}, or set storageType: S3",
     },
     Rule {
         rule: "self.storageType != 'GCS' || has(self.gcs)",
@@ -19,19 +18,17 @@ pub(crate) const BACKUP: [Rule; 5] = [
     Rule {
         rule: "!has(self.schedule) || !has(self.backupIntervalInSecond) || \
                self.backupIntervalInSecond == 0",
-        message: "write either schedule or backupIntervalInSecond, not both",
+        message: "set either schedule or backupIntervalInSecond, not both",
     },
     Rule {
         rule: "!has(self.timeZone) || has(self.schedule)",
-        message: "timeZone belongs to schedule: add a schedule, such as 0 3 * * *, or leave \
-                  timeZone out",
+        message: "timeZone requires schedule: add a schedule, such as 0 3 * * *, or remove timeZone",
     },
 ];
 
 pub(crate) const STORAGE_TYPE: [Rule; 1] = [Rule {
     rule: "self in ['', 'PersistentVolume', 'S3', 'GCS', 'Azure']",
-    message: "storageType must be PersistentVolume, S3, GCS or Azure; leave it out for \
-              PersistentVolume",
+    message: "storageType must be PersistentVolume, S3, GCS or Azure; the default is PersistentVolume",
 }];
 
 /// Five fields of the characters that a CronJob's schedule has, or a word that stands for them.
@@ -59,14 +56,13 @@ pub(crate) const RETENTION: [Rule; 2] = [
                (!has(self.keepDaily) || self.keepDaily > 0) && \
                (!has(self.keepWeekly) || self.keepWeekly > 0) && \
                (!has(self.keepMonthly) || self.keepMonthly > 0)",
-        message: "the numbers of retention must be more than 0, such as keepDaily: 7; leave out \
-                  what is not wanted",
+        message: "retention values must be more than 0, such as keepDaily: 7; omit the ones that you do not need",
     },
 ];
 
 pub(crate) const CHANGE_LOG: [Rule; 1] = [Rule {
     rule: "!has(self.maxLoss) || duration(self.maxLoss) <= duration('10m')",
-    message: "changeLog.maxLoss must be 10m or less, such as 2s; for more, backups do without changeLog",
+    message: "changeLog.maxLoss must be 10m or less, such as 2s; if you can lose more, use backups without changeLog",
 }];
 
 pub(crate) const S3: [Rule; 4] = [
@@ -78,15 +74,15 @@ pub(crate) const S3: [Rule; 4] = [
     },
     Rule {
         rule: "!has(self.bucket) || !has(self.s3Bucket)",
-        message: "bucket and s3Bucket are two words for the same: write one of them",
+        message: "bucket and s3Bucket are aliases: set only one of them",
     },
     Rule {
         rule: "!has(self.credentialsSecret) || !has(self.awsSecret)",
-        message: "credentialsSecret and awsSecret are two words for the same: write one of them",
+        message: "credentialsSecret and awsSecret are aliases: set only one of them",
     },
     Rule {
         rule: "!has(self.caSecret) || !has(self.caConfigMap)",
-        message: "the store's authorities are in one place: write caSecret or caConfigMap, not both",
+        message: "set either caSecret or caConfigMap for the store's CA, not both",
     },
 ];
 
@@ -111,21 +107,20 @@ pub(crate) const BACKUP_SPEC: [Rule; 1] = [Rule {
 
 pub(crate) const CLUSTER_NAME: [Rule; 1] = [Rule {
     rule: "self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-    message: "clusterName must be the name of the cluster that is backed up, such as kv-store",
+    message: "clusterName must be the name of the cluster to back up, such as kv-store",
 }];
 
 pub(crate) const VOLUME_SIZE: [Rule; 1] = [Rule {
     rule: "self > 0",
-    message: "volumeSizeInMB must be more than 0, such as 512, and hold maxBackups snapshots",
+    message: "volumeSizeInMB must be more than 0, such as 512, and large enough for maxBackups snapshots",
 }];
 
 pub(crate) const BACKUP_INTERVAL: [Rule; 1] = [Rule {
     rule: "self >= 0",
-    message: "backupIntervalInSecond must not be negative: write seconds, such as 1800, or leave \
-              it out for 1800",
+    message: "backupIntervalInSecond must not be negative: set a number of seconds, or omit it for the default of 1800",
 }];
 
 pub(crate) const MAX_BACKUPS: [Rule; 1] = [Rule {
     rule: "self >= 0",
-    message: "maxBackups must not be negative: write how many to keep, such as 5, or 0 to keep all",
+    message: "maxBackups must not be negative: set the number to keep, such as 5, or 0 to keep all",
 }];

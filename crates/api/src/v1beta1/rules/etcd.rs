@@ -10,14 +10,14 @@ pub(crate) const ETCD: [Rule; 2] = [
                string(self.autoCompactionRetention) == '0' || \
                string(self.autoCompactionRetention).matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && \
                string(self.autoCompactionRetention).matches('[1-9]')",
-        message: "autoCompactionRetention must be a length of time, such as 1h or 30m, or 0 to keep all; for \
-                  a number of revisions add autoCompactionMode: Revision",
+        message: "autoCompactionRetention must be a duration, such as 1h or 30m, or 0 to keep all; for a number of \
+                  revisions, add autoCompactionMode: Revision",
     },
     Rule {
         rule: "!has(self.autoCompactionMode) || self.autoCompactionMode != 'Revision' || \
                (has(self.autoCompactionRetention) && \
                string(self.autoCompactionRetention).matches('^(0|[1-9][0-9]{0,8})$'))",
-        message: "autoCompactionMode: Revision needs how many revisions to keep: write \
+        message: "autoCompactionMode: Revision needs the number of revisions to keep, such as \
                   autoCompactionRetention: 10000",
     },
 ];
@@ -32,7 +32,7 @@ pub(crate) const QUOTA: [Rule; 1] = [Rule {
 
 pub(crate) const SNAPSHOT_COUNT: [Rule; 1] = [Rule {
     rule: "self >= 100 && self <= 1000000",
-    message: "snapshotCount must be 100 to 1000000; leave it out for 10000",
+    message: "snapshotCount must be 100 to 1000000; the default is 10000",
 }];
 
 /// etcd does not start if a variable repeats a flag.

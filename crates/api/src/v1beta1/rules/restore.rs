@@ -4,39 +4,38 @@ use super::Rule;
 
 pub(crate) const BACKUP_CLUSTER_NAME: [Rule; 1] = [Rule {
     rule: "self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
-    message: "backupClusterName must be the name of the cluster whose backup is restored, such \
-              as kv-store",
+    message: "backupClusterName must be the name of the cluster whose backup you want to restore, such as kv-store",
 }];
 
 pub(crate) const RESTORE: [Rule; 2] = [
     Rule {
         rule: "(has(self.backupClusterName) ? 1 : 0) + (has(self.backup) ? 1 : 0) + \
                (has(self.location) ? 1 : 0) == 1",
-        message: "restore must say what to restore, by one of backupClusterName, backup (the name of \
-                  a Backup) and location",
+        message: "restore must say what to restore: set exactly one of backupClusterName, backup (the name of a \
+                  Backup) and location",
     },
     Rule {
         rule: "!has(self.backup) || !has(self.target)",
-        message: "backup names one backup already: leave target out",
+        message: "backup already selects one backup: remove target",
     },
 ];
 
 pub(crate) const LOCATION: [Rule; 1] = [Rule {
     rule: "(has(self.pv) ? 1 : 0) + (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + \
            (has(self.azure) ? 1 : 0) == 1",
-    message: "location must say where the backups are, by one of pv, s3, gcs and azure, such as \
-              pv: {claimName: kv-pvc}",
+    message: "location must say where the backups are: set exactly one of pv, s3, gcs and azure, such as pv: \
+              {claimName: kv-pvc}",
 }];
 
 pub(crate) const TARGET: [Rule; 1] = [Rule {
     rule: "has(self.revision) != has(self.time)",
-    message: "target must be a revision or a time; leave it out for the newest backup",
+    message: "target must be a revision or a time; omit it to restore the newest data",
 }];
 
 pub(crate) const ADOPT: [Rule; 2] = [
     Rule {
         rule: "!has(self.freeze) || !self.freeze || has(self.mode) && self.mode == 'Copy'",
-        message: "freeze needs mode Copy: members that join a running etcd let clients go on",
+        message: "freeze needs mode Copy: in a join, clients keep writing",
     },
     Rule {
         rule: "!has(self.tls) && !has(self.auth) || has(self.mode) && self.mode == 'Copy'",
@@ -52,6 +51,6 @@ pub(crate) const ENDPOINTS: [Rule; 2] = [
     },
     Rule {
         rule: "self.all(url, url.startsWith('https:') == self[0].startsWith('https:'))",
-        message: "endpoints must all be http or all be https, as the members of one etcd are",
+        message: "endpoints must all be http or all be https",
     },
 ];

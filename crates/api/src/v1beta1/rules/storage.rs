@@ -4,8 +4,7 @@ use super::Rule;
 
 pub(crate) const STORAGE: [Rule; 1] = [Rule {
     rule: "has(self.volumeClaimTemplate)",
-    message: "storage needs a volumeClaimTemplate with a size; leave storage out to keep the data \
-              in the pods",
+    message: "storage needs a volumeClaimTemplate with a size; omit storage to keep the data in the pods",
 }];
 
 /// Where members keep their data cannot change once there are any. Checked at the root: the status says
@@ -13,9 +12,8 @@ pub(crate) const STORAGE: [Rule; 1] = [Rule {
 pub(crate) const STORAGE_STAYS: Rule = Rule {
     rule: "!has(oldSelf.status) || !has(oldSelf.status.nextMember) || \
            oldSelf.status.nextMember == 0 || has(self.spec.storage) == has(oldSelf.spec.storage)",
-    message: "storage cannot be added or taken away once the cluster has members, since their data lies \
-              where it lies: make a new cluster with the storage that is wanted from a backup of this \
-              one, by spec.restore",
+    message: "storage cannot be added or removed once the cluster has members: revert the change, or restore a backup \
+              into a new cluster with spec.restore",
 };
 
 /// Kubernetes can change only the size of an existing claim. Until the cluster has served, the volumes are empty and
@@ -35,8 +33,8 @@ pub(crate) const VOLUMES_STAY: Rule = Rule {
            (!has(self.spec.storage.volumeClaimTemplate.spec.accessModes) || \
            self.spec.storage.volumeClaimTemplate.spec.accessModes == \
            oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)",
-    message: "of volumes with data only the size may change, and labels and annotations: put \
-              storageClassName and accessModes back, or make a new cluster from a backup of this one",
+    message: "storageClassName and accessModes cannot be changed once the cluster holds data, only the size, labels \
+              and annotations: revert the change, or restore a backup into a new cluster",
 };
 
 pub(crate) const CLAIM: [Rule; 1] = [Rule {

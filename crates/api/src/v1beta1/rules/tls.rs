@@ -5,27 +5,27 @@ use super::Rule;
 pub(crate) const TLS: [Rule; 4] = [
     Rule {
         rule: "has(self.auto) != has(self.static)",
-        message: "TLS is either auto or static: write auto: {} for certificates that the operator \
-                  makes and renews, or static with yours, or leave TLS out",
+        message: "TLS is either auto or static: set auto: {} to have the operator generate and renew certificates, or \
+                  static to use your own, or omit TLS",
     },
     Rule {
         rule: "!has(self.static) || has(self.static.member) && \
                (has(self.static.member.peerSecret) || has(self.static.member.clientSecret) || \
                has(self.static.member.serverSecret))",
-        message: "TLS needs the members' certificates: add static: {member: {peerSecret: NAME}}, or \
-                  write auto: {}, or leave TLS out",
+        message: "TLS needs the members' certificates: add static: {member: {peerSecret: NAME}}, or set auto: {}, or \
+                  omit TLS",
     },
     Rule {
         rule: "!has(self.static) || !has(self.static.member) || \
                !has(self.static.member.clientSecret) || !has(self.static.member.serverSecret)",
-        message: "serverSecret and clientSecret are two words for the same: write one of them",
+        message: "serverSecret and clientSecret are aliases: set only one of them",
     },
     Rule {
         rule: "!has(self.static) || !has(self.static.member) || \
                (has(self.static.member.clientSecret) || has(self.static.member.serverSecret)) == \
                has(self.static.operatorSecret)",
-        message: "operatorSecret and the members' clientSecret belong together: members that show \
-                  clients a certificate ask them for one, and the operator is one of them",
+        message: "operatorSecret and the members' clientSecret must be set together: members that serve TLS require a \
+                  certificate from every client, including the operator",
     },
 ];
 
@@ -36,9 +36,9 @@ pub(crate) const TLS_STAYS: Rule = Rule {
            oldSelf.status.nextMember == 0 || \
            (has(self.spec.TLS) == has(oldSelf.spec.TLS) && \
            (!has(self.spec.TLS) || self.spec.TLS == oldSelf.spec.TLS))",
-    message: "TLS cannot be turned on or off, or be changed, once the cluster has members: leave it as \
-              it was; for other certificates put them into the same Secrets, and for other TLS make a \
-              new cluster with it from a backup of this one, by spec.restore",
+    message: "TLS cannot be turned on or off, or be changed, once the cluster has members: revert the change; to \
+              replace certificates, update the same Secrets; for other TLS settings, restore a backup into a new \
+              cluster with spec.restore",
 };
 
 pub(crate) const SECRET_NAME: [Rule; 1] = [Rule {

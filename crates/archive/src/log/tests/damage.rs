@@ -57,9 +57,9 @@ proptest! {
         turned.swap(at, at + 1);
         prop_assert!(refused(&turned, until).contains("has no revisions"));
         let lost = with(forge(&pieces[at], |entries| drop(entries.remove(1))));
-        prop_assert!(lost.contains("stands where"), "{}", lost);
+        prop_assert!(lost.contains("instead of"), "{}", lost);
         let lost = with(forge(&pieces[at], |entries| entries.swap(0, 1)));
-        prop_assert!(lost.contains("stands where"), "{}", lost);
+        prop_assert!(lost.contains("instead of"), "{}", lost);
         let lost = with(forge(&pieces[at], |entries| with_rows(entries, |rows| drop(rows.pop()))));
         prop_assert!(lost.contains("changes are missing"), "{}", lost);
         if all[at * 3][0] != all[at * 3][1] {
@@ -68,7 +68,7 @@ proptest! {
         }
         // Another run with the very same changes.
         let lost = with(write(run(2), 100, &all, 3)[at].clone());
-        prop_assert!(lost.contains("another history"), "{}", lost);
+        prop_assert!(lost.contains("different history"), "{}", lost);
     }
 
     #[test]
@@ -135,7 +135,7 @@ fn fields_of_later_versions_are_passed_over() {
     );
     wire::put_number(&mut raw, 9, 1);
     let text = refused(&[Stored { raw: raw.into(), ..piece }], 103);
-    assert!(text.contains("something follows its end"), "{text}");
+    assert!(text.contains("it has trailing data"), "{text}");
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn a_later_format_and_a_piece_under_another_name_are_refused() {
     let error = read(&[Stored { raw: raw.into(), ..piece.clone() }], 100, 101).unwrap_err();
     assert!(error.reason() == "UnknownFormat" && error.to_string().contains("newer version"));
     let other = Stored { run: run(2), ..piece.clone() };
-    assert!(refused(&[other], 101).contains("name is that of another piece"));
+    assert!(refused(&[other], 101).contains("name belongs to another piece"));
     let name = PieceName { last: 102, ..piece.name };
     assert!(refused(&[Stored { name, ..piece }], 101).contains("changes are missing"));
 }

@@ -63,7 +63,8 @@ fn from_io(what: &str, error: &Foreign) -> Error {
         // Another user has written the folder, on a volume that does not support `fsGroup`.
         io::ErrorKind::PermissionDenied => {
             let user = rustix::process::geteuid();
-            let detail = format!("{detail}; `chown -R {user}` on its folder gives it to this user");
+            let detail =
+                format!("{detail}; run `chown -R {user}` on its folder to give this user access");
             Error::Denied { what: what.to_owned(), detail }
         }
         io::ErrorKind::ReadOnlyFilesystem => Error::Denied { what: what.to_owned(), detail },

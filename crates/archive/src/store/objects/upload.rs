@@ -109,7 +109,8 @@ impl ObjectUpload {
         }
         let size = self.store.head(&self.target).await?.size;
         if size != self.written {
-            let problem = format!("{} bytes were written, the store shows {size}", self.written);
+            let problem =
+                format!("{} bytes were written, but the store shows {size}", self.written);
             return Err(Error::damaged(&self.target, problem));
         }
         Ok(Uploaded { size, etag: done.e_tag })

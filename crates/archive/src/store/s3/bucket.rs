@@ -140,8 +140,8 @@ impl S3 {
                 if lock_until.is_some() && detail.contains("InvalidRequest") =>
             {
                 Error::BadInput(format!(
-                    "{} takes no locked objects ({detail}); create it again with object lock on, or \
-                     leave the lock out",
+                    "{} does not have object lock enabled ({detail}); recreate it with object lock, or remove the \
+                     lock setting",
                     self.name()
                 ))
             }

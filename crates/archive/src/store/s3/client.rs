@@ -142,8 +142,8 @@ fn check_sdk_variables() -> Result<()> {
     for name in ["AWS_EXECUTION_ENV", "AWS_CONTAINER_AUTHORIZATION_TOKEN"] {
         let value = std::env::var(name).unwrap_or_default();
         if value.contains(|c: char| c.is_control()) {
-            let hint = "set it without the line end";
-            return Err(Error::BadInput(format!("{name} cannot stand in a request; {hint}")));
+            let hint = "set it without the trailing newline";
+            return Err(Error::BadInput(format!("{name} cannot be sent in a request; {hint}")));
         }
     }
     Ok(())

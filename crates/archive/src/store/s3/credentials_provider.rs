@@ -39,7 +39,7 @@ const ADVICE: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PR
 /// The keys in the environment. Fails if only one of the two is set.
 pub(super) fn from_env() -> Result<Option<Credentials>, Unusable> {
     let half = |there: &str, missing: &str| {
-        Err(Unusable::new(format!("{there} is set and {missing} is not; set both")))
+        Err(Unusable::new(format!("{there} is set but {missing} is not; set both")))
     };
     let key = word(KEY)?;
     // The SDK also accepts an older name for the secret.
@@ -84,7 +84,7 @@ pub(super) fn from_other_sources(
         if profile.get(source)?.is_some() {
             let export = "aws configure export-credentials --format env";
             let problem =
-                format!("the profile {} has {source}, which this program cannot use", profile.name);
+                format!("the profile {} has {source}, which is not supported", profile.name);
             return Err(Unusable::new(format!(
                 "{problem}: set the variables that `{export}` prints"
             )));
@@ -93,7 +93,7 @@ pub(super) fn from_other_sources(
     profile.check_settings()?;
     check_named_sources(profile)?;
     if let Some(token) = line(TOKEN_FILE)? {
-        let needs = || Unusable::new(format!("{TOKEN_FILE} is set and {ROLE} is not; set both"));
+        let needs = || Unusable::new(format!("{TOKEN_FILE} is set but {ROLE} is not; set both"));
         let role_arn = word(ROLE)?.ok_or_else(needs)?;
         let session = word("AWS_ROLE_SESSION_NAME")?;
         let session_name =
@@ -127,11 +127,13 @@ fn check_named_sources(profile: &Profile) -> Result<(), Unusable> {
             [] => "it is missing or empty".to_owned(),
             some => format!("it has {}", some.join(", ")),
         };
-        let problem = format!("has no keys of the profile {name} ({there})");
-        return Err(Unusable::new(format!("{file}, which {CREDENTIALS_FILE} names, {problem}")));
+        let problem = format!("has no keys for the profile {name} ({there})");
+        return Err(Unusable::new(format!(
+            "{file}, which {CREDENTIALS_FILE} points to, {problem}"
+        )));
     }
     if line(PROFILE)?.is_some() && !profile.exists() {
-        let problem = "which is in none of the files of ~/.aws";
+        let problem = "which is not in any file in ~/.aws";
         return Err(Unusable::new(format!("{PROFILE} names the profile {name}, {problem}")));
     }
     Ok(())

@@ -90,13 +90,13 @@ pub(crate) fn check_url(name: &str, text: &str) -> Result<String> {
         let has_credentials = !url.username().is_empty() || url.password().is_some();
         matches!(url.scheme(), "http" | "https") && url.has_host() && !has_credentials
     });
-    let hint = "write a URL such as https://HOST:PORT, without credentials";
+    let hint = "use a URL such as https://HOST:PORT, without credentials";
     if good {
         Ok(text)
     } else if text.contains('@') {
         // It may contain a password.
         Err(Error::BadInput(format!("{name} cannot be used; {hint}")))
     } else {
-        Err(Error::BadInput(format!("{name}={text} cannot be used; {hint}")))
+        Err(Error::BadInput(format!("{name}={text} is invalid; {hint}")))
     }
 }

@@ -49,7 +49,7 @@ where
             failed => failed,
         },
         SdkError::DispatchFailure(failure) if failure.is_timeout() => {
-            Error::Unavailable(format!("{what}: {} took no connection in time", endpoint.url))
+            Error::Unavailable(format!("{what}: the connection to {} timed out", endpoint.url))
                 .into()
         }
         _ => {
@@ -101,7 +101,7 @@ fn no_answer(endpoint: &Endpoint, detail: &str) -> Error {
     if detail.contains("InvalidContentType") {
         let plain = address.replacen("https://", "http://", 1);
         return Error::WrongAddress(format!(
-            "{address} speaks no TLS; write {plain} as the endpoint, or another port"
+            "{address} does not support TLS; use {plain} as the endpoint, or another port"
         ));
     }
     Error::Unavailable(format!("{address}: {detail}"))

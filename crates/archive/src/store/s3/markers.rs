@@ -79,7 +79,7 @@ impl S3 {
                 .map(|marker| marker.filter(|marker| !marker.is_empty()));
             if key.is_none() || (&key, &version) == (&cursor.key, &cursor.version) {
                 let what = Call::LIST_VERSIONS.on(folder.as_str());
-                return Err(Error::Other { what, detail: "it never ends".to_owned() });
+                return Err(Error::Other { what, detail: "the listing never ends".to_owned() });
             }
             next = Some(Cursor { key, version, unfinished: all.pop_last() });
         }

@@ -36,7 +36,8 @@ impl S3 {
         };
         let next = page.next_continuation_token().filter(|next| !next.is_empty());
         if next == Some(token) {
-            let (what, detail) = (Call::LIST.on(folder.as_str()), "it never ends".to_owned());
+            let (what, detail) =
+                (Call::LIST.on(folder.as_str()), "the listing never ends".to_owned());
             return Err(Error::Other { what, detail });
         }
         let next = next.map(str::to_owned);

@@ -71,29 +71,28 @@ impl<'a> Response<'a> {
             || (status == 400 && code.is_empty());
         match self.region.filter(|region| is_about_region && region != ours) {
             Some(region) => Some(format!(
-                "{store} is in the region {region}, not in {ours}; write region={region} in the store's \
-                 URL, or set AWS_REGION"
+                "{store} is in the region {region}, not in {ours}; add region={region} to the store's URL, or set \
+                 AWS_REGION"
             )),
             None if redirects => Some(match self.location {
                 Some(location) => format!(
-                    "{address} sends on to {location}; if the store is there, write that address as the \
-                     endpoint"
+                    "{address} redirects to {location}; if the store is there, use that address as the endpoint"
                 ),
                 None => format!(
-                    "{address} says that {store} is elsewhere, and not where ({}); check the endpoint and \
-                     the region",
+                    "{address} says that {store} is elsewhere, but not where ({}); check the endpoint and the region",
                     self.words()
                 ),
             }),
             None if self.is_page && status < 300 => Some(web_page_message(address)),
             None if code == "NoSuchBucket" && !names_the_bucket => None,
             None if status == 404 && *names_the_bucket && !call.may_miss => Some(format!(
-                "the endpoint {address} has the name of {store} in it, which is added by itself; leave it out"
+                "the endpoint {address} contains the name of {store}, which is added automatically; remove it from \
+                 the endpoint"
             )),
             None if status == 404 && !call.may_miss && (call.is_list || code.is_empty()) => {
                 Some(format!(
-                    "{address} does not know {store} ({}); check that it is the address of an S3 store, and not \
-                 of its console or a proxy",
+                    "{address} does not know {store} ({}); check that this is the address of the S3 API, not of a \
+                     console or a proxy",
                     self.words()
                 ))
             }
@@ -155,10 +154,12 @@ impl<'a> Response<'a> {
             403 if detail.contains("s3:") || detail.contains("kms:") => {
                 Error::Denied { what, detail }
             }
-            403 => Error::Denied { what, detail: format!("{detail}; it takes {}", call.rights) },
+            403 => {
+                Error::Denied { what, detail: format!("{detail}; this requires {}", call.rights) }
+            }
             404 => Error::NotFound(key.to_owned()),
             412 => Error::AlreadyExists(key.to_owned()),
-            416 => Error::BadInput(format!("{what}: it has no such bytes")),
+            416 => Error::BadInput(format!("{what}: the range is outside the object")),
             408 => Error::Timeout(what),
             413 => {
                 let hint = "allow requests of 8 MiB in the proxy in front of the store";
@@ -193,8 +194,8 @@ pub(super) fn is_page(content_type: Option<&str>) -> bool {
 /// The message for an address that answers with HTML.
 pub(super) fn web_page_message(address: &str) -> String {
     format!(
-        "{address} answers with a web page: it may be the port of the store's console; write the address of \
-         its S3 interface as the endpoint"
+        "{address} responds with a web page, so it may be the store's console; use the address of its S3 API as the \
+         endpoint"
     )
 }
 

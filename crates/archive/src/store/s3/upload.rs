@@ -97,8 +97,9 @@ impl S3Upload {
             .await;
         let call = Call::UPLOAD.locking(self.lock_until.is_some());
         let created = created.map_err(|error| self.store.translate(call, &self.key, &error))?;
-        let no_id =
-            || Error::Unavailable(format!("the store gave no ID for the upload of {}", self.key));
+        let no_id = || {
+            Error::Unavailable(format!("the store returned no ID for the upload of {}", self.key))
+        };
         Ok(created.upload_id.ok_or_else(no_id)?)
     }
 
@@ -263,7 +264,8 @@ impl S3Upload {
         let head = retry(|| self.store.head_object(&self.key)).await?;
         let size = u64::try_from(head.content_length().unwrap_or_default()).unwrap_or_default();
         if size != self.written {
-            let problem = format!("{} bytes were written, the store shows {size}", self.written);
+            let problem =
+                format!("{} bytes were written, but the store shows {size}", self.written);
             return Err(Error::damaged(&self.key, problem));
         }
         Ok(Uploaded { size, etag })

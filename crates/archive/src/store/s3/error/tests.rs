@@ -8,13 +8,13 @@ fn translated(detail: &str) -> Error {
 #[test]
 fn what_never_reached_the_store_is_distinguished() {
     for (detail, reason, words) in [
-        ("dispatch failure: other: no credentials", "Credentials", "no credentials"),
+        ("dispatch failure: other: no credentials", "Credentials", "no usable credentials"),
         ("dispatch failure: io error", "Unavailable", "(https://minio:9000: dispatch"),
         ("invalid peer certificate: UnknownIssuer", "Untrusted", "AWS_CA_BUNDLE"),
         (
             "received corrupt message of type InvalidContentType",
             "WrongAddress",
-            "write http://minio:9000",
+            "use http://minio:9000",
         ),
     ] {
         let error = translated(detail);

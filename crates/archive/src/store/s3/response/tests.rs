@@ -93,7 +93,7 @@ fn the_missing_right_is_named_unless_the_store_does_it() {
     };
     let plain = denied("Access Denied");
     assert!(
-        plain.contains("listing x (AccessDenied: Access Denied; it takes s3:ListBucket)"),
+        plain.contains("listing x (AccessDenied: Access Denied; this requires s3:ListBucket)"),
         "{plain}"
     );
     let amazons = denied("not authorized to perform: s3:ListBucket on resource: b");
@@ -128,16 +128,16 @@ fn what_is_no_store_is_reported_with_its_address() {
         assert!(sentence.contains("http://minio:9000 ") && sentence.contains(hint), "{sentence}");
     };
     check(Response { status: 200, is_page: true, ..Response::default() }, "console");
-    check(Response { status: 404, ..Response::default() }, "address of an S3 store");
+    check(Response { status: 404, ..Response::default() }, "address of the S3 API");
     check(
         Response { status: 404, code: "NoSuchKey", ..Response::default() },
-        "address of an S3 store",
+        "address of the S3 API",
     );
     check(Response { status: 302, ..Response::default() }, "check the endpoint");
     let location = Some("https://minio/login");
     check(
         Response { status: 302, location, ..Response::default() },
-        "sends on to https://minio/login",
+        "redirects to https://minio/login",
     );
 }
 
@@ -151,7 +151,10 @@ fn a_bucket_in_the_endpoint_is_reported() {
     for endpoint in ["http://minio:9000/plums", "http://minio:9000/plums/", "https://plums.minio"] {
         for code in ["NoSuchBucket", "NoSuchKey"] {
             let sentence = check(endpoint, code);
-            assert!(sentence.contains("leave it out"), "{endpoint} {code}: {sentence}");
+            assert!(
+                sentence.contains("remove it from the endpoint"),
+                "{endpoint} {code}: {sentence}"
+            );
         }
     }
     assert!(check("http://plums:9000", "NoSuchBucket").contains("create it"));
