@@ -157,7 +157,8 @@ pub async fn etcdctl(
     pod: &str,
     args: &[&str],
 ) -> Result<String> {
-    let etcdctl = ["exec", pod, "-c", "etcd", "--", "etcdctl"];
+    // A login hashes the password, which can exceed etcdctl's two seconds on a busy machine.
+    let etcdctl = ["exec", pod, "-c", "etcd", "--", "etcdctl", "--dial-timeout=20s"];
     let all = [&etcdctl, cluster.etcdctl_flags(), args].concat();
     sandbox.kubectl(&all, "").await
 }
