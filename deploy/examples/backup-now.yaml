@@ -1,5 +1,5 @@
-# One backup at once, in addition to the schedule. Write your cluster's name, and use `kubectl create`: each call
-# takes another backup. `kubectl get etcdbackup` shows when it is stored.
+# Takes one backup now. Set your cluster's name, and use `kubectl create`: each call takes another backup.
+# `kubectl get etcdbackup` shows when it is stored.
 apiVersion: etcd.coreos.com/v1beta1
 kind: Backup
 metadata:

@@ -1,6 +1,6 @@
-# Three members, so that one may be lost, each on its own volume, and a backup every half hour on another volume. The
-# operator chooses the etcd version when the cluster is created. Connections are not encrypted, and encryption cannot
-# be turned on later: for real data begin with encrypted.yaml.
+# Three members on volumes, and a backup every 30 minutes on another volume. The operator chooses the etcd version when
+# the cluster is created. This example does not enable TLS, and TLS cannot be turned on later: for real data, start from
+# encrypted.yaml.
 apiVersion: etcd.coreos.com/v1beta1
 kind: Cluster
 metadata:

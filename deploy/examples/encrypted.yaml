@@ -1,5 +1,5 @@
-# Recommended: as cluster.yaml, and encrypted with certificates that the operator makes and renews. Clients use the certificate in
-# the Secret example-encrypted-client-tls (ca.crt, tls.crt, tls.key), at https://example-encrypted-client:2379.
+# Like cluster.yaml, but with TLS. The operator generates and renews the certificates. Backups are not encrypted.
+# Clients connect to https://example-encrypted-client:2379 with the Secret example-encrypted-client-tls.
 apiVersion: etcd.coreos.com/v1beta1
 kind: Cluster
 metadata:

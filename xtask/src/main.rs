@@ -9,6 +9,8 @@ mod fuzz;
 mod images;
 mod interrupt;
 mod kube;
+#[cfg(test)]
+mod links;
 mod manifests;
 mod servers;
 mod soak;
@@ -43,7 +45,7 @@ enum Task {
     Fuzz(fuzz::Options),
     /// Check and test everything, as CI does
     Test(test::Options),
-    /// Write the generated files below deploy: the definitions, install.yaml, the Helm charts' templates
+    /// Write the generated files: the CRDs, install.yaml, the Helm charts' templates and the reference pages
     #[command(alias = "crds")]
     Manifests {
         /// Change nothing; fail if a file is not what would be written
@@ -66,7 +68,7 @@ async fn main() -> ExitCode {
         Task::Soak(options) => Box::pin(soak::run(options)).await,
         Task::Fuzz(options) => Box::pin(fuzz::run(options)).await,
         Task::Test(options) => Box::pin(test::run(options)).await,
-        Task::Manifests { check } => manifests::run(check).map(done),
+        Task::Manifests { check } => manifests::run_all(check).await.map(done),
     };
     result.unwrap_or_else(|error| {
         eprintln!("error: {error:#}");

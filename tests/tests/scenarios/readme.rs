@@ -1,36 +1,47 @@
-//! Runs the commands of the README, and the examples.
+//! Runs the commands of the README and the quickstart, and the examples.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use tests::scenario::Sandbox;
 
 use crate::shell::{Shell, commands};
 
 const README: &str = include_str!("../../../README.md");
+const QUICKSTART: &str = include_str!("../../../docs/quickstart.md");
 const INSTALL: &str = include_str!("../../../deploy/install.yaml");
 
-/// Lines that build images or clusters are left out. The shared operator is deployed already, so its manifests
-/// are only checked.
+/// Lines that build images are left out. The shared operator is deployed already, so its manifests are only checked.
 #[tokio::test]
 async fn a_first_cluster_comes_up_by_the_lines_of_the_readme() -> Result<()> {
     Sandbox::run("readme", async |sandbox| {
         let shell = Shell::new(sandbox).await?;
-        let lines: Vec<&str> = commands(README, "A first cluster")?.lines().collect();
-        ensure!(lines.len() <= 6, "{} lines", lines.len());
-        let mut output = String::new();
-        for line in lines {
-            let builds = ["docker ", "kind "].iter().any(|word| line.starts_with(word));
-            let apply = "kubectl apply --server-side -f";
-            if builds {
+        for line in commands(README, "A first cluster")?.lines() {
+            if let Some(file) = line.strip_prefix("kubectl apply --server-side -f ") {
+                let check = "kubectl apply --server-side --dry-run=server --force-conflicts -f";
+                shell.run(&format!("{check} {file}")).await?;
+            } else {
                 let image = line.split(' ').find(|word| word.contains("etcd-operator:"));
                 let named = format!("image: {}\n", image.context("no image is named")?);
                 ensure!(INSTALL.contains(&named), "install.yaml has another image than {line}");
-            } else {
-                let check = format!("{apply} - --dry-run=server --force-conflicts <");
-                sandbox.say(line);
-                output = shell.run(&line.replace(apply, &check)).await.context(line.to_owned())?;
             }
         }
-        ensure!(output.trim() == "OK", "the last line said {output}");
+        let session = README.split("```console\n").nth(1).and_then(|it| it.split("```").next());
+        shell.replay(sandbox, session.context("the README shows no output")?).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_cluster_is_lost_and_comes_back_as_the_quickstart_shows() -> Result<()> {
+    Sandbox::run("quickstart", async |sandbox| {
+        let shell = Shell::new(sandbox).await?;
+        ensure!(QUICKSTART.contains("etcdctl get greeting\ngreeting\nhello\n"), "nothing is read");
+        for block in QUICKSTART.split("```").skip(1).step_by(2) {
+            match block.split_once('\n') {
+                Some(("console", session)) => shell.replay(sandbox, session).await?,
+                Some(("sh", script)) => drop(shell.run(script).await?),
+                _ => bail!("the quickstart has a block that cannot be run: {block}"),
+            }
+        }
         Ok(())
     })
     .await

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 use tests::command::{command, run};
 use tests::localkube::workspace;
@@ -42,4 +42,27 @@ impl Shell {
         shell.args(["-ec", line]).current_dir(workspace()).env("KUBECONFIG", self.config());
         Ok(run(&mut shell, LIMIT).await?)
     }
+
+    /// Runs the lines of a `console` block that begin with `$`, and compares the output with the lines after each.
+    pub(crate) async fn replay(&self, sandbox: &Sandbox, session: &str) -> Result<()> {
+        for step in format!("\n{session}").split("\n$ ").skip(1) {
+            let (line, shown) = step.split_once('\n').unwrap_or((step, ""));
+            let output = self.run(line).await.context(line.to_owned())?;
+            sandbox.say(&format!("$ {line}\n{output}"));
+            ensure!(is_like(shown, &output), "`{line}` printed\n{output}\ninstead of\n{shown}");
+        }
+        Ok(())
+    }
+}
+
+/// Compares the column names of a table. Of other output it looks for each word in order, except those with digits,
+/// which differ between runs.
+fn is_like(shown: &str, output: &str) -> bool {
+    let [ours, theirs] = [shown, output].map(|text| text.lines().next().unwrap_or_default());
+    if ours.starts_with("NAME ") {
+        return ours.split_whitespace().eq(theirs.split_whitespace());
+    }
+    let mut printed = output.split_whitespace();
+    let mut words = shown.split_whitespace().filter(|word| !word.contains(char::is_numeric));
+    words.all(|word| printed.any(|it| it == word))
 }
