@@ -194,8 +194,8 @@ mod tests {
         for (url, cacert, advice) in [
             ("https://kv:2379", None, "pass --cacert FILE"),
             ("http://kv:2379", Some("ca.crt"), "it must begin with https://"),
-            ("ftp://kv", None, "http://HOST:PORT"),
-            ("http://", None, "http://HOST:PORT"),
+            ("ftp://kv", None, "use the form http://HOST:PORT"),
+            ("http://", None, "use the form http://HOST:PORT"),
         ] {
             let error = members(&[url], cacert).unwrap_err().to_string();
             assert!(error.contains(url) && error.contains(advice), "{error}");

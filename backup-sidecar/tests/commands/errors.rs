@@ -12,7 +12,7 @@ async fn what_cannot_be_used_is_reported_with_code_2() {
         (&["show", "12"], "run `list` to see the IDs"),
         (&["once", "--cluster", "kv", "--endpoints", "https://kv:2379"], "pass --cacert FILE"),
         (&["once", "--cluster", "../kv"], "cluster"),
-        (&["once", "--cluster", "kv", "--member", "ftp://kv"], "http://HOST:PORT"),
+        (&["once", "--cluster", "kv", "--member", "ftp://kv"], "use the form http://HOST:PORT"),
         (&["once", "--cluster", "kv", "--user", "root"], "ETCDCTL_PASSWORD"),
         (&["list", "--store", "s3://key:plums@bucket"], "in the environment"),
         (&["once", "--cluster", "kv", "--namespace", "shop"], "--uid"),

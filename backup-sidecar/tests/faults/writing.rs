@@ -126,7 +126,7 @@ async fn a_store_that_stands_still_in_mid_upload_times_out() {
     place.server.signal("STOP");
     let run = Run::of(child).await;
     place.server.signal("CONT");
-    assert!(run.fails(1).contains("timed out"), "{}", run.stderr);
+    assert!(run.fails(1).contains("check the connection to the store"), "{}", run.stderr);
     assert_eq!(place.archive.ids().await, [""; 0]);
     place.works().await;
 }

@@ -118,7 +118,7 @@ pub async fn locked_objects_stay(endpoint: &str) {
     let mut upload = open_bucket.begin_upload(&key("y"), until).await.unwrap();
     let uploaded = upload.write(made(PART)).await;
     for refused in [put.unwrap_err(), uploaded.unwrap_err()] {
-        assert!(refused.to_string().contains("with object lock"), "{refused}");
+        assert!(refused.to_string().contains("recreate it with object lock"), "{refused}");
     }
     let late = key("late/x");
     store.put_if_absent(&late, Bytes::from_static(b"l"), None).await.unwrap();

@@ -87,7 +87,7 @@ async fn an_endpoint_that_is_no_plain_http_url_is_refused_with_what_to_write() {
             panic!("{url} was dialled")
         };
         assert!(matches!(error, Error::BadEndpoint { .. }), "{url}: {error:?}");
-        assert!(error.to_string().contains("http://HOST:PORT"), "{error}");
+        assert!(error.to_string().contains("use http://HOST:PORT"), "{error}");
     }
 }
 
