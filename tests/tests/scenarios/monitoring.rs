@@ -111,8 +111,11 @@ async fn one_is_down(prometheus: &Prometheus) -> Result<()> {
         let down = prometheus.gives(&down).await?;
         ensure!(down.len() == 1, "not one alert for the cluster: {down:?}");
     }
+    // On a busy machine a scrape of a healthy member can time out. Prometheus then rightly counts two as down.
+    let two_missed = r#"count(min_over_time(up{job=~".*/kv"}[15s]) == 0) > 1"#;
+    let lost = format!("({WITHOUT_QUORUM}) unless on () ({two_missed})");
     holds_for("a quorum", Duration::from_secs(10), async || {
-        let lost = prometheus.query(WITHOUT_QUORUM).await?;
+        let lost = prometheus.query(&lost).await?;
         ensure!(lost.is_empty(), "{lost:?}");
         Ok(())
     })

@@ -26,11 +26,8 @@ async fn pods_deleted_one_after_the_other_lose_nothing() -> Result<()> {
         )?;
         let before = tokio::try_join!(three.ready(3), one.ready(1))?;
         let writers = [three.writer(), one.writer()];
-        for (index, pod) in before.0.pods.iter().chain(&before.1.pods).enumerate() {
-            // The last one is the only member, and gets the grace period that many tools choose.
-            let params = DeleteParams::default();
-            let params = if index == 3 { params.grace_period(30) } else { params };
-            request(sandbox.api::<Pod>().delete(&pod.name_any(), &params)).await?;
+        for pod in before.0.pods.iter().chain(&before.1.pods) {
+            delete(sandbox, pod).await?;
             gone(sandbox, std::slice::from_ref(pod), TIMEOUT).await?;
             sandbox.say(&format!("{} is gone", pod.name_any()));
         }
@@ -41,6 +38,23 @@ async fn pods_deleted_one_after_the_other_lose_nothing() -> Result<()> {
             writer.finish().await?;
         }
         Ok(())
+    })
+    .await
+}
+
+/// Many tools choose 30 seconds. Beside other scenarios a move takes longer than that, so this one runs alone.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn the_only_member_moves_within_a_short_grace_period() -> Result<()> {
+    Sandbox::run("short-grace", async |sandbox| {
+        let cluster = sandbox.cluster("kv", json!({"size": 1})).await?;
+        let before = cluster.ready(1).await?;
+        let writer = cluster.writer();
+        let short = DeleteParams::default().grace_period(30);
+        request(sandbox.api::<Pod>().delete(&before.leader()?.name_any(), &short)).await?;
+        gone(sandbox, &before.pods, TIMEOUT).await?;
+        ensure!(same(&before, &cluster.ready(1).await?), "another etcd cluster");
+        writer.finish().await.map(drop)
     })
     .await
 }
