@@ -141,6 +141,19 @@
     errors of the store: backups::store_errors::wrong_credentials_are_reported_until_they_are_corrected
     a store with a private CA: backups::store_errors::a_store_with_a_private_certificate_authority_is_used_once_the_policy_names_it
 
+- area: drills, encryption and the second store
+  code:
+    - backup-sidecar
+    - operator/src/apply/drill
+    - operator/src/apply/sidecar
+    - operator/src/observe/drill.rs
+    - operator/src/resources/drill.rs
+    - operator/src/resources/sidecar
+    - operator/src/status/drills
+    - restore-init
+  features:
+    all three together: protection::drills_prove_both_stores_and_the_copy_alone_brings_everything_back
+
 - area: restores
   code:
     - backup-sidecar

@@ -57,6 +57,8 @@ use users::Users;
 use watcher::{Memory, Watcher};
 
 pub(crate) use backups::Backups;
+pub(crate) use maintenance::locks::Locks;
+pub(crate) use merge::MERGED_SIZE;
 pub(crate) use queue::Limits;
 pub(crate) use snapshots::BackupRequests;
 pub(crate) use state::{LogStatus, Stage, State};
@@ -150,6 +152,7 @@ impl Work {
         let (events, state) = (self.log.events.clone(), self.log.state.clone());
         let folder = folder(&archive).await;
         let (queue, items) = Queue::new(limits, folder.clone(), state.clone());
+        let queue = queue.with_keys(store.keys());
         let (watched, member) = watch::channel(None);
         let (leases, questions) = Leases::new(events.clone(), member.clone());
         let asked = leases.asked();
@@ -163,6 +166,7 @@ impl Work {
             lock,
         };
         let maintenance = Maintenance {
+            whole: tokio::sync::Mutex::default(),
             store: store.clone(),
             archive: archive.clone(),
             state: state.clone(),

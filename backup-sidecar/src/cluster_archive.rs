@@ -1,7 +1,10 @@
 //! The backups of one cluster: listing, reading and deleting them.
 
+pub(crate) mod both;
 mod delete;
+mod drills;
 mod log;
+pub(crate) mod merged;
 mod pages;
 mod pins;
 
@@ -16,7 +19,7 @@ use archive::{
     keep,
     layout::{ArchivePath, BackupId},
     manifest::Manifest,
-    store::{Reading, Span, Store},
+    store::{Keyed, Reading, Span, Store},
 };
 use archive_reader::{Backup, Catalog, Reader, RestorePlan, Scope, StoreSource, Target};
 use bytes::Bytes;
@@ -35,6 +38,8 @@ const MAX_MANIFEST_SIZE: u64 = 8 << 20;
 #[derive(Debug)]
 pub(crate) struct ClusterArchive {
     store: Arc<dyn Store>,
+    /// The same store.
+    keyed: Keyed,
     path: ArchivePath,
     /// The store's URL.
     url: String,
@@ -55,12 +60,12 @@ pub(crate) struct Listing {
 
 impl ClusterArchive {
     /// `url` is the URL of `store`.
-    pub(crate) fn new(store: Arc<dyn Store>, path: ArchivePath, url: &str, clock: Clock) -> Self {
-        let identity = store_identity(url);
+    pub(crate) fn new(keyed: Keyed, path: ArchivePath, url: &str, clock: Clock) -> Self {
+        let (store, identity): (Arc<dyn Store>, _) = (Arc::new(keyed.clone()), store_identity(url));
         let name = Scope::new(Some(path.namespace()), Some(path.cluster()), None);
         let reader = Reader::new(StoreSource::new(store.clone(), url, name));
         let (url, pins, pages) = (url.to_owned(), Pins::new(clock), Pages::default());
-        Self { store, path, url, identity, reader, pins, pages }
+        Self { store, keyed, path, url, identity, reader, pins, pages }
     }
 
     /// Identifies the store, see [`store_identity`].
@@ -70,6 +75,14 @@ impl ClusterArchive {
 
     pub(crate) fn store(&self) -> &Arc<dyn Store> {
         &self.store
+    }
+
+    pub(crate) fn keyed(&self) -> &Keyed {
+        &self.keyed
+    }
+
+    pub(crate) fn path(&self) -> &ArchivePath {
+        &self.path
     }
 
     /// Lists the backups of this cluster and of earlier clusters with the same name.
@@ -95,7 +108,7 @@ impl ClusterArchive {
         with_timeout(LIST_TIMEOUT, "listing the backups", reader.catalog()).await
     }
 
-    fn reader_of(&self, uid: &str) -> Reader {
+    pub(crate) fn reader_of(&self, uid: &str) -> Reader {
         let scope = Scope::new(Some(self.path.namespace()), Some(self.path.cluster()), Some(uid));
         self.reader.narrowed(StoreSource::new(self.store.clone(), &self.url, scope))
     }
@@ -152,13 +165,23 @@ impl ClusterArchive {
     }
 
     /// The bytes of a backup's manifest as they were written.
-    pub(crate) async fn manifest(&self, id: BackupId, uid: Option<&str>) -> Result<Bytes> {
+    pub(crate) async fn manifest(
+        &self,
+        id: BackupId,
+        uid: Option<&str>,
+        pins: bool,
+    ) -> Result<Bytes> {
         let archive = self.archive_of(uid)?;
         let key = archive.manifest(id)?;
         self.store.head(&key).await?;
         // The pin comes before the read: if the backup is deleted in between, the read fails.
-        self.pins.add(&*self.store, &archive, id).await;
-        self.store.get(&key, Span::ALL).await?.bytes(MAX_MANIFEST_SIZE).await
+        if pins {
+            self.pins.add(&*self.store, &archive, id).await;
+        }
+        if self.store.keys().is_empty() {
+            return self.store.get(&key, Span::ALL).await?.bytes(MAX_MANIFEST_SIZE).await;
+        }
+        Ok(catalogue::read_with_bytes(&*self.store, &archive, id).await?.1)
     }
 
     /// The stored bytes of a backup, compressed.
@@ -167,9 +190,12 @@ impl ClusterArchive {
         manifest: &Manifest,
         uid: Option<&str>,
         span: Span,
+        pins: bool,
     ) -> Result<Reading> {
         let archive = self.archive_of(uid)?;
-        self.pins.add(&*self.store, &archive, manifest.id).await;
+        if pins {
+            self.pins.add(&*self.store, &archive, manifest.id).await;
+        }
         let key = archive.object(manifest.id, &manifest.stored.object)?;
         self.store.get(&key, span).await
     }

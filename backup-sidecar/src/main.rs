@@ -8,6 +8,7 @@ mod change_log;
 mod cli;
 mod clock;
 mod cluster_archive;
+mod copy;
 mod error;
 mod members;
 mod metrics;

@@ -1,16 +1,17 @@
-//! Decides which backups of one cluster name `prune` deletes. The sidecar judges only its own UID, in
-//! `cluster_archive`.
+//! Decides which backups of one cluster name `prune` deletes, and deletes change logs that nobody writes any more. The
+//! sidecar judges only the backups of its own UID, in `cluster_archive`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use archive::{
     catalogue::Listed,
     layout::{ArchivePath, BackupId},
+    log::{self, Base},
     prune,
     retention::{self, Candidate, Policy, Verdict},
-    store::Store,
+    store::{Keyed, Store},
 };
-use archive_reader::Range;
+use archive_reader::{Backup, Catalog, Range};
 use bytes::Bytes;
 use jiff::Timestamp;
 
@@ -86,4 +87,45 @@ async fn concurrent<'a>(
         }
     }
     Ok(concurrent)
+}
+
+/// The backups as starting points of a change log.
+pub(crate) fn bases(catalog: &Catalog, now: Timestamp) -> Vec<Base> {
+    catalog.backups.iter().map(|backup| base(backup, now)).collect()
+}
+
+/// A backup whose key is missing counts, so that the log is whole again when the key is back.
+pub(crate) fn base(backup: &Backup, now: Timestamp) -> Base {
+    let needs_key =
+        backup.stored.is_unread && backup.listed.as_ref().is_some_and(Listed::is_encrypted);
+    Base { is_sound: backup.is_good() || needs_key, ..backup.base(Some(now)) }
+}
+
+/// Deletes a change log that was removed from the policy, a day after its last write, if a backup has its last
+/// revision.
+pub(crate) async fn delete_discontinued_log(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    catalog: &Catalog,
+    now: Timestamp,
+) -> archive::Result<()> {
+    let runs = log::list(store, archive).await?;
+    if runs.is_empty() {
+        return Ok(());
+    }
+    let now = log::now(store, archive, now).await?;
+    log::discontinued(&runs, &bases(catalog, now), now).delete(store, archive).await
+}
+
+/// The same for the log from before encryption was enabled, which a store with keys does not show.
+pub(crate) async fn delete_unencrypted_log(
+    store: &Keyed,
+    archive: &ArchivePath,
+    catalog: &Catalog,
+    now: Timestamp,
+) -> archive::Result<()> {
+    if store.keys().is_empty() {
+        return Ok(());
+    }
+    delete_discontinued_log(&**store.inner(), archive, catalog, now).await
 }

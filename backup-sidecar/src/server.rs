@@ -17,6 +17,7 @@ mod client_name;
 mod health;
 mod listener;
 mod log_task;
+mod protection;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -42,10 +43,11 @@ use crate::members::{EtcdConnection, cluster_info::ClusterInfoSource};
 use crate::metrics::{self, Metrics};
 use crate::scheduler::SharedLog;
 use crate::scheduler::{Scheduler, SchedulerContext, SharedState};
-use crate::server::api::Api;
+use crate::server::api::{Api, LiveEtcd};
 use crate::server::client_name::ClientName;
 use crate::server::health::Health;
 use crate::server::listener::{Clients, Limits, Server};
+use crate::server::protection::Protection;
 use crate::server::settings::Settings;
 use crate::server::tls::Certificates;
 
@@ -63,6 +65,9 @@ pub(crate) struct Options {
     pub health_listen: Option<SocketAddr>,
     pub tls_dir: PathBuf,
     pub read_only: bool,
+    pub keys: encryption::Keys,
+    /// The URL of the second store.
+    pub copy_to: Option<String>,
     pub rate: Option<Rate>,
     pub user: Option<etcd::User>,
 }
@@ -76,13 +81,17 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         telemetry::stop_on_signal().context("cannot install handlers for SIGTERM and SIGINT")?;
     let settings = Settings::load(&args.config, args.read_only);
     let settings = settings.map_err(|sentences| Usage(sentences.join("\n")))?;
+    let protection =
+        Protection::new(args.keys.clone(), args.copy_to.as_ref(), args.read_only, &settings)?;
     let initial = (&settings.config).into();
     let backup = EtcdBackup {
         members: EtcdConnection::of_sidecar(&settings.config, args.user.clone()),
         owner: Owner::Known(settings.archive.clone()),
         cluster_info: ClusterInfoSource::ConfigFile { path: args.config.clone(), initial },
-        lock: settings.config.store.parse::<archive::location::Location>()?.lock(),
+        lock: settings.config.store.parse::<archive::location::StoreUrl>()?.lock(),
         rate: args.rate,
+        // The spec is explicit about encryption.
+        guards_encryption: false,
         // Never cancelled: the scheduler drops the future of a backup that it aborts.
         stop: CancellationToken::new(),
     };
@@ -95,6 +104,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         lock: backup.lock,
         limits: change_log::Limits::default(),
     });
+    let live = (!args.read_only).then(|| LiveEtcd::from(&backup));
     let runner: Option<Arc<dyn BackupRunner>> =
         if args.read_only { None } else { Some(Arc::new(backup)) };
     let mut registry = telemetry::Metrics::new(metrics::PREFIX, env!("CARGO_PKG_VERSION"));
@@ -104,19 +114,28 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         retention: settings.retention,
         archive: settings.archive,
         open: settings.open,
+        keys: protection.keys.clone(),
         url: settings.config.store,
         runner,
         clock: Clock::system(),
         metrics: Metrics::register(registry.registry()),
     };
-    Box::pin(serve(&args, context, log, settings.client, registry, stop)).await
+    let parts = Parts { log, protection, live, client: settings.client };
+    Box::pin(serve(&args, context, parts, registry, stop)).await
+}
+
+/// What runs beside the scheduler, or is served.
+struct Parts {
+    log: Option<change_log::Settings>,
+    protection: Protection,
+    live: Option<LiveEtcd>,
+    client: Option<ClientName>,
 }
 
 async fn serve(
     args: &Options,
     context: SchedulerContext,
-    log: Option<change_log::Settings>,
-    client: Option<ClientName>,
+    Parts { log, protection, live, client }: Parts,
     mut registry: telemetry::Metrics,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -129,6 +148,8 @@ async fn serve(
     let (metrics, clock) = (context.metrics.clone(), context.clock.clone());
     let mut shared = SharedState::new(clock.now());
     let (send, commands) = mpsc::channel(MAX_COMMANDS);
+    shared.copy = protection.copy_archive();
+    let protecting = protection.start(&shared, send.clone(), registry.registry());
     let writing = log.map(|settings| {
         metrics.log.register(registry.registry());
         let (log, work) = ChangeLog::new(metrics.log.clone());
@@ -138,7 +159,8 @@ async fn serve(
     let limits = Limits::default();
     let ready = shared.ready.clone();
     let health = Health { ready, metrics: metrics.clone(), registry: Arc::new(registry), clock };
-    let api = Api::new(shared.clone(), send, limits, metrics.clone(), args.read_only);
+    let api =
+        Api::new(shared.clone(), send, limits, metrics.clone(), args.read_only).with_live(live);
     let server = Server {
         listener,
         clients: client.map(|name| Clients { name, refusal: api.refusal() }),
@@ -165,7 +187,7 @@ async fn serve(
         }
     };
     let scheduler = Scheduler::new(context, shared, commands, stop);
-    let all = run_all(scheduler, log, server, health);
+    let all = run_all(scheduler, log, protecting, server, health);
     tokio::select! {
         ended = all => ended,
         () = work => bail!("the change log ended unexpectedly"),
@@ -176,6 +198,7 @@ async fn serve(
 async fn run_all(
     scheduler: Scheduler,
     log: Option<ChangeLog>,
+    mut protecting: protection::Running,
     server: Server,
     health: Server,
 ) -> anyhow::Result<()> {
@@ -187,10 +210,12 @@ async fn run_all(
         ended = &mut scheduler => ended.context("the scheduler crashed")?,
         ended = &mut server => bail!("the API server ended unexpectedly: {ended:?}"),
         ended = &mut health => bail!("the health server ended unexpectedly: {ended:?}"),
+        () = protecting.crashed() => bail!("the task for keys and the copy ended unexpectedly"),
     }
     if let Some(log) = log {
         log.stop().await;
     }
+    protecting.finish().await;
     end.cancel();
     server.await.context("the API server crashed")?;
     health.await.context("the health server crashed")

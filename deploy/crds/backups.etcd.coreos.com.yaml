@@ -214,6 +214,13 @@ spec:
                 description: Compressed size in the store, in bytes.
                 format: int64
                 type: integer
+              stores:
+                description: >-
+                  The stores that have the backup, first and copy, if the cluster has
+                  spec.backup.copy.
+                items:
+                  type: string
+                type: array
             type: object
         required:
         - spec

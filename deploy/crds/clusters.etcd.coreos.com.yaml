@@ -34,6 +34,14 @@ spec:
       jsonPath: .status.backupServiceStatus.changeLog.since
       name: Restorable
       type: date
+    - description: How long ago a drill last restored the data, with spec.backup.drill.
+      jsonPath: .status.drills[0].lastProven
+      name: Proven
+      type: date
+    - description: How long that restore took.
+      jsonPath: .status.drills[0].restoreTime
+      name: Restore
+      type: string
     - description: What is happening, and whether you need to act.
       jsonPath: .status.message
       name: Message
@@ -297,6 +305,291 @@ spec:
                       Delete the backups together with the cluster. False keeps them, so that the
                       cluster can be created again from them.
                     type: boolean
+                  copy:
+                    description: >-
+                      Copies backups and the change log to a second store. A recovery uses whichever
+                      store is left.
+                    properties:
+                      azure:
+                        description: A container of Azure Blob Storage, with the same fields as spec.backup.azure.
+                        properties:
+                          account:
+                            description: Name of the storage account.
+                            maxLength: 24
+                            minLength: 3
+                            type: string
+                          container:
+                            description: Name of the container.
+                            maxLength: 63
+                            minLength: 3
+                            type: string
+                          credentialsSecret:
+                            description: "A Secret in the cluster's namespace with the account's key under accountKey. Default: the pod's own identity."
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                              rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                          prefix:
+                            description: Key prefix of all objects.
+                            maxLength: 256
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                prefix must be a folder such as backups/production, of letters, digits, dots,
+                                dashes and underscores, without a slash at either end
+                              rule: >-
+                                self.matches('^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*$') &&
+                                !self.matches('(^|/)[.][.]?(/|$)')
+                        required:
+                        - account
+                        - container
+                        type: object
+                      gcs:
+                        description: A bucket of Google Cloud Storage, with the same fields as spec.backup.gcs.
+                        properties:
+                          bucket:
+                            description: Name of the bucket.
+                            maxLength: 222
+                            minLength: 3
+                            type: string
+                          credentialsSecret:
+                            description: "A Secret in the cluster's namespace with a service account's key under credentials.json. Default: the pod's own identity."
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                              rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                          prefix:
+                            description: Key prefix of all objects.
+                            maxLength: 256
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                prefix must be a folder such as backups/production, of letters, digits, dots,
+                                dashes and underscores, without a slash at either end
+                              rule: >-
+                                self.matches('^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*$') &&
+                                !self.matches('(^|/)[.][.]?(/|$)')
+                        required:
+                        - bucket
+                        type: object
+                      retention:
+                        description: "Number of backups to keep in the copy for each period. Default: the same rules as in the first store."
+                        properties:
+                          keepDaily:
+                            description: Keep the last backup of each day (UTC), for this many days that have a backup.
+                            format: int32
+                            type: integer
+                          keepHourly:
+                            description: Keep the last backup of each hour, for this many hours that have a backup.
+                            format: int32
+                            type: integer
+                          keepLast:
+                            description: Number of newest backups to keep.
+                            format: int32
+                            type: integer
+                          keepMonthly:
+                            description: >-
+                              Keep the last backup of each month (UTC), for this many months that have a
+                              backup.
+                            format: int32
+                            type: integer
+                          keepWeekly:
+                            description: >-
+                              Keep the last backup of each week (from Monday, UTC), for this many weeks that
+                              have a backup.
+                            format: int32
+                            type: integer
+                        type: object
+                        x-kubernetes-validations:
+                        - message: "retention must say what to keep, such as keepDaily: 7"
+                          rule: >-
+                            has(self.keepLast) || has(self.keepHourly) || has(self.keepDaily) ||
+                            has(self.keepWeekly) || has(self.keepMonthly)
+                        - message: "retention values must be more than 0, such as keepDaily: 7; omit the ones that you do not need"
+                          rule: >-
+                            (!has(self.keepLast) || self.keepLast > 0) && (!has(self.keepHourly) ||
+                            self.keepHourly > 0) && (!has(self.keepDaily) || self.keepDaily > 0) &&
+                            (!has(self.keepWeekly) || self.keepWeekly > 0) && (!has(self.keepMonthly) || self.keepMonthly > 0)
+                      s3:
+                        description: >-
+                          A bucket in Amazon S3 or a compatible store, with the same fields as
+                          spec.backup.s3.
+                        properties:
+                          awsSecret:
+                            description: Alias of credentialsSecret, from the etcd operator of 2017.
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                              rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                          bucket:
+                            description: "Name of the bucket. Default: the operator's --backup-s3-bucket."
+                            maxLength: 63
+                            type: string
+                          caConfigMap:
+                            description: A ConfigMap with the CA certificates, instead of caSecret.
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a ConfigMap in the cluster's namespace, such as company-ca
+                              rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                          caSecret:
+                            description: "A Secret in the cluster's namespace with the CA certificates of the store, under ca.crt or as its only key. Default: the public CAs."
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                              rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                          checksums:
+                            description: "Send checksums that the store verifies (x-amz-checksum-sha256) with uploads. Default: true if the store supports them."
+                            type: boolean
+                          conditionalWrites:
+                            description: "Write an object only if its key does not exist (If-None-Match). Default: true if the store supports it."
+                            type: boolean
+                          credentialsSecret:
+                            description: "A Secret in the cluster's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with the files of ~/.aws under the keys credentials and config. If it is set, no other credentials are tried. Default: the pod's own identity."
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                              rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                          endpoint:
+                            description: URL of a store other than Amazon's, such as http://seaweedfs.storage.svc:8333.
+                            maxLength: 256
+                            type: string
+                            x-kubernetes-validations:
+                            - message: endpoint must be a URL without a path, such as http://seaweedfs.storage.svc:8333
+                              rule: self.matches('^https?://[^/?# ]+/?$')
+                          forcePathStyle:
+                            description: "Put the bucket in the URL's path instead of the host name, as most compatible stores require. Default: true with an endpoint, false without."
+                            type: boolean
+                          objectLock:
+                            description: >-
+                              Keeps backups from being changed or permanently deleted for a time. A plain
+                              deletion can still hide them until you undelete them. The bucket must have object
+                              lock enabled.
+                            properties:
+                              days:
+                                description: Days from the start of each backup.
+                                format: int32
+                                type: integer
+                                x-kubernetes-validations:
+                                - message: days must be 1 to 36500, such as 30
+                                  rule: self >= 1 && self <= 36500
+                              mode:
+                                description: "Governance: a user with the special permission can delete it. Compliance: nobody can."
+                                enum:
+                                - Governance
+                                - Compliance
+                                type: string
+                            required:
+                            - days
+                            - mode
+                            type: object
+                          prefix:
+                            description: "Key prefix of all objects. Default: the root of the bucket. Several clusters may share a prefix: each cluster has its own path below it."
+                            maxLength: 256
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                prefix must be a folder such as backups/production, of letters, digits, dots,
+                                dashes and underscores, without a slash at either end
+                              rule: >-
+                                self.matches('^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*$') &&
+                                !self.matches('(^|/)[.][.]?(/|$)')
+                          region:
+                            description: "Region of the bucket. Default: the region in the environment, or us-east-1."
+                            maxLength: 64
+                            type: string
+                          s3Bucket:
+                            description: Alias of bucket, from the etcd operator of 2017.
+                            maxLength: 63
+                            type: string
+                          sse:
+                            description: "Server-side encryption. Default: the bucket's default."
+                            properties:
+                              kmsKeyId:
+                                description: "ID or ARN of a KMS key. Default: keys that the store manages (SSE-S3, AES256)."
+                                maxLength: 2048
+                                type: string
+                            type: object
+                        type: object
+                        x-kubernetes-validations:
+                        - message: "s3 with an endpoint, a region or a Secret needs a bucket too: add bucket: NAME"
+                          rule: >-
+                            has(self.bucket) || has(self.s3Bucket) || (!has(self.endpoint) &&
+                            !has(self.credentialsSecret) && !has(self.awsSecret) && !has(self.region) &&
+                            !has(self.caSecret) && !has(self.caConfigMap))
+                        - message: "bucket and s3Bucket are aliases: set only one of them"
+                          rule: "!has(self.bucket) || !has(self.s3Bucket)"
+                        - message: "credentialsSecret and awsSecret are aliases: set only one of them"
+                          rule: "!has(self.credentialsSecret) || !has(self.awsSecret)"
+                        - message: set either caSecret or caConfigMap for the store's CA, not both
+                          rule: "!has(self.caSecret) || !has(self.caConfigMap)"
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "copy must name the second store: set exactly one of s3, gcs and azure, such as s3: {bucket: NAME}"
+                      rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1"
+                    - message: "copy.s3 needs a bucket: add bucket: NAME"
+                      rule: "!has(self.s3) || has(self.s3.bucket) || has(self.s3.s3Bucket)"
+                  drill:
+                    description: "Restores the newest backup in a pod of its own on a schedule, and compares the result with the cluster. {}: daily. If unset, no drills run."
+                    properties:
+                      rto:
+                        description: "Recovery time objective, such as 2m. The condition RestoreProven is False if a restore takes longer. Default: no limit."
+                        maxLength: 24
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a positive duration in hours, minutes and seconds, such as 90s, 5m or
+                            1h30m
+                          rule: >-
+                            self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') &&
+                            self.matches('[1-9]')
+                      schedule:
+                        description: "When to run drills, in the same form and time zone as spec.backup.schedule. Default: daily, at a time derived from the cluster's UID."
+                        maxLength: 128
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            schedule must have the five fields of a CronJob (minute, hour, day of month,
+                            month, day of week), such as 0 3 * * *, or be @hourly, @daily, @weekly, @monthly or
+                            @yearly
+                          rule: >-
+                            self.matches('^ *([0-9A-Za-z*,/?-]+(
+                            +[0-9A-Za-z*,/?-]+){4}|@(yearly|annually|monthly|weekly|daily|midnight|hourly)) *$')
+                    type: object
+                  encryption:
+                    description: >-
+                      Encrypts backups and the change log before they leave the sidecar, in the age
+                      format. If unset, they are only compressed.
+                    properties:
+                      escrow:
+                        description: >-
+                          Up to four age public keys (age1…) whose secret keys you keep outside
+                          Kubernetes. Each backup contains the cluster's key file, encrypted to them, so any one of
+                          them can recover it.
+                        items:
+                          maxLength: 4096
+                          type: string
+                        maxItems: 4
+                        type: array
+                        x-kubernetes-validations:
+                        - message: "escrow must list public keys as age-keygen prints them: age1 and 58 more characters. Never put a secret key here; post-quantum keys are not supported"
+                          rule: self.all(key, key.size() == 62 && key.startsWith('age1'))
+                      keySecret:
+                        description: "A Secret in the cluster's namespace with an age identity file under key.txt. Its last key encrypts, and all of its keys decrypt. Default: the operator creates CLUSTER-backup-key, which outlives the cluster."
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                          rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "encryption needs a key that also exists outside Kubernetes: run age-keygen, keep its file safe, and set escrow: [PUBLIC_KEY]; or set keySecret to a Secret with your own key"
+                      rule: has(self.keySecret) || has(self.escrow) && self.escrow.size() > 0
                   gcs:
                     description: The bucket, with storageType GCS.
                     properties:
@@ -2215,6 +2508,10 @@ spec:
                       more than a billion, so that a client that remembers an old revision does not miss
                       changes. Set this only for a copy that no client of the old cluster will use.
                     type: boolean
+                  keySecret:
+                    description: "A Secret with the key file of the encrypted backups, under key.txt. Default: the key of spec.backup.encryption, if that is set. An empty string means that the backups are not encrypted."
+                    maxLength: 253
+                    type: string
                   location:
                     description: >-
                       A location with backups. The Cluster and its Backup objects do not have to
@@ -2853,6 +3150,24 @@ spec:
                         format: date-time
                         type: string
                     type: object
+                  copy:
+                    description: The second store, with spec.backup.copy.
+                    properties:
+                      backups:
+                        default: 0
+                        description: Number of good backups in the copy.
+                        format: int64
+                        type: integer
+                      behindSince:
+                        description: >-
+                          What was stored after this time may not be in the copy yet. Unset while the
+                          copy is keeping up.
+                        format: date-time
+                        type: string
+                      recentBackup:
+                        description: The ID of the newest one.
+                        type: string
+                    type: object
                   earlierBackups:
                     default: 0
                     description: >-
@@ -2886,6 +3201,37 @@ spec:
                     required:
                     - lastProgress
                     type: object
+                  keys:
+                    description: >-
+                      The encryption keys that are in the key file or that stored data needs, with
+                      spec.backup.encryption.
+                    items:
+                      description: An encryption key, and what needs it in both stores.
+                      properties:
+                        backups:
+                          default: 0
+                          description: Number of backups that need the key.
+                          format: int64
+                          type: integer
+                        id:
+                          default: ""
+                          description: The key's ID. It reveals nothing about the key.
+                          type: string
+                        logRuns:
+                          default: 0
+                          description: >-
+                            Number of change log runs that need the key. If this and backups are 0, an old
+                            key can be removed.
+                          format: int64
+                          type: integer
+                        position:
+                          description: >-
+                            The key's position in the key file, counting keys from 1. The last key
+                            encrypts. Unset if the key is missing.
+                          format: int32
+                          type: integer
+                      type: object
+                    type: array
                   lastSuccess:
                     description: "The time of the last success: a backup was stored, or nothing had changed since the previous one."
                     format: date-time
@@ -2996,6 +3342,73 @@ spec:
                   The etcd version that the members run, without a leading v. During an upgrade,
                   the version that it started from.
                 type: string
+              drills:
+                description: The last restore drill from each store, with spec.backup.drill.
+                items:
+                  description: The last restore drill from one store.
+                  properties:
+                    backup:
+                      description: The ID of the backup that was restored.
+                      type: string
+                    compared:
+                      description: >-
+                        Number of keys that were compared with the running cluster. Lower than keys if
+                        etcd had compacted the revision.
+                      format: int64
+                      type: integer
+                    failure:
+                      description: Why a drill was disproven. It stays until one succeeds.
+                      type: string
+                    keys:
+                      description: Number of restored keys.
+                      format: int64
+                      type: integer
+                    lastProven:
+                      description: When the last successful drill started.
+                      format: date-time
+                      type: string
+                    message:
+                      default: ""
+                      description: What the drill found.
+                      type: string
+                    request:
+                      description: The value of the annotation etcd.coreos.com/drill when the drill started.
+                      type: string
+                    restoreSeconds:
+                      description: The same in seconds, not rounded.
+                      format: double
+                      type: number
+                    restoreTime:
+                      description: >-
+                        How long the last successful drill took from the start of the restore to etcd's
+                        first write, such as 14s.
+                      type: string
+                    result:
+                      default: ""
+                      description: "Proven: the data was restored and is correct. TooSlow: the same, in more than rto. Disproven: the data could not be restored, or is wrong. Undecided: the drill failed for its own reasons, and is retried in an hour."
+                      type: string
+                    retryAfter:
+                      description: >-
+                        The next drill runs as soon as there is a newer backup than this one, which has
+                        failed.
+                      type: string
+                    revision:
+                      description: The last restored revision.
+                      format: int64
+                      type: integer
+                    store:
+                      default: ""
+                      description: first or copy.
+                      type: string
+                    suspected:
+                      description: True if that backup will be marked as damaged when the newer one passes.
+                      type: boolean
+                    time:
+                      description: When the drill started.
+                      format: date-time
+                      type: string
+                  type: object
+                type: array
               failedPods:
                 description: >-
                   Set if members did not start with the current spec.pod and spec.etcd. Pods are

@@ -55,6 +55,14 @@ spec:
           annotations:
             summary: "The backup state of {{ $labels.namespace }}/{{ $labels.name }} is unknown."
             description: "The backup sidecar does not answer, or has not stored its first backup yet. See the pod {{ $labels.name }}-backup-sidecar-… and its log."
+        - alert: EtcdRestoreUnproven
+          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="RestoreProven",status="False"}) == 1
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} may not restore, or not in time."
+            description: "A restore drill has failed, was too slow, or is overdue. The condition RestoreProven says which."
         - alert: EtcdChangeLogBehind
           # A sidecar that is down has no metrics, so its earlier ones show that the cluster has a change log. Nothing
           # is written while etcd does not serve.

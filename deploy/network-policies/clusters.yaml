@@ -51,6 +51,7 @@ spec:
           podSelector: {matchLabels: {app.kubernetes.io/name: etcd-operator}}
         - podSelector:
             matchExpressions: [{key: etcd_node, operator: Exists}]
+        - podSelector: {matchLabels: {app.kubernetes.io/component: drill}}
       ports: [{port: 19999}]
     - from:
         - namespaceSelector: {}
@@ -63,4 +64,18 @@ spec:
     # The bucket, and the service with credentials for it. Write the port of your own S3 server here.
     # Pod identity of EKS and workload identity of GKE ask the node at port 80: add that for them.
     - ports: [{port: 443}]
+    - ports: [{port: 53}, {port: 53, protocol: UDP}]
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: etcd-drills
+spec:
+  podSelector: {matchLabels: {app.kubernetes.io/component: drill, app.kubernetes.io/managed-by: etcd-operator}}
+  policyTypes: [Ingress, Egress]
+  ingress: []
+  egress:
+    - to:
+        - podSelector: {matchLabels: {app.kubernetes.io/component: backup-sidecar}}
+      ports: [{port: 19999}]
     - ports: [{port: 53}, {port: 53, protocol: UDP}]

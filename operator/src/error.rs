@@ -89,6 +89,16 @@ pub enum Error {
         /// What is wrong with the content.
         why: String,
     },
+    /// The Secret with the key file of encrypted backups is missing, or has no usable key.
+    #[error(
+        "Secret {name} with the encryption keys {problem}. A running sidecar keeps its keys, but no backup can be restored"
+    )]
+    KeyMissing {
+        /// Name of the Secret.
+        name: String,
+        /// What is wrong, and what to do.
+        problem: String,
+    },
     /// The API server dropped a field that the operator must store: the `CustomResourceDefinition` is too old.
     #[error(
         "the installed Cluster CRD is older than the operator and drops {field}; apply deploy/crds"
@@ -131,6 +141,7 @@ impl Error {
             Self::BackupsGoing { .. } => api::condition::reason::VOLUME_GOING,
             Self::Missing { .. } => "Missing",
             Self::Unusable { .. } => "Unusable",
+            Self::KeyMissing { .. } => api::condition::reason::KEY_MISSING,
             Self::OldDefinition { .. } => "OldDefinition",
             Self::Pki(_) => "CertificateFailed",
             Self::Sidecar { source, .. } => source.reason(),
@@ -150,6 +161,7 @@ impl Error {
             | Self::BackupsGoing { .. }
             | Self::Missing { .. }
             | Self::Unusable { .. }
+            | Self::KeyMissing { .. }
             | Self::OldDefinition { .. }
             | Self::Pki(_)
             | Self::Sidecar { .. } => Duration::from_secs(5),

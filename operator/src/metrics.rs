@@ -1,5 +1,6 @@
 //! The operator's own metrics, served at `/metrics`.
 
+mod drills;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -22,6 +23,8 @@ use prometheus_client::registry::{Registry, Unit};
 /// All metrics of the operator.
 #[derive(Clone)]
 pub struct Metrics {
+    /// Those of restore drills.
+    pub drills: drills::DrillMetrics,
     reconcile_duration: Histogram,
     reconcile_errors: Family<Reason, Counter>,
     steps: Family<StepLabels, Counter>,
@@ -133,6 +136,7 @@ impl Metrics {
     /// Creates and registers the metrics. The registry's prefix is `etcd_operator`.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self {
+            drills: drills::DrillMetrics::register(registry),
             // 5 ms to 10 s: from a cluster without any change to one whose members all time out.
             reconcile_duration: Histogram::new(exponential_buckets(0.005, 2.0, 12)),
             reconcile_errors: Family::default(),
@@ -308,6 +312,7 @@ impl Metrics {
         self.last_restore.remove(&cluster);
         self.backups(namespace, name, None, None);
         self.conditions(namespace, name, &[]);
+        self.drills.set(namespace, name, &[]);
     }
 
     /// Counts the clusters by phase, and ends the series of deleted clusters. `clusters` has namespace, name and

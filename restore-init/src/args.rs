@@ -5,6 +5,7 @@ use clap::{Parser, Subcommand};
 use crate::guard::args::{GUARD_EXIT_CODES, GuardArgs};
 
 use crate::data_dir::child_process::ChildProcessArgs;
+use crate::drill::args::{DRILL_EXIT_CODES, DrillArgs};
 use crate::guard::startup_probe::StartupProbeArgs;
 use crate::hooks::etcd_version::EtcdVersionArgs;
 use crate::hooks::install::InstallArgs;
@@ -35,6 +36,12 @@ pub(crate) enum Command {
     /// Restore a backup into a new etcd data directory, using etcdutl.
     #[command(after_help = restore::args::AFTER_HELP, help_template = restore::args::HELP_TEMPLATE)]
     Run(Box<RunArgs>),
+
+    /// Prove that a backup can be restored: restore it with its change log into a temporary folder, start an etcd on
+    /// it that no other client can reach, write to it, and compare its keys with the running cluster. The store is only
+    /// read.
+    #[command(after_help = DRILL_EXIT_CODES)]
+    Drill(Box<DrillArgs>),
 
     /// Write the output of `etcd --version` to the container's termination message.
     #[command(name = "claim")]

@@ -2,11 +2,13 @@
 //!
 //! `guard` decides whether etcd may start. It runs before all other containers that see the data directory, and
 //! only reads it. `run` restores a backup into a new data directory, and never changes one that it did not create.
-//! Both need only this binary: the image of the guard has no other programs, and the image of etcd has no shell.
+//! `drill` restores on trial, in a pod of its own or anywhere else.
+//! All need only this binary: the image of the guard has no other programs, and the image of etcd has no shell.
 
 mod args;
 mod certificates;
 mod data_dir;
+mod drill;
 mod guard;
 mod hooks;
 mod http;
@@ -27,6 +29,7 @@ use tokio::runtime::{self, Runtime};
 
 use crate::args::{Args, Command};
 use crate::data_dir::child_process;
+use crate::drill::args::DrillArgs;
 use crate::guard::args::GuardArgs;
 use crate::guard::config::Config;
 use crate::guard::startup_probe;
@@ -38,6 +41,7 @@ fn main() -> ExitCode {
     match Args::parse().command {
         Command::Guard(args) => guard(*args),
         Command::Run(args) => restore(*args),
+        Command::Drill(args) => drill(*args),
         Command::Install(args) => termination::report_error(install::run(&args)),
         Command::EtcdVersion(args) => etcd_version::run(&args),
         Command::PreStop(args) => pre_stop(&args),
@@ -90,6 +94,18 @@ fn restore(args: RunArgs) -> ExitCode {
     // A running decompression or call must not delay the exit.
     runtime.shutdown_background();
     termination::report_restore(&outcome, &termination_log, json)
+}
+
+fn drill(args: DrillArgs) -> ExitCode {
+    umask(Mode::RWXG | Mode::RWXO);
+    let (termination_log, json) = (args.termination_log.clone(), args.json);
+    if json {
+        output::reserve_stdout_for_json();
+    }
+    match block_on(async { Ok(Box::pin(drill::run(args)).await) }) {
+        Ok((report, exit)) => termination::report_drill(&report, exit, &termination_log, json),
+        Err(error) => termination::report_error(Err(error)),
+    }
 }
 
 /// Always succeeds: if the hook fails, the kubelet reports that and stops etcd all the same.

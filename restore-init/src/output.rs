@@ -11,14 +11,23 @@ use std::{
 };
 
 static IS_JSON: AtomicBool = AtomicBool::new(false);
+static IS_QUIET: AtomicBool = AtomicBool::new(false);
 
 /// To be called with `--json`.
 pub(crate) fn reserve_stdout_for_json() {
     IS_JSON.store(true, Ordering::Relaxed);
 }
 
+/// Suppresses all messages, or allows them again.
+pub(crate) fn set_quiet(is_quiet: bool) {
+    IS_QUIET.store(is_quiet, Ordering::Relaxed);
+}
+
 /// Prints a line. Errors are ignored: the reader may have closed the pipe.
 pub(crate) fn print(line: impl Display) {
+    if IS_QUIET.load(Ordering::Relaxed) {
+        return;
+    }
     if !IS_JSON.load(Ordering::Relaxed) {
         drop(writeln!(stdout(), "{line}"));
     } else if stderr().is_terminal() {

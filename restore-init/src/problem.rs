@@ -169,6 +169,8 @@ fn fault_of(error: &archive::Error) -> Fault {
         | Error::UnknownFormat { .. }
         | Error::Unsupported(_) => Fault::Backup,
         Error::BadInput(_) => Fault::Usage,
+        // A missing key is no fault of the backup: an older one must not be restored in its place.
+        _ if error.is_unread() => Fault::Other,
         _ => Fault::Store,
     }
 }

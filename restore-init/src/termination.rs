@@ -2,6 +2,7 @@
 
 use std::{fs, io::Write, path::Path, process::ExitCode};
 
+use api::drill::{DrillReport, DrillResult};
 use api::restore::{RESTORED, RestoreReport};
 use serde::Serialize;
 
@@ -46,7 +47,21 @@ pub(crate) fn report_restore(outcome: &Outcome, log: &Path, json: bool) -> ExitC
     } else {
         eprintln!("{reason}: {message}");
     }
-    let Some(line) = line(&outcome.report) else { return ExitCode::from(outcome.exit) };
+    publish(&outcome.report, log, json);
+    ExitCode::from(outcome.exit)
+}
+
+/// Reports the result of a drill. The steps of a successful one are printed already.
+pub(crate) fn report_drill(report: &DrillReport, exit: u8, log: &Path, json: bool) -> ExitCode {
+    if report.result != DrillResult::Proven {
+        eprintln!("{}: {}", report.result.as_str(), report.message);
+    }
+    publish(report, log, json);
+    ExitCode::from(exit)
+}
+
+fn publish(report: &impl Serialize, log: &Path, json: bool) {
+    let Some(line) = line(report) else { return };
     // Without a kubelet the file does not exist, and is not created.
     if log.exists() {
         write(log, &line);
@@ -54,7 +69,6 @@ pub(crate) fn report_restore(outcome: &Outcome, log: &Path, json: bool) -> ExitC
     if json && let Err(error) = std::io::stdout().write_all(line.as_bytes()) {
         eprintln!("the report could not be printed: {error}");
     }
-    ExitCode::from(outcome.exit)
 }
 
 /// Prints the error; for commands without a termination message.

@@ -25,6 +25,26 @@ pub(crate) async fn newest(
     Ok(newest.map(|newest| newest.committed.manifest))
 }
 
+/// Fails if the store has no keys, but the newest backup of this cluster's name is encrypted. A crontab that has lost its
+/// key must not start to write plain backups.
+pub(crate) async fn refuse_unencrypted(
+    store: &dyn Store,
+    archive: &ArchivePath,
+) -> Result<(), BackupError> {
+    if !store.keys().is_empty() {
+        return Ok(());
+    }
+    let backups = catalogue::list_of_name(store, archive.namespace(), archive.cluster()).await?;
+    let Some(newest) = catalogue::newest(&backups).filter(|it| it.is_encrypted()) else {
+        return Ok(());
+    };
+    let message = format!(
+        "the newest backup, {}, is encrypted; pass --key-file, or --no-encryption to stop encrypting",
+        newest.id
+    );
+    Err(BackupError::permanent("KeyMissing", message))
+}
+
 /// Whether the newest backup has everything that the members have applied, by revision and raft index. Two clusters may
 /// agree in both, see [`has_same_keys`].
 pub(super) fn is_unchanged(newest: &Manifest, all: &[ReachableMember]) -> bool {

@@ -3,7 +3,7 @@
 //! ```text
 //!            ┌─> check (one thread): structure, digests <────────┐
 //! etcd ──────┤                                                   │
-//!            └─> gzip (threads, a block each) ── members ──┬─────┘
+//!            └─> gzip (threads, a block each) ── [age] ────┬─────┘
 //!                                                          └─> upload
 //! ```
 //!
@@ -16,6 +16,7 @@ use archive::{
     store::{PART, Parts, Upload},
 };
 use bytes::Bytes;
+use encryption::Encryptor;
 use etcd::SnapshotStream;
 use snapshot::Checked;
 use tokio::sync::mpsc;
@@ -23,12 +24,12 @@ use tokio::sync::mpsc;
 use super::job::Progress;
 
 mod check;
+mod encrypt;
 mod rate_limit;
 
 use check::{Check, Found};
-use rate_limit::RateLimiter;
 
-pub(crate) use rate_limit::Rate;
+pub(crate) use rate_limit::{Rate, RateLimiter};
 
 /// Gzip members that wait for the upload; each has at most 1 MiB.
 const MEMBERS_WAITING: usize = 2;
@@ -85,15 +86,17 @@ impl StreamError {
 /// Streams the whole snapshot into the upload. The caller finishes or aborts the upload.
 pub(crate) async fn stream(
     snapshot: SnapshotStream,
+    encryptor: Option<Encryptor>,
     upload: &mut Box<dyn Upload>,
     progress: &Progress,
     rate: Option<Rate>,
 ) -> Result<Streamed, StreamError> {
     let (check, checking) = Check::start();
     let (members, waiting) = mpsc::channel(MEMBERS_WAITING);
+    let (waiting, encrypting) = encrypt::stage(encryptor, waiting);
     let feeding = feed(snapshot, check.clone(), members, progress, RateLimiter::new(rate));
     let storing = store(waiting, check, upload, progress);
-    let done = tokio::try_join!(feeding, storing);
+    let done = tokio::try_join!(feeding, storing, async { encrypting.await.map_err(Stop::from) });
     // The check ends because its channel is closed by now. If the other stages stopped because the check had ended, its
     // error is the cause.
     match (checking.await, done) {

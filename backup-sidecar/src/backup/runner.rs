@@ -8,7 +8,7 @@ use archive::{
     digest::Digest,
     keep,
     layout::ArchivePath,
-    manifest::{Manifest, Reason},
+    manifest::{Encryption, Manifest, Reason},
     store::Store,
 };
 use async_trait::async_trait;
@@ -40,6 +40,8 @@ pub(crate) struct EtcdBackup {
     pub lock: Option<SignedDuration>,
     /// The rate limit for reading from etcd while clients write to it.
     pub rate: Option<Rate>,
+    /// Whether to refuse an unencrypted backup after an encrypted one.
+    pub guards_encryption: bool,
     /// Aborts a running upload and removes what was stored of it.
     pub stop: CancellationToken,
 }
@@ -54,6 +56,9 @@ impl BackupRunner for EtcdBackup {
     ) -> Result<BackupOutcome, BackupError> {
         let (all, mut chosen) = self.choose_member(&job, &[]).await?;
         let archive = self.owner.current_archive(&*store, chosen.status.cluster_id, None).await?;
+        if self.guards_encryption {
+            compare::refuse_unencrypted(&*store, &archive).await?;
+        }
         if self.is_unchanged(&*store, &archive, &job, &all).await? {
             return Ok(BackupOutcome::Unchanged);
         }
@@ -125,6 +130,9 @@ impl EtcdBackup {
             }
             Some(why) => {
                 tracing::warn!("etcd is behind its own backups: {why}");
+                Ok(false)
+            }
+            None if !Encryption::is_current(newest.encryption().as_ref(), &store.keys()) => {
                 Ok(false)
             }
             None if !is_scheduled || !compare::is_unchanged(&newest, all) => Ok(false),
@@ -225,6 +233,7 @@ impl EtcdBackup {
             spec: self.cluster_info.read().await.spec,
         });
         manifest.log = manifest::place(&*store, archive, &manifest).await;
+        attempt.seal(&mut manifest).await?;
         // Write the hold before the manifest, so that an earlier release never lists the log's first backup without its
         // hold.
         if job.is_for_log() {
@@ -244,12 +253,13 @@ impl EtcdBackup {
         progress: &Progress,
         rate: Option<Rate>,
     ) -> Result<Streamed, StreamError> {
+        let encryptor = attempt.encryptor()?;
         let snapshot = source.client.snapshot(IDLE_TIMEOUT).await?;
         progress.expect_bytes(snapshot.total_bytes());
         let mut upload = attempt.upload(lock_until).await?;
         progress.watch(upload.moved());
         let streamed = tokio::select! {
-            streamed = pipeline::stream(snapshot, &mut upload, progress, rate) => streamed,
+            streamed = pipeline::stream(snapshot, encryptor, &mut upload, progress, rate) => streamed,
             () = self.stop.cancelled() => Err(StreamError::Stopped),
         };
         match streamed {

@@ -162,9 +162,11 @@ impl Backups {
     ) -> archive::Result<Vec<&'a Listed>> {
         let border = present.checked_sub(self.keep).unwrap_or(Timestamp::MIN);
         let before: Vec<_> = listed.iter().filter(|one| one.committed <= border).cloned().collect();
-        let Some(first) = catalogue::newest_whole(&*self.store, &before).await? else {
-            return Ok(Vec::new());
+        let first = match catalogue::newest_whole(&*self.store, &before).await {
+            Err(error) if error.is_unread() => None,
+            first => first?,
         };
+        let Some(first) = first else { return Ok(Vec::new()) };
         let (first, mut superseded) = (first.listed.id, Vec::new());
         for one in listed {
             let is_earlier = one.id < first && one.id.start() < first.start();
@@ -173,9 +175,8 @@ impl Backups {
             }
             let manifest = match catalogue::read(&*self.store, &self.archive, one.id).await {
                 Ok(committed) => Some(committed.manifest),
-                Err(Error::NotFound(_) | Error::Damaged { .. } | Error::UnknownFormat { .. }) => {
-                    None
-                }
+                Err(Error::NotFound(_) | Error::Damaged { .. }) => None,
+                Err(error) if error.is_unread() => None,
                 Err(error) => return Err(error),
             };
             let is_own = |id: &str| id.starts_with(BackupJob::LOG_ORDER);

@@ -18,9 +18,11 @@ use tokio::time::{sleep, timeout};
 
 use super::{merge, snapshots::BackupRequests, state::State};
 use crate::clock::now;
+use crate::cluster_archive::merged::{steps, without_false_merges, without_merged};
+use crate::retention::base;
 use locks::Locks;
 
-mod locks;
+pub(super) mod locks;
 
 /// How often maintenance runs.
 const INTERVAL: Duration = Duration::from_mins(10);
@@ -47,6 +49,8 @@ pub(super) struct Maintenance {
     pub(super) lock: Option<SignedDuration>,
     /// Of the archive.
     pub(super) reader: Reader,
+    /// The merged pieces that were read back while their parts still existed.
+    pub(super) whole: tokio::sync::Mutex<BTreeSet<Step>>,
 }
 
 impl Maintenance {
@@ -87,6 +91,7 @@ impl Maintenance {
         self.compare(&runs).await;
         let present = present?;
         self.state.set_clock_ahead(before.duration_since(present));
+        let bases: Vec<_> = backups.iter().map(|backup| base(backup, time)).collect();
         let expired = log::expired(&runs, &bases, present, self.keep);
         expired.delete(&*self.store, &self.archive).await?;
         let mut runs = if expired.pieces.is_empty() {
@@ -191,8 +196,11 @@ impl Maintenance {
         }
         runs.retain(|run| !is_foreign(run));
         let (mut kept, mut unneeded) = (Vec::new(), Expired::default());
+        let mut whole = self.whole.lock().await;
+        *whole = runs.iter().flat_map(steps).filter(|step| whole.contains(step)).collect();
         for run in runs {
-            let (mut run, mut gone) = merge::without_merged(run);
+            let run = without_false_merges(&*self.store, &self.archive, run, &mut whole).await?;
+            let (mut run, mut gone) = without_merged(run);
             for group in merge::plan(&run) {
                 let merging = merge::merge(&*self.store, &self.archive, run.id, &group, lock_until);
                 // One damaged piece must not stop the other groups from merging.

@@ -4,8 +4,6 @@
 //! harmless: among overlapping pieces, readers take the one that reaches furthest. The next merge deletes the small
 //! ones. A bucket's default retention leaves all small pieces behind for days, so they must cost no requests later.
 
-use std::cmp::Reverse;
-
 use archive::{
     Error,
     layout::ArchivePath,
@@ -16,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 
 /// A piece that spans this much time, or has this stored size, counts as already merged.
 const MERGED_TIME: SignedDuration = SignedDuration::from_mins(5);
-pub(super) const MERGED_SIZE: u64 = 1 << 20;
+pub(crate) const MERGED_SIZE: u64 = 1 << 20;
 /// Pieces without changes that span this much time are a group of their own. They were thinned out in an earlier
 /// round, so only a lock leaves many of them.
 const IDLE_TIME: SignedDuration = SignedDuration::from_mins(20);
@@ -56,21 +54,6 @@ pub(super) fn uncovered(run: &Run) -> impl Iterator<Item = &Listed> {
         end = end.max(name.last);
         !is_covered
     })
-}
-
-/// Splits off the pieces with changes that a merged piece contains. Returns the run without them, and their names.
-pub(super) fn without_merged(mut run: Run) -> (Run, Vec<PieceName>) {
-    // A merged piece comes before its parts.
-    run.pieces.sort_unstable_by_key(|it| (it.name.first, Reverse((it.name.last, it.name.time))));
-    let (mut merged, mut end) = (Vec::new(), 0);
-    run.pieces.retain(|Listed { name, .. }| {
-        let is_merged = name.last <= end && !name.is_empty();
-        merged.extend(is_merged.then_some(*name));
-        end = end.max(name.last);
-        !is_merged
-    });
-    run.pieces.sort_unstable();
-    (run, merged)
 }
 
 /// The pieces that are no longer needed if a merge would only give `whole`, one of the parts. The other parts have no

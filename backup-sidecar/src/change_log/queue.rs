@@ -1,10 +1,12 @@
 //! Pieces that wait for the store: in memory, then on disk. When both are full, the watch is closed.
 
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use archive::log::PieceName;
 use bytes::Bytes;
+use encryption::Keys;
 use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -69,6 +71,8 @@ pub(super) struct Queue {
     limits: Limits,
     /// The folder for pieces that do not fit in memory. `None`: the disk is not used.
     folder: Option<PathBuf>,
+    /// With keys, the pieces on disk are encrypted.
+    keys: Keys,
     state: State,
 }
 
@@ -80,7 +84,32 @@ impl Queue {
         state: State,
     ) -> (Self, mpsc::UnboundedReceiver<Item>) {
         let (items, out) = mpsc::unbounded_channel();
-        (Self { items, waiting: Arc::default(), limits, folder, state }, out)
+        (Self { items, waiting: Arc::default(), limits, folder, keys: Keys::default(), state }, out)
+    }
+
+    pub(super) fn with_keys(self, keys: Keys) -> Self {
+        Self { keys, ..self }
+    }
+
+    /// The piece in the file of an [`Item::Spilled`].
+    pub(super) async fn read_spilled(&self, file: &Path) -> io::Result<Bytes> {
+        let bytes = tokio::fs::read(file).await?;
+        if self.keys.is_empty() {
+            return Ok(bytes.into());
+        }
+        self.keys
+            .decrypt(&file.to_string_lossy(), &bytes)
+            .map(Bytes::from)
+            .map_err(io::Error::other)
+    }
+
+    async fn write_spilled(&self, file: &Path, bytes: &Bytes) -> io::Result<()> {
+        match self.keys.current() {
+            Some(id) => {
+                tokio::fs::write(file, self.keys.encrypt(id, &file.to_string_lossy(), bytes)?).await
+            }
+            None => tokio::fs::write(file, bytes).await,
+        }
     }
 
     /// Adds a piece, even if the queue is full. The watcher closes the watch when [`Self::full`] returns.
@@ -105,7 +134,7 @@ impl Queue {
     /// Writes the piece to a file. No sync is needed: after a crash the next run starts at the end of the stored log.
     async fn spill(&self, folder: PathBuf, piece: &QueuedPiece) -> Option<PathBuf> {
         let file = folder.join(format!("{}-{}", piece.run.info.run, piece.name));
-        match tokio::fs::write(&file, &piece.bytes).await {
+        match self.write_spilled(&file, &piece.bytes).await {
             Ok(()) => Some(file),
             Err(error) => {
                 let file = file.display();

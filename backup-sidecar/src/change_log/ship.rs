@@ -144,12 +144,10 @@ impl Shipper {
         let bytes = match item {
             Item::Begin(_) | Item::Flush(_) => Bytes::new(),
             Item::Piece(piece) => piece.bytes.clone(),
-            Item::Spilled(_, file) => {
-                tokio::fs::read(file).await.map(Bytes::from).map_err(|error| {
-                    let what = format!("reading {}", file.display());
-                    Error::Other { what, detail: error.to_string() }
-                })?
-            }
+            Item::Spilled(_, file) => self.queue.read_spilled(file).await.map_err(|error| {
+                let what = format!("reading {}", file.display());
+                Error::Other { what, detail: error.to_string() }
+            })?,
         };
         let send = || self.send(item, run, bytes.clone()).boxed();
         match select(send(), sleep(HANGS).boxed()).await {

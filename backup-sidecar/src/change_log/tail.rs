@@ -21,11 +21,15 @@ pub(super) struct Tail {
     pub(super) positions: Vec<Position>,
 }
 
-/// Returns `None` if there is no log, or if its last piece is damaged.
+/// Returns `None` if there is no log, or if its last piece is damaged or needs another key.
 pub(super) async fn read(store: &dyn Store, archive: &ArchivePath) -> log::Result<Option<Tail>> {
     match read_last_piece(store, archive).await {
         Err(log::Error::Damaged { piece, problem }) => {
             tracing::warn!("the change log restarts, because {piece} is damaged: {problem}");
+            Ok(None)
+        }
+        Err(log::Error::Store(error)) if error.is_unread() => {
+            tracing::warn!("the change log restarts, because its end cannot be read: {error}");
             Ok(None)
         }
         tail => tail,

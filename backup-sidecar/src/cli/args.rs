@@ -12,9 +12,69 @@ pub(crate) struct StoreArgs {
     #[arg(long, value_name = "URL", env = "ETCD_BACKUP_STORE", value_parser = credentials::argument, help = STORE)]
     pub store: String,
 
+    #[command(flatten)]
+    pub key: KeyArgs,
+
     /// Print JSON
     #[arg(long)]
     pub json: bool,
+}
+
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct KeyArgs {
+    /// The age identity file of encrypted backups. Its last key encrypts. With it, only backups that one of its keys
+    /// has written are used
+    #[arg(long, value_name = "FILE", env = "ETCD_BACKUP_KEY_FILE")]
+    pub key_file: Option<PathBuf>,
+}
+
+/// How new backups are encrypted.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct EncryptionArgs {
+    /// An age public key to which the key file is encrypted in each backup, as key.age. Can be repeated
+    #[arg(long, value_name = "PUBLIC_KEY", requires = "key_file")]
+    pub escrow: Vec<String>,
+
+    /// Write unencrypted data even if the newest backup is encrypted
+    #[arg(long, conflicts_with = "key_file")]
+    pub no_encryption: bool,
+}
+
+/// A backup is kept as long as any of these rules applies to it.
+#[derive(Debug, Clone, Copy, clap::Args)]
+#[group(id = "keep", multiple = true)]
+pub(crate) struct KeepArgs {
+    /// Keep the newest N; 0 keeps all
+    #[arg(long, value_name = "N")]
+    pub max_backups: Option<u32>,
+    /// Keep the newest N
+    #[arg(long, value_name = "N")]
+    pub keep_last: Option<u32>,
+    /// Keep the newest of each hour, for the last N hours that have one
+    #[arg(long, value_name = "N")]
+    pub keep_hourly: Option<u32>,
+    /// Keep the newest of each day (UTC), for the last N days that have one
+    #[arg(long, value_name = "N")]
+    pub keep_daily: Option<u32>,
+    /// Keep the newest of each week (from Monday, UTC), for the last N weeks that have one
+    #[arg(long, value_name = "N")]
+    pub keep_weekly: Option<u32>,
+    /// Keep the newest of each month (UTC), for the last N months that have one
+    #[arg(long, value_name = "N")]
+    pub keep_monthly: Option<u32>,
+}
+
+impl From<KeepArgs> for archive::retention::Policy {
+    fn from(keep: KeepArgs) -> Self {
+        Self {
+            max_backups: keep.max_backups,
+            keep_last: keep.keep_last,
+            keep_hourly: keep.keep_hourly,
+            keep_daily: keep.keep_daily,
+            keep_weekly: keep.keep_weekly,
+            keep_monthly: keep.keep_monthly,
+        }
+    }
 }
 
 /// Selects backups.

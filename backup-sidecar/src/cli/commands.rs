@@ -1,6 +1,7 @@
 //! The commands.
 
 mod completions;
+mod copy;
 mod diff;
 mod fetch;
 mod follow;
@@ -101,6 +102,8 @@ pub(crate) enum Command {
     PutBack(put_back::PutBackArgs),
     /// Write every change of an etcd to the store, until stopped
     Follow(follow::FollowArgs),
+    /// Copy backups and change logs to a second store, read them back, and repair damaged backups in either store
+    Copy(copy::CopyArgs),
     /// Bring back deleted backups and change logs that a bucket with versioning or object lock still holds
     Undelete(undelete::UndeleteArgs),
     /// Print a completion script for a shell
@@ -140,6 +143,9 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
             let state =
                 "the keys that were already put back stay, and a new preview shows the rest";
             until_interrupted(Box::pin(put_back::run(args)), state).await
+        }
+        Command::Copy(args) => {
+            until_interrupted(Box::pin(copy::run(args)), "the next run continues the copy").await
         }
         Command::Undelete(args) => undelete::run(args).await,
         Command::Follow(args) => follow::run(args).await,

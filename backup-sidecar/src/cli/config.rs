@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use api::sidecar::{SidecarConfig, paths};
-use archive::{layout::BackupId, location::Location, store::Timeouts};
+use archive::{layout::BackupId, location::StoreUrl, store::Timeouts};
 use archive_reader::input;
+use encryption::Keys;
 
-use super::args::{EtcdArgs, OwnerArgs};
+use super::args::{EtcdArgs, KeyArgs, OwnerArgs};
 use crate::backup::Owner;
 use crate::error::Usage;
 use crate::members::{EtcdConnection, TlsFiles};
@@ -112,8 +113,17 @@ impl TryFrom<OwnerArgs> for Owner {
 }
 
 /// Parses `--store`. The error does not repeat the URL, because it may contain a secret.
-pub(crate) fn location(url: &str) -> Result<Location, Usage> {
+pub(crate) fn location(url: &str) -> Result<StoreUrl, Usage> {
     input::store(url).map_err(|error| Usage(format!("--store: {error}")))
+}
+
+/// Reads the key file, if one is passed.
+pub(crate) fn keys(args: &KeyArgs, escrow: &[String]) -> Result<Keys, Usage> {
+    let Some(file) = &args.key_file else { return Ok(Keys::default()) };
+    let escrow = escrow.iter().map(|text| text.parse()).collect::<Result<_, _>>();
+    escrow
+        .and_then(|escrow| Keys::read(file)?.with_escrow(escrow))
+        .map_err(|error| Usage(error.to_string()))
 }
 
 pub(crate) fn store_timeouts() -> Result<Timeouts, Usage> {

@@ -12,6 +12,7 @@ use archive::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{ClusterArchive, with_timeout};
+use crate::retention::{delete_discontinued_log, delete_unencrypted_log};
 
 /// Thousands of deletions take minutes.
 const DELETE_TIMEOUT: Duration = Duration::from_mins(10);
@@ -37,7 +38,7 @@ impl ClusterArchive {
                 on_progress(u64::try_from(left).unwrap_or(u64::MAX));
             }
             // If a backup could not be deleted, this call fails with the reason.
-            prune::delete_archive(&*self.store, &self.path).await
+            prune::delete_archive(&**self.keyed.inner(), &self.path).await
         })
         .await
     }
@@ -67,8 +68,9 @@ impl ClusterArchive {
             let backups: Vec<_> = listed.iter().filter(|one| unwanted.contains(&one.id)).collect();
             let pruned = prune::delete_all(&*self.store, &backups).await;
             if log.is_none() {
-                self.delete_discontinued_log(&catalog, now).await?;
+                delete_discontinued_log(&*self.store, &self.path, &catalog, now).await?;
             }
+            delete_unencrypted_log(&self.keyed, &self.path, &catalog, now).await?;
             Ok(pruned)
         })
         .await

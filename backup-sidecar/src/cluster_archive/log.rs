@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use archive::{
     Result,
     layout::BackupId,
-    log::{self, Base, PieceName, Run, RunId},
+    log::{self, PieceName, Run, RunId},
     store::{Reading, Span},
 };
 use archive_reader::Catalog;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{ClusterArchive, LIST_TIMEOUT, with_timeout};
+use crate::retention::bases;
 
 impl ClusterArchive {
     pub(crate) async fn log(&self, uid: Option<&str>) -> Result<Vec<Run>> {
@@ -40,23 +41,4 @@ impl ClusterArchive {
         let now = log::now(&*self.store, &self.path, now).await?;
         Ok(log::staying(&runs, &bases(catalog, now), now, keep))
     }
-
-    /// Deletes a change log that was removed from the policy, a day after its last write, if a backup has its last
-    /// revision.
-    pub(super) async fn delete_discontinued_log(
-        &self,
-        catalog: &Catalog,
-        now: Timestamp,
-    ) -> Result<()> {
-        let runs = log::list(&*self.store, &self.path).await?;
-        if runs.is_empty() {
-            return Ok(());
-        }
-        let now = log::now(&*self.store, &self.path, now).await?;
-        log::discontinued(&runs, &bases(catalog, now), now).delete(&*self.store, &self.path).await
-    }
-}
-
-fn bases(catalog: &Catalog, now: Timestamp) -> Vec<Base> {
-    catalog.backups.iter().map(|backup| backup.base(Some(now))).collect()
 }

@@ -1,11 +1,14 @@
 //! The commands of the API: order a backup, back up now, delete the archive.
 
+use std::time::Duration;
+
 use api::sidecar::{BackupOrder, BackupRequest, RequestState, StoredBackup};
 use archive::manifest::Reason;
 use archive_reader::reason_name;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::failures::Work;
 use super::messages::{Command, MAX_ORDERS, NowReply, Refusal};
 use super::queue::{Origin, QueuedBackup, order_status};
 use super::running::Running;
@@ -19,6 +22,9 @@ impl Scheduler {
             Command::Order { id, order, reply } => drop(reply.send(self.order(&id, &order))),
             Command::BackupNow { reply } => self.backup_now(reply),
             Command::DeleteArchive { reply } => self.begin_archive_deletion(reply),
+            Command::BackupsChanged => {
+                self.run_after(Work::List, Duration::ZERO);
+            }
             Command::BackupDeleted { id } => {
                 if let Some(listing) = &mut self.listing {
                     listing.own.retain(|backup| backup.id != id);

@@ -27,6 +27,8 @@ pub(crate) enum Command {
     DeleteArchive { reply: oneshot::Sender<Result<(), Refusal>> },
     /// The API has deleted a backup.
     BackupDeleted { id: BackupId },
+    /// A backup was marked or repaired, so the store is listed again.
+    BackupsChanged,
 }
 
 /// Why the scheduler refuses a command, or why the command failed.

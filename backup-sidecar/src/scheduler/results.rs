@@ -6,7 +6,8 @@ mod publish;
 use std::sync::Arc;
 
 use api::sidecar::{RequestState, SidecarStatus};
-use archive::store::Store;
+use archive::manifest::Encryption;
+use archive::store::{Keyed, Store};
 use archive_reader::Backup;
 use jiff::Timestamp;
 use schedule::Last;
@@ -18,7 +19,7 @@ use super::messages::Refusal;
 use super::queue::{Origin, order_status};
 use super::running::WorkResult;
 use super::state::{Scheduler, SchedulerContext};
-use crate::cluster_archive::{ClusterArchive, Listing};
+use crate::cluster_archive::{ClusterArchive, Listing, both::empty_if_gone};
 use crate::error::BackupError;
 
 impl Scheduler {
@@ -38,8 +39,13 @@ impl Scheduler {
     fn store_opened(&mut self, outcome: archive::Result<Arc<dyn Store>>) {
         match outcome {
             Ok(store) => {
-                let SchedulerContext { archive: path, url, clock, .. } = &self.context;
-                let archive = ClusterArchive::new(store, path.clone(), url, clock.clone());
+                let SchedulerContext { archive: path, url, keys, clock, .. } = &self.context;
+                let archive = ClusterArchive::new(
+                    Keyed::new(store, keys.clone()),
+                    path.clone(),
+                    url,
+                    clock.clone(),
+                );
                 self.shared.archive.get_or_init(|| Arc::new(archive));
             }
             Err(error) => self.store_failed(&error.into()),
@@ -47,6 +53,8 @@ impl Scheduler {
     }
 
     pub(super) fn listed(&mut self, outcome: archive::Result<Listing>) {
+        // A recovery from the copy needs a status, even if the first bucket is gone.
+        let outcome = if self.shared.copy.is_some() { empty_if_gone(outcome) } else { outcome };
         let listing = match outcome {
             Ok(listing) => listing,
             Err(error) => return self.store_failed(&error.into()),
@@ -66,7 +74,13 @@ impl Scheduler {
     fn begin_with_listing(&mut self) {
         let own = self.listing.iter().flat_map(|listing| &listing.own);
         let now = self.context.clock.now();
-        self.last = last_success(own.map(|known| &**known), now);
+        // After a change of the key or the escrow recipients, a backup is due at once.
+        let is_current = |newest: &Arc<Backup>| {
+            Encryption::is_current(newest.encryption.as_ref(), &self.context.keys)
+        };
+        let is_current = own.clone().find(|known| known.is_good()).is_some_and(is_current);
+        self.last = last_success(own.map(|known| &**known), now)
+            .filter(|_| is_current || !self.takes_backups() || self.context.is_suspended);
         if self.takes_backups() {
             self.schedule_next();
         }

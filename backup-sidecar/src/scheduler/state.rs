@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use archive::{layout::ArchivePath, retention, store::Store};
+use encryption::Keys;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use schedule::{Last, Schedule};
@@ -23,7 +24,7 @@ use super::tasks::{self, Task};
 use super::timer::Timer;
 use crate::backup::job::BackupRunner;
 use crate::clock::Clock;
-use crate::cluster_archive::{ClusterArchive, Listing};
+use crate::cluster_archive::{ClusterArchive, Listing, both::CopyArchive};
 use crate::metrics::Metrics;
 
 /// How often a read-only sidecar lists the backups, which is how it learns of new ones.
@@ -43,6 +44,7 @@ pub(crate) struct SchedulerContext {
     /// The store's URL.
     pub(crate) url: String,
     pub(crate) open: Open,
+    pub(crate) keys: Keys,
     /// Absent in a read-only sidecar.
     pub(crate) runner: Option<Arc<dyn BackupRunner>>,
     pub(crate) clock: Clock,
@@ -56,6 +58,8 @@ pub(crate) struct SharedState {
     pub(crate) status: Arc<PublishedStatus>,
     /// Set once the store is open.
     pub(crate) archive: Arc<OnceLock<Arc<ClusterArchive>>>,
+    /// The second store, if there is one.
+    pub(crate) copy: Option<Arc<CopyArchive>>,
     /// Cancelled once the backups are listed, or once that has failed and the status says why.
     pub(crate) ready: CancellationToken,
     /// The change log, if one is written.
@@ -66,7 +70,7 @@ impl SharedState {
     pub(crate) fn new(now: Timestamp) -> Self {
         let status = Arc::new(PublishedStatus::new(now));
         let (ready, log) = (CancellationToken::new(), SharedLog::default());
-        Self { status, archive: Arc::default(), ready, log }
+        Self { status, archive: Arc::default(), copy: None, ready, log }
     }
 }
 

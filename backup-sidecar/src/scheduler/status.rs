@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use api::sidecar::{BackupRequest, RequestState, SidecarStatus};
+use api::sidecar::{BackupRequest, ProtectionReport, RequestState, SidecarStatus};
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -61,6 +61,11 @@ impl PublishedStatus {
             status.sequence = before.sequence + u64::from(has_changed);
             has_changed
         });
+    }
+
+    /// The same for the report about keys and the copy.
+    pub(crate) fn update_protection(&self, change: impl FnOnce(&mut ProtectionReport)) {
+        self.update(|status| change(status.protection.get_or_insert_default()));
     }
 
     /// The status as soon as its sequence number differs from `after`, at the latest after `wait`. A higher number

@@ -4,6 +4,7 @@
 
 mod answers;
 mod backups;
+mod drills;
 mod failure;
 mod legacy;
 mod log;
@@ -27,7 +28,7 @@ use answers::json;
 use failure::Failure;
 use parameters::Parameters;
 
-pub(crate) use state::Api;
+pub(crate) use state::{Api, LiveEtcd};
 
 impl Api {
     pub(crate) fn routes(self) -> Router {
@@ -40,6 +41,8 @@ impl Api {
             .route("/v1/backups/{id}/data", get(backups::data).head(backups::data))
             .route("/v1/backups/{id}/manifest", get(backups::manifest))
             .route("/v1/backups/{id}/keep", put(backups::keep).delete(backups::keep))
+            .route("/v1/backups/{id}/drill", put(drills::record))
+            .route("/v1/live", get(drills::live))
             .route("/v1/log", get(log::list))
             .route("/v1/log/flush", post(log::flush))
             .route("/v1/log/{run}/{piece}", get(log::piece))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::sidecar::SidecarConfig;
 use api::v1beta1::{BackupPolicy, ChangeLog};
-use archive::{Error, layout::ArchivePath, location::Location, retention};
+use archive::{Error, layout::ArchivePath, location::StoreUrl, retention};
 use jiff::SignedDuration;
 use schedule::Schedule;
 use tokio::time::timeout;
@@ -26,6 +26,7 @@ pub(crate) struct Settings {
     pub(crate) archive: ArchivePath,
     pub(crate) schedule: Schedule,
     pub(crate) retention: retention::Policy,
+    pub(crate) copy_retention: retention::Policy,
     /// Default: no change log is written.
     pub(crate) change_log: Option<ChangeLogPolicy>,
     /// Default: every client with a certificate of the CA is served.
@@ -68,7 +69,14 @@ impl Settings {
         let archive = archive.map_err(|error| problems.push(format!("cluster: {error}")));
         let schedule = Schedule::from_policy(&config.policy);
         let schedule = schedule.map_err(|error| problems.push(format!("policy: {error}")));
+        let of_copy = config.policy.copy.as_ref().and_then(|copy| copy.retention).map(|rules| {
+            retention(
+                &BackupPolicy { retention: Some(rules), ..BackupPolicy::default() },
+                &mut problems,
+            )
+        });
         let retention = retention(&config.policy, &mut problems);
+        let copy_retention = of_copy.unwrap_or(retention);
         if let Some(Err(error)) =
             config.etcd_cluster_id.as_deref().map(cluster_info::parse_cluster_id)
         {
@@ -84,7 +92,16 @@ impl Settings {
             (Ok(archive), Ok(schedule), Ok(client), Ok(open)) if problems.is_empty() => {
                 let change_log = config.policy.change_log.filter(|_| !is_read_only);
                 let change_log = change_log.map(ChangeLogPolicy::from);
-                Ok(Self { config, archive, schedule, retention, change_log, client, open })
+                Ok(Self {
+                    config,
+                    archive,
+                    schedule,
+                    retention,
+                    copy_retention,
+                    change_log,
+                    client,
+                    open,
+                })
             }
             _ => Err(problems),
         }
@@ -92,8 +109,8 @@ impl Settings {
 }
 
 /// Checks the URL now; the store is opened later, because that may fail for a while.
-fn opener(url: &str) -> anyhow::Result<Open> {
-    let location: Location = url.parse()?;
+pub(super) fn opener(url: &str) -> anyhow::Result<Open> {
+    let location: StoreUrl = url.parse()?;
     let timeouts = archive_reader::input::store_timeouts()?;
     Ok(Box::new(move || {
         let location = location.clone();

@@ -8,7 +8,7 @@ use testbed::{cluster::Cluster, programs::Version, until};
 use tokio::process::{Child, Command};
 
 use crate::{
-    harness::Archive,
+    harness::{Archive, add_key},
     logged::fetch,
     moments::{keys, keys_at},
 };
@@ -32,6 +32,15 @@ impl Followed {
         Self::new(Version::V3_6, Archive::in_a_folder()).await
     }
 
+    /// With an encrypted archive in a folder. Also returns the key file and its public key.
+    pub async fn encrypted(version: Version) -> (Self, PathBuf, String) {
+        let mut log = Self::new(version, Archive::in_a_folder()).await;
+        let file = log.archive.scratch("key.txt");
+        let public = add_key(&file);
+        log.archive.use_keys(Some(&file));
+        (log, file, public)
+    }
+
     /// The command `follow`, with a short `--max-loss`, so that it closes pieces soon.
     pub fn command(&self) -> Command {
         let url = &self.cluster.members[0].place.client_url;
@@ -51,6 +60,15 @@ impl Followed {
         });
         assert!(has_backup.await, "{:?}", child.wait_with_output().await);
         child
+    }
+
+    /// Begins a log if there is none, and otherwise continues it.
+    pub async fn begin_or_continue(&self) -> Child {
+        if self.archive.ids().await.is_empty() {
+            self.begin().await
+        } else {
+            self.command().spawn().unwrap()
+        }
     }
 
     /// Puts a key and waits until the log has the put. Returns the revision.
@@ -98,7 +116,8 @@ impl Followed {
     /// The files of the pieces that have this revision.
     pub fn pieces(&self, revision: i64) -> Vec<PathBuf> {
         let has_it = |file: &PathBuf| {
-            let name = file.file_name().unwrap().to_str().unwrap().parse::<PieceName>();
+            let name = file.file_name().unwrap().to_str().unwrap();
+            let name = name.trim_end_matches(".age").parse::<PieceName>();
             name.is_ok_and(|name| (name.first..=name.last).contains(&revision.unsigned_abs()))
         };
         self.archive.files().into_iter().filter(has_it).collect()

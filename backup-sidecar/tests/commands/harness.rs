@@ -20,6 +20,8 @@ pub struct Archive {
     temporary: TempDir,
 }
 
+const KEY_FILE: &str = "ETCD_BACKUP_KEY_FILE";
+
 /// Set in the child of a test: the URL of the store.
 const INSIDE: &str = "SIDECAR_TEST_STORE";
 
@@ -62,6 +64,13 @@ impl Archive {
             folder: tempfile::tempdir().unwrap(),
             temporary: tempfile::tempdir().unwrap(),
         }
+    }
+
+    /// Passes this key file to all later commands.
+    #[allow(dead_code, reason = "only some tests encrypt")]
+    pub fn use_keys(&mut self, file: Option<&Path>) {
+        self.environment.retain(|(name, _)| name != KEY_FILE);
+        self.environment.extend(file.map(|file| (KEY_FILE.into(), file.display().to_string())));
     }
 
     /// The store's URL, for `--store`.
@@ -244,6 +253,22 @@ pub async fn fill(cluster: &Cluster, megabytes: usize) {
     for number in 0..megabytes {
         client.put(format!("/plum/{number}").as_bytes(), &value).await.unwrap();
     }
+}
+
+/// Appends a key from `age-keygen` to a key file, and returns its public key.
+#[allow(dead_code, reason = "only some tests encrypt")]
+pub fn add_key(file: &Path) -> String {
+    let new = String::from_utf8(output(testbed::programs::age("age-keygen"), &[])).unwrap();
+    std::fs::write(file, std::fs::read_to_string(file).unwrap_or_default() + &new).unwrap();
+    new.lines().find_map(|line| line.strip_prefix("# public key: ")).unwrap().to_owned()
+}
+
+/// Changes one bit of a file. A second call undoes that.
+#[allow(dead_code, reason = "only some tests damage files")]
+pub fn flip(file: &Path, at: usize) {
+    let mut bytes = std::fs::read(file).unwrap();
+    bytes[at] ^= 1;
+    std::fs::write(file, bytes).unwrap();
 }
 
 /// Runs a program that must succeed, and returns its output.

@@ -11,7 +11,9 @@
 
 mod access;
 mod auth;
+mod copies;
 mod damage;
+mod encrypted;
 mod errors;
 mod exact;
 mod faults;

@@ -71,12 +71,30 @@ async fn they_list_prune_and_restore_an_archive_without_harm_to_its_log() {
 
 #[tokio::test]
 #[ignore = "runs with --all"]
+async fn they_refuse_an_encrypted_archive_and_prune_nothing_that_its_log_needs() {
+    let (log, ..) = Followed::encrypted(V).await;
+    let ((last, staying), archive) = (write(&log).await, &log.archive);
+    let file = archive.scratch("old.db");
+    let mut fetch =
+        archive.command_of(&released(SIDECAR), &["fetch", "-o", file.to_str().unwrap()]);
+    let run = Run::of(fetch.spawn().unwrap()).await;
+    assert!(run.code == Some(1) && run.stderr.contains("format 2"), "{run:?}");
+    old(archive, SIDECAR, &["prune", "--keep-last=1"]).await;
+    let left = archive.ids().await;
+    assert!(staying.iter().all(|id| left.contains(id)), "{left:?} lack one of {staying:?}");
+    for revision in 2..=last {
+        log.check(revision).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
 async fn while_the_log_is_written_its_backups_stay_for_more_than_a_day() {
     let log = Followed::in_a_folder().await;
     let (_, staying) = write(&log).await;
     let notes = || {
         let files = log.archive.files().into_iter();
-        files.filter(|file| file.to_str().unwrap().contains("/wanted-9998")).collect::<Vec<_>>()
+        files.filter(|file| file.to_str().unwrap().contains("/wanted-9997")).collect::<Vec<_>>()
     };
     // Notes of another day have other names.
     for note in notes() {

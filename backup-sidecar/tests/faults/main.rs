@@ -9,6 +9,7 @@
     reason = "tests fail by panicking, and their futures need not be small"
 )]
 
+mod copying;
 mod credentials;
 mod disk;
 mod endless;

@@ -27,6 +27,8 @@ pub enum Deed {
     CutAnswer,
     /// Drops the response's body. Drops the whole response if it has no body.
     DropAnswer,
+    /// Changes one bit of the response's body.
+    FlipAnswer,
     /// Makes the response's `Content-Length` one byte smaller than the object.
     Shorten,
     /// Passes on the bodies of the request and the response at this number of bytes a second.
@@ -185,6 +187,9 @@ async fn hand_on(
         if let Deed::Slow(pace) = deed {
             let micros = 1_000_000 * u64::try_from(count).unwrap() / pace;
             tokio::time::sleep(Duration::from_micros(micros)).await;
+        }
+        if matches!(deed, Deed::FlipAnswer) && from.limit() == 0 {
+            piece[count - 1] ^= 1;
         }
         to.write_all(&piece[..count]).await?;
     }

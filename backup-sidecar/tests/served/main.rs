@@ -10,6 +10,7 @@
 )]
 
 mod api;
+mod both;
 mod client;
 mod ends;
 mod failures;

@@ -94,3 +94,9 @@ pub const PREFIX: &str = "etcd.coreos.com/";
 /// On a `Backup` that the operator has created for a stored backup: the ID of that backup. Such an object orders no
 /// backup.
 pub const BACKUP_ID: &str = "etcd.coreos.com/backup-id";
+
+/// On a `Cluster`, set by users: each new value requests a restore drill. On the pod of a drill: the value at its start.
+pub const DRILL: &str = "etcd.coreos.com/drill";
+
+/// On the pod of a drill: the store from which it restores.
+pub const DRILL_STORE: &str = "etcd.coreos.com/drill-store";

@@ -43,6 +43,9 @@ pub const STORAGE_READY: &str = "StorageReady";
 /// True while backups succeed and the newest one is recent enough. Only with `spec.backup`.
 pub const BACKUP_HEALTHY: &str = "BackupHealthy";
 
+/// True while drills restore the data from each store in time. Only with `spec.backup.drill`.
+pub const RESTORE_PROVEN: &str = "RestoreProven";
+
 /// True while the cluster is restored from a backup; the message says which one, and what is lost.
 pub const RECOVERING: &str = "Recovering";
 
@@ -151,6 +154,22 @@ pub mod reason {
     pub const SIDECAR_UNREACHABLE: &str = "SidecarUnreachable";
     /// The backup policy is invalid.
     pub const INVALID_POLICY: &str = "InvalidPolicy";
+    /// Stored data needs an encryption key that is not there, or the Secret with the keys cannot be used.
+    pub const KEY_MISSING: &str = "KeyMissing";
+    /// The store holds a backup that was not written with the cluster's key.
+    pub const NOT_AUTHENTIC: &str = "NotAuthentic";
+    /// The second store has not been up to date for too long.
+    pub const COPY_BEHIND: &str = "CopyBehind";
+    /// The last drills have restored the data.
+    pub const PROVEN: &str = "Proven";
+    /// No drill has had a result yet.
+    pub const NO_DRILL_YET: &str = "NoDrillYet";
+    /// A drill could not restore the data, or found it to be wrong.
+    pub const DRILL_FAILED: &str = "DrillFailed";
+    /// A drill has restored the data, but in more time than `rto`.
+    pub const TOO_SLOW: &str = "TooSlow";
+    /// Two scheduled times have passed without a successful drill.
+    pub const DRILL_OVERDUE: &str = "DrillOverdue";
     /// The certificates can be used.
     pub const CERTIFICATES_VALID: &str = "CertificatesValid";
     /// The certificates can be used, but one expires soon or its CA will be replaced: a person has to act.

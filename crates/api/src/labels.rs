@@ -46,6 +46,9 @@ pub const COMPONENT_READER: &str = "restore-reader";
 /// Value of [`COMPONENT`] on a pod that tries an image.
 pub const COMPONENT_TRIAL: &str = "image-trial";
 
+/// Value of [`COMPONENT`] on the pod of a restore drill.
+pub const COMPONENT_DRILL: &str = "drill";
+
 /// Recommended label: what manages the object.
 pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
@@ -126,6 +129,13 @@ pub fn of_reader(cluster: &str, uid: &str) -> BTreeMap<String, String> {
 pub fn of_trial(cluster: &str, uid: &str, member: &str) -> BTreeMap<String, String> {
     let mut labels = of_cluster(cluster, uid);
     labels.extend(pairs([(NODE, member), (COMPONENT, COMPONENT_TRIAL)]));
+    labels
+}
+
+/// The labels of the pod of a restore drill. The operator watches it together with the members.
+pub fn of_drill(cluster: &str, uid: &str) -> BTreeMap<String, String> {
+    let mut labels = of_cluster(cluster, uid);
+    labels.extend(pairs([(COMPONENT, COMPONENT_DRILL)]));
     labels
 }
 

@@ -10,6 +10,7 @@ mod compat;
 
 pub mod annotations;
 pub mod condition;
+pub mod drill;
 pub mod duration;
 pub mod finalizers;
 pub mod image;

@@ -24,6 +24,19 @@ pub fn image_trial(member: &str) -> String {
     format!("{member}-trial")
 }
 
+/// The pod of a restore drill.
+pub fn drill(cluster: &str) -> String {
+    format!("{cluster}-drill")
+}
+
+/// Secret with the key file that the operator creates for encrypted backups. It outlives the cluster.
+pub fn backup_key(cluster: &str) -> String {
+    format!("{cluster}-backup-key")
+}
+
+/// The key file's name in that Secret, and in a user's own.
+pub const KEY_FILE: &str = "key.txt";
+
 /// The pod disruption budget.
 pub fn disruption_budget(cluster: &str) -> String {
     cluster.to_owned()

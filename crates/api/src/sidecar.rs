@@ -7,7 +7,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::v1beta1::BackupPolicy;
+use crate::v1beta1::{BackupPolicy, KeyStatus};
 
 /// The configuration file. The operator writes it into a `ConfigMap`, and its hash into the pod template of the
 /// sidecar, so that a change restarts the sidecar.
@@ -84,6 +84,41 @@ pub struct SidecarStatus {
     /// The change log, if one is written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<ChangeLogReport>,
+    /// Encryption and the second store, if one of them is used.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub protection: Option<ProtectionReport>,
+}
+
+/// The state of the encryption keys and of the second store.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct ProtectionReport {
+    /// The keys in the key file, then the missing ones. Empty without encryption, and until the store is listed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<KeyStatus>,
+    /// A missing key, or a backup that is not authentic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<ApiError>,
+    /// The second store, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copy: Option<CopyReport>,
+}
+
+/// The state of the second store.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct CopyReport {
+    /// The IDs of its good backups, newest first. Absent until it has been listed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backups: Option<Vec<String>>,
+    /// What was stored after this time may not be in the copy. Absent while it is keeping up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub behind_since: Option<Timestamp>,
+    /// Why the last attempt to update it has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
 /// How far the change log is. The sidecar reports more than these fields.
@@ -214,7 +249,7 @@ pub struct StoredBackup {
     /// Why it cannot be used, when its manifest is damaged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub damaged: Option<String>,
-    /// Only a later release can read the manifest. The backup may be intact.
+    /// The backup may be intact, but needs a later release or other keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unread: bool,
     /// Retention never deletes it.
@@ -321,6 +356,12 @@ pub mod paths {
     pub const CREDENTIALS: &str = "/etc/etcd-backup-sidecar/credentials";
     /// The CA certificates of the store, from the object in the policy.
     pub const STORE_CA: &str = "/etc/etcd-backup-sidecar/store-ca.crt";
+    /// The credentials of the second store.
+    pub const COPY_CREDENTIALS: &str = "/etc/etcd-backup-sidecar/copy-credentials";
+    /// The CA certificates of the second store.
+    pub const COPY_CA: &str = "/etc/etcd-backup-sidecar/copy-ca.crt";
+    /// The key file of encrypted backups.
+    pub const KEY_FILE: &str = "/etc/etcd-backup-sidecar/key.txt";
     /// etcd's client certificates (`ca.crt`, `tls.crt`, `tls.key`), with `spec.TLS`.
     pub const ETCD_TLS: &str = "/etc/etcd-backup-sidecar/etcd-tls";
     /// etcd's user and its password (`username`, `password`), with `spec.auth.rootSecret`.

@@ -211,6 +211,9 @@
       retention: {keepLast: 3, keepHourly: 24, keepDaily: 7, keepWeekly: 4, keepMonthly: 12}
       rpo: 2h
       changeLog: {maxLoss: 5s, keep: 48h}
+      drill: {schedule: "0 4 * * *", rto: 2m}
+      encryption: {keySecret: shop-key, escrow: [age1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq]}
+      copy: {gcs: {bucket: far}, retention: {keepDaily: 30}}
       s3:
         bucket: shop
         prefix: etcd/production
@@ -289,6 +292,18 @@
 - case: a change log that is hardly faster than backups
   spec: {size: 3, backup: {storageType: S3, changeLog: {maxLoss: 1h}}}
   refused: "changeLog.maxLoss must be 10m or less, such as 2s"
+- case: a key that would exist only in Kubernetes
+  spec: {size: 3, backup: {storageType: S3, encryption: {}}}
+  refused: "encryption needs a key that also exists outside Kubernetes"
+- case: a secret key as an escrow recipient
+  spec: {size: 3, backup: {storageType: S3, encryption: {escrow: [AGE-SECRET-KEY-1QQQQ]}}}
+  refused: "escrow must list public keys as age-keygen prints them"
+- case: a copy without a store
+  spec: {size: 3, backup: {storageType: S3, copy: {retention: {keepDaily: 7}}}}
+  refused: "copy must name the second store"
+- case: a copy without a bucket
+  spec: {size: 3, backup: {storageType: S3, copy: {s3: {}}}}
+  refused: "copy.s3 needs a bucket"
 - case: a volume without a size
   spec: {size: 3, backup: {maxBackups: 5}}
   refused: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 512}"

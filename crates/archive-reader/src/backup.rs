@@ -7,7 +7,7 @@ use archive::{
     key::Key,
     layout::{ArchivePath, BackupId},
     log::{Base, UsersChanged},
-    manifest::{EtcdId, Reason},
+    manifest::{Encryption, EtcdId, Reason},
     retention::Candidate,
     timeline::Snapshot,
 };
@@ -25,6 +25,8 @@ pub struct Backup {
     pub stored: StoredBackup,
     /// Its objects, if they were listed in a store.
     pub listed: Option<Listed>,
+    /// Its keys, if its manifest was read from a store and it is encrypted.
+    pub encryption: Option<Encryption>,
     locked_until: Option<Timestamp>,
     /// `None` if the manifest cannot be read.
     snapshot: Option<Snapshot>,
@@ -38,8 +40,8 @@ pub enum State<'a> {
     Good,
     /// With the reason.
     Damaged(&'a str),
-    /// A later release has written it.
-    NewerFormat,
+    /// It may be intact, but needs a later release or other keys.
+    Unread,
 }
 
 impl Backup {
@@ -68,6 +70,7 @@ impl Backup {
             id: manifest.id,
             stored,
             listed: None,
+            encryption: manifest.encryption(),
             locked_until,
             snapshot,
         }
@@ -80,12 +83,20 @@ impl Backup {
             finish_time: listed.committed,
             verified: listed.verified,
             damaged: Some(error.to_string()),
-            is_unread: matches!(error, Error::UnknownFormat { .. }),
+            is_unread: error.is_unread(),
             is_kept: listed.is_kept,
             ..named(store_url, &listed.archive, listed.id)
         };
         let (archive, id) = (listed.archive.clone(), listed.id);
-        Self { archive, id, stored, listed: Some(listed), locked_until: None, snapshot: None }
+        Self {
+            archive,
+            id,
+            stored,
+            listed: Some(listed),
+            encryption: None,
+            locked_until: None,
+            snapshot: None,
+        }
     }
 
     /// From a row of a sidecar's list, which does not name the backup's place in the change log.
@@ -103,7 +114,15 @@ impl Backup {
             is_sound: true,
         };
         let snapshot = Some(snapshot).filter(|_| !stored.is_unread);
-        Ok(Self { archive, id, stored, listed: None, locked_until: None, snapshot })
+        Ok(Self {
+            archive,
+            id,
+            stored,
+            listed: None,
+            encryption: None,
+            locked_until: None,
+            snapshot,
+        })
     }
 
     /// Replaces what an earlier listing said: whether the data exists, the keep mark, and the last verification.
@@ -116,7 +135,7 @@ impl Backup {
     /// Whether it can be restored.
     pub fn state(&self) -> State<'_> {
         match &self.stored.damaged {
-            _ if self.stored.is_unread => State::NewerFormat,
+            _ if self.stored.is_unread => State::Unread,
             Some(problem) => State::Damaged(problem),
             None => State::Good,
         }

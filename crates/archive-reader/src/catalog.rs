@@ -17,7 +17,7 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// The newest backup that is not known to be damaged. It may have a newer format: reading it then fails, because an
+    /// The newest backup that is not known to be damaged. It may be [`State::Unread`]: reading it then fails, because an
     /// older backup would silently lack data.
     pub fn latest(&self) -> Option<&Arc<Backup>> {
         self.backups.iter().find(|backup| !matches!(backup.state(), State::Damaged(_)))

@@ -89,7 +89,7 @@ impl Reader {
 
     async fn download(&self, plan: &RestorePlan, to: &Destination<'_>) -> Result<DatabaseFile> {
         let manifest = &plan.manifest;
-        let download = Download::unproven(self.source.data(&plan.archive, manifest)?, manifest)?;
+        let download = Download::unproven(self.data.data(&plan.archive, manifest)?, manifest)?;
         let path = to.folder.join(Destination::SNAPSHOT);
         match download::run(download, &path, to).await {
             Ok(written) => Ok(DatabaseFile::downloaded(path, manifest, written)),

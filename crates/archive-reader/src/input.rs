@@ -2,7 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use archive::{Error, Result, location::Location, store::Timeouts, timeline::Moment};
+use archive::{
+    Error, Result,
+    location::{Location, StoreUrl},
+    store::Timeouts,
+    timeline::Moment,
+};
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, civil, tz::TimeZone};
 
 use crate::plan::Target;
@@ -88,7 +93,7 @@ pub fn duration(text: &str) -> Result<SignedDuration> {
 }
 
 /// The URL of a store, or the path of a folder. The error does not repeat a URL that may contain a secret.
-pub fn store(text: &str) -> Result<Location> {
+pub fn store(text: &str) -> Result<StoreUrl> {
     let text = text.trim();
     let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
     let home = home.zip(text.strip_prefix("~/")).map(|(home, it)| Path::new(&home).join(it));
@@ -98,7 +103,9 @@ pub fn store(text: &str) -> Result<Location> {
         return text.parse();
     };
     let absolute = std::path::absolute(&path);
-    absolute.map(Location::Files).map_err(|error| Error::BadInput(format!("{text}: {error}")))
+    absolute
+        .map(|path| Location::Files(path).into())
+        .map_err(|error| Error::BadInput(format!("{text}: {error}")))
 }
 
 /// The timeouts for calls to the store: a minute, or the time in `ETCD_BACKUP_PATIENCE`.
@@ -188,10 +195,12 @@ mod tests {
 
     #[test]
     fn a_path_is_a_store_and_a_mistyped_url_is_not() {
-        assert_eq!(store("/back ups/a#b"), Ok(Location::Files("/back ups/a#b".into())));
+        assert_eq!(store("/back ups/a#b"), Ok(Location::Files("/back ups/a#b".into()).into()));
         let here = std::env::current_dir().unwrap();
-        assert_eq!(store("src"), Ok(Location::Files(here.join("src"))));
-        assert!(matches!(store("~/x"), Ok(Location::Files(path)) if path.is_absolute()));
+        assert_eq!(store("src"), Ok(Location::Files(here.join("src")).into()));
+        assert!(
+            matches!(store("~/x").unwrap().location(), Location::Files(path) if path.is_absolute())
+        );
         for text in ["bucket/prefix", "s3:bucket", "https://example.com/bucket"] {
             assert!(store(text).is_err(), "{text}");
         }

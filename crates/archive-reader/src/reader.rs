@@ -29,13 +29,16 @@ type Known = BTreeMap<(ArchivePath, BackupId), Arc<Backup>>;
 #[derive(Clone, Debug)]
 pub struct Reader {
     pub(crate) source: Arc<dyn ArchiveSource>,
+    /// Where the data of backups is read.
+    pub(crate) data: Arc<dyn ArchiveSource>,
     known: Arc<Mutex<Known>>,
 }
 
 impl Reader {
     /// Makes no call yet.
     pub fn new(source: impl ArchiveSource + 'static) -> Self {
-        Self { source: Arc::new(source), known: Arc::default() }
+        let source: Arc<dyn ArchiveSource> = Arc::new(source);
+        Self { data: source.clone(), source, known: Arc::default() }
     }
 
     /// A reader of one archive, for callers that show no URLs.
@@ -48,7 +51,13 @@ impl Reader {
     /// A reader of a part of this reader's archives. Both share the manifests that they have read.
     #[must_use]
     pub fn narrowed(&self, source: impl ArchiveSource + 'static) -> Self {
-        Self { source: Arc::new(source), known: self.known.clone() }
+        Self { known: self.known.clone(), ..Self::new(source) }
+    }
+
+    /// This reader, except that the data of backups comes from the source of `other`.
+    #[must_use]
+    pub fn with_data_of(&self, other: &Self) -> Self {
+        Self { data: other.data.clone(), ..self.clone() }
     }
 
     /// The source of the bytes.
@@ -132,15 +141,18 @@ impl Reader {
             Row::Described(backup) => return Ok(Some(backup)),
         };
         let known = self.known().get(&(listed.archive.clone(), listed.id)).cloned();
+        // A manifest that was overwritten is read again.
+        let known =
+            known.filter(|it| it.listed.as_ref().is_none_or(|it| it.committed == listed.committed));
         let backup = match known {
             Some(known) if known.listed.as_ref() == Some(&listed) => return Ok(Some(known)),
             Some(known) => Backup::clone(&known),
             None => match self.source.manifest(&listed.archive, listed.id).await {
                 Ok(committed) => Backup::new(self.source.url(), &listed.archive, &committed),
                 Err(archive::Error::NotFound(_)) => return Ok(None),
-                Err(
-                    error @ (archive::Error::Damaged { .. } | archive::Error::UnknownFormat { .. }),
-                ) => {
+                Err(error)
+                    if error.is_unread() || matches!(error, archive::Error::Damaged { .. }) =>
+                {
                     return Ok(Some(Backup::unreadable(self.source.url(), listed, &error).into()));
                 }
                 Err(error) => return Err(error),

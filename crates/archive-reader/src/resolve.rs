@@ -125,7 +125,8 @@ impl Reader {
         Ok(plan)
     }
 
-    /// The backup for a revision or a time. Fails if a newer backup has a newer format, because it may be the one.
+    /// The backup for a revision or a time. Fails if a newer backup cannot be read with these keys or by this version,
+    /// because it may be the one.
     async fn chosen(
         &self,
         timeline: &Timeline,
@@ -138,7 +139,7 @@ impl Reader {
             choice.as_ref().is_ok_and(|it| (it.id, &*it.uid) == (one.id, one.archive.uid()))
         };
         let mut backups = catalog.backups.iter();
-        match backups.find(|one| is_chosen(one) || one.state() == State::NewerFormat) {
+        match backups.find(|one| is_chosen(one) || one.state() == State::Unread) {
             Some(one) => Ok((one.clone(), self.source.manifest(&one.archive, one.id).await?)),
             None => Err(self.refused(&choice.err().unwrap_or(Refusal::Nothing))),
         }

@@ -81,7 +81,7 @@ impl Reader {
         on_progress: OnProgress<'_>,
     ) -> archive::Result<Option<u32>> {
         // `Checker` computes the raw digest anyway, so the download does not.
-        let mut download = Download::unproven(self.source.data(archive, manifest)?, manifest)?;
+        let mut download = Download::unproven(self.data.data(archive, manifest)?, manifest)?;
         let (send, chunks) = mpsc::channel(MAX_WAITING);
         let checking = spawn_blocking(move || check_all(chunks, spool));
         while let Some(bytes) = download.next().await? {

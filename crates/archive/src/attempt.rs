@@ -11,15 +11,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use encryption::Encryptor;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    catalogue,
+    authenticity, catalogue,
     digest::Digest,
+    encoding::Encoding,
     error::{Error, Result},
     key::Key,
-    layout::{ATTEMPT, ArchivePath, BackupId},
-    manifest::Manifest,
+    layout::{ATTEMPT, ArchivePath, BackupId, DATA, ENCRYPTED_DATA, ESCROWED_KEYS},
+    manifest::{ENCRYPTED_FORMAT, ENCRYPTION, Encryption, Escrowed, Manifest},
     store::{Put, Span, Store, Upload, retry},
     time,
 };
@@ -73,7 +75,48 @@ impl Attempt {
 
     /// Begins the upload of the data.
     pub async fn upload(&self, lock_until: Option<Timestamp>) -> Result<Box<dyn Upload>> {
-        self.store.begin_upload(&self.archive.data(self.id(0))?, lock_until).await
+        self.store.begin_upload(&self.data()?, lock_until).await
+    }
+
+    fn data(&self) -> Result<Key> {
+        let name = if self.store.keys().is_empty() { DATA } else { ENCRYPTED_DATA };
+        self.archive.object(self.id(0), name)
+    }
+
+    /// The stage between gzip and the upload, if the store has keys.
+    pub fn encryptor(&self) -> Result<Option<Encryptor>> {
+        let (keys, data) = (self.store.keys(), self.data()?);
+        let encryptor = keys.current().map(|id| keys.encryptor(id, data.as_str())).transpose();
+        encryptor.map_err(|error| Error::encrypting(&data, &error))
+    }
+
+    /// If the store has keys, stores the key file for the escrow recipients, and turns the manifest into that of an
+    /// encrypted backup.
+    pub async fn seal(&self, manifest: &mut Manifest) -> Result<()> {
+        let keys = self.store.keys();
+        let Some(key) = keys.current() else { return Ok(()) };
+        let mut encryption = Encryption { key, escrow: None };
+        if !keys.escrow().is_empty() {
+            let path = self.archive.object(manifest.id, ESCROWED_KEYS)?;
+            let bytes =
+                Bytes::from(keys.escrowed().map_err(|error| Error::encrypting(&path, &error))?);
+            let put = || self.store.put_if_absent(&path, bytes.clone(), manifest.locked_until);
+            if retry(put).await? == Put::AlreadyThere {
+                return Err(Error::AlreadyExists(path.to_string()));
+            }
+            let recipients = keys.escrow().iter().map(encryption::Escrow::hash).collect();
+            encryption.escrow = Some(Escrowed { recipients, sha256: Digest::of(&bytes) });
+        }
+        let encryption = serde_json::to_value(encryption).map_err(|error| {
+            Error::BadInput(format!("the manifest of {}: {error}", manifest.id))
+        })?;
+        manifest.unknown.insert(ENCRYPTION.to_owned(), encryption);
+        manifest.format = ENCRYPTED_FORMAT;
+        ENCRYPTED_DATA.clone_into(&mut manifest.stored.object);
+        manifest.stored.encodings = Encoding { is_encrypted: true }.names();
+        // The manifest stays readable, and the spec may hold the values of environment variables.
+        manifest.spec = None;
+        Ok(())
     }
 
     /// Whether the folder still belongs to this writer. In a store without conditional writes another writer may
@@ -96,10 +139,12 @@ impl Attempt {
         if !self.is_ours().await? {
             return Err(self.taken());
         }
-        let data = self.archive.data(manifest.id)?;
+        let data = self.archive.object(manifest.id, &manifest.stored.object)?;
         self.check_data(&data, manifest).await?;
-        let bytes = manifest.to_bytes()?;
-        let key = self.archive.manifest(manifest.id)?;
+        let (key, mut bytes) = (self.archive.manifest(manifest.id)?, manifest.to_bytes()?);
+        if let Some(encryption) = manifest.encryption() {
+            bytes = authenticity::sign(&self.store.keys(), encryption.key, &key, &bytes)?;
+        }
         // With retries, because a failure of this small call loses the whole backup. A second put of the same bytes
         // does no harm.
         let put = || self.store.put_if_absent(&key, bytes.clone(), manifest.locked_until);
@@ -133,7 +178,7 @@ impl Attempt {
         if is_foreign || !self.is_ours().await.unwrap_or(false) || self.may_be_listed().await {
             return;
         }
-        let keys = [self.archive.data(self.id(0)), self.archive.object(self.id(0), ATTEMPT)];
+        let keys = [self.data(), self.archive.object(self.id(0), ATTEMPT)];
         for key in keys.into_iter().flatten() {
             let _left_for_later = self.store.delete(&key).await;
         }

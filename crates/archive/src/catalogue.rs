@@ -12,10 +12,11 @@ use futures::{Stream, StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 
 use crate::{
+    authenticity,
     digest::Digest,
     error::{Error, Result},
     key::Key,
-    layout::{ArchivePath, BackupId, FOR_GOOD, Kind, ObjectPath, PIN, VERSION},
+    layout::{ArchivePath, BackupId, ENCRYPTED_DATA, FOR_GOOD, Kind, ObjectPath, PIN, VERSION},
     manifest::Manifest,
     store::{Entry, Span, Store},
 };
@@ -52,6 +53,8 @@ pub struct Listed {
     pub wanted: Option<Timestamp>,
     /// Whether retention keeps the backup indefinitely, see [`crate::keep`].
     pub is_kept: bool,
+    /// Whether [`Self::damaged`] is the result of a restore drill.
+    pub(crate) is_disproven: bool,
     /// All objects in its folder except manifests.
     pub(crate) others: Vec<Key>,
     /// Whether its folder has another manifest. That happens only if a person has copied a backup.
@@ -64,6 +67,16 @@ impl Listed {
         self.wanted.is_some_and(|time| now.duration_since(time) < PIN)
     }
 
+    /// Whether its data is encrypted, judging by the name of that object.
+    pub fn is_encrypted(&self) -> bool {
+        self.archive.object(self.id, ENCRYPTED_DATA).is_ok_and(|key| self.others.contains(&key))
+    }
+
+    /// Whether the backup has failed a restore drill although its bytes may be intact.
+    pub fn is_disproven(&self) -> bool {
+        self.is_disproven
+    }
+
     /// Why the backup counts as damaged, judging by the listing. A restore uses such a backup only if its ID is given,
     /// and retention does not count it as a good one. `said` is the data size from the manifest.
     pub fn flaw(&self, said: Option<u64>) -> Option<String> {
@@ -72,6 +85,9 @@ impl Listed {
             (Some(there), Some(said), _) if there != said => {
                 Some(format!("its data has {there} bytes, but its manifest says {said}; delete it"))
             }
+            (.., Some(time)) if self.is_disproven => Some(format!(
+                "it failed a restore drill that a newer backup passed at {time}; use a newer backup"
+            )),
             (.., Some(time)) => Some(format!(
                 "it was found damaged when it was read back at {time}; verify it again, or delete it"
             )),
@@ -173,7 +189,12 @@ impl Folder {
                 .filter_map(|(kind, entry)| Some((entry.modified.as_second(), time(*kind)?)))
                 .max()
         };
-        let verified = last(|kind| if let Kind::Verified(time) = kind { Some(time) } else { None });
+        let proven = last(|kind| if let Kind::Proven(time) = kind { Some(time) } else { None });
+        let verified = last(|kind| if let Kind::Verified(time) = kind { Some(time) } else { None })
+            .max(proven);
+        let disproven =
+            last(|kind| if let Kind::Disproven(time) = kind { Some(time) } else { None })
+                .filter(|bad| proven.is_none_or(|good| good <= *bad));
         let damaged = last(|kind| if let Kind::Damaged(time) = kind { Some(time) } else { None });
         let asked =
             others().filter(|(kind, _)| matches!(kind, Kind::Wanted(time) if *time != FOR_GOOD));
@@ -192,7 +213,9 @@ impl Folder {
                 // The times are whole seconds. If two results are from the same second, the bad one counts.
                 damaged: damaged
                     .filter(|bad| verified.is_none_or(|good| good <= *bad))
+                    .max(disproven)
                     .map(|(_, time)| time),
+                is_disproven: disproven.is_some(),
                 wanted,
                 is_kept,
                 others: others().map(|(_, entry)| entry.key.clone()).collect(),
@@ -203,8 +226,18 @@ impl Folder {
     }
 }
 
-/// Reads the manifest of a backup. Fails if it does not match its path.
+/// Reads the manifest of a backup. Fails if it does not match its path, or if the store has keys and none of them has
+/// signed it.
 pub async fn read(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Result<Committed> {
+    Ok(read_with_bytes(store, archive, id).await?.0)
+}
+
+/// Like [`read`], and also returns the bytes as they are stored.
+pub async fn read_with_bytes(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    id: BackupId,
+) -> Result<(Committed, Bytes)> {
     let key = archive.manifest(id)?;
     let bytes = store.get(&key, Span::ALL).await?.bytes(MAX_MANIFEST_SIZE).await?;
     let what = format!("backup {id} of {archive}");
@@ -219,7 +252,8 @@ pub async fn read(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Res
             ),
         ));
     }
-    Ok(Committed { manifest, digest: Digest::of(&bytes) })
+    authenticity::check_manifest(&store.keys(), &what, &manifest, &bytes)?;
+    Ok((Committed { manifest, digest: Digest::of(&bytes) }, bytes))
 }
 
 /// Records in the folder of the backup that a client reads it, so that retention keeps it for a day. Clients call this

@@ -1,9 +1,11 @@
 //! Reads the data of a backup, checks every byte, and resumes after a broken connection.
 //!
 //! ```text
-//! Origin ─ ranged reads, resumed ─> SHA-256 ─> gunzip ─> SHA-256 ─> next()
+//! Origin ─ ranged reads, resumed ─> SHA-256 or age ─> gunzip ─> SHA-256 ─> next()
 //!          (a task)                 (one thread, off the async ones; gunzip on more)
 //! ```
+//!
+//! Decryption authenticates every stored byte, so the stored bytes of an encrypted backup are not hashed.
 //!
 //! [`Download::next`] returns raw bytes before all are checked. The bytes must not be used until it has returned
 //! [`None`]: then the sizes and digests of the stored and the raw bytes match the manifest. With [`Download::unproven`]
@@ -14,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use encryption::Keys;
 use futures::{StreamExt, stream, stream::BoxStream};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, spawn_blocking};
@@ -29,9 +32,11 @@ use crate::{
 };
 
 mod check;
+mod decrypt;
 mod resume;
 
 use check::Expected;
+use decrypt::Decryption;
 
 pub use resume::{persist, retry};
 
@@ -44,6 +49,11 @@ pub trait Origin: Send + Sync + 'static {
     /// The bytes from this position to the end. The stream must have an idle timeout. After an error with
     /// [`Error::is_retryable`] the download resumes.
     async fn read(&self, from: u64) -> Result<BoxStream<'static, Result<Bytes>>>;
+
+    /// The keys for an encrypted backup.
+    fn keys(&self) -> Keys {
+        Keys::default()
+    }
 }
 
 /// A running download. Dropping it stops the reading.
@@ -74,8 +84,10 @@ impl Download {
 
     fn begin(origin: Arc<dyn Origin>, manifest: &Manifest, is_proven: bool) -> Result<Self> {
         let what = format!("backup {}", manifest.id);
-        Encoding::of(&what, &manifest.stored.encodings)?;
-        let expected = Expected::of(manifest, is_proven);
+        let encoding = Encoding::of(&what, &manifest.stored.encodings)?;
+        let decryption =
+            encoding.is_encrypted.then(|| Decryption::of(&what, origin.keys(), manifest));
+        let expected = Expected::of(manifest, decryption.transpose()?, is_proven);
         let received = Arc::new(AtomicU64::new(0));
         let (send_stored, stored) = mpsc::channel(MAX_WAITING);
         let (send_raw, raw) = mpsc::channel(MAX_WAITING);
@@ -122,6 +134,14 @@ pub fn object(
     Ok(Arc::new(Object { store, key, size: manifest.stored.size }))
 }
 
+/// The `size` stored bytes of an origin, unchecked. Resumes after a broken connection.
+pub fn stored(what: &str, origin: Arc<dyn Origin>, size: u64) -> BoxStream<'static, Result<Bytes>> {
+    let (send, mut bytes) = mpsc::channel(MAX_WAITING);
+    // The task ends when the stream is dropped.
+    drop(tokio::spawn(resume::read(what.to_owned(), origin, size, Arc::default(), send)));
+    stream::poll_fn(move |context| bytes.poll_recv(context)).boxed()
+}
+
 /// Checks the digest of the raw bytes after [`Download::unproven`].
 pub fn prove(manifest: &Manifest, raw_sha256: Digest) -> Result<()> {
     if manifest.raw.sha256 == raw_sha256 {
@@ -151,6 +171,10 @@ impl Origin for Object {
             Ok(reading.next().await?.map(|bytes| (bytes, reading)))
         };
         Ok(stream::try_unfold(reading, next).boxed())
+    }
+
+    fn keys(&self) -> Keys {
+        self.store.keys()
     }
 }
 

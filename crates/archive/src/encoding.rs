@@ -3,28 +3,30 @@
 use crate::{
     error::{Error, Result},
     gzip::{BLOCK, Compressor},
-    manifest::GZIP,
+    manifest::{AGE, GZIP},
 };
 
-/// The stages between raw bytes and stored bytes. So far there is only gzip.
+/// The stages between raw bytes and stored bytes: gzip, and then age if the backup is encrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Encoding {}
+pub struct Encoding {
+    pub(crate) is_encrypted: bool,
+}
 
 impl Encoding {
     /// The encoding that a manifest names. Fails if this version does not know it.
     pub(crate) fn of(what: &str, names: &[String]) -> Result<Self> {
-        if names == [GZIP] {
-            return Ok(Self {});
+        if names == [GZIP] || names == [GZIP, AGE] {
+            return Ok(Self { is_encrypted: names.len() > 1 });
         }
         Err(Error::Unsupported(format!(
-            "the encodings {names:?} of {what} in this version, which only supports gzip; use a newer version"
+            "the encodings {names:?} of {what} in this version, which only supports gzip and age; use a newer version"
         )))
     }
 
     /// The names for a manifest, in the order in which the stages are applied.
     pub fn names(self) -> Vec<String> {
-        vec![GZIP.to_owned()]
+        [GZIP].into_iter().chain(self.is_encrypted.then_some(AGE)).map(str::to_owned).collect()
     }
 
     /// The encoder copies nothing if it gets raw bytes in blocks of this size.

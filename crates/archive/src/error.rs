@@ -6,6 +6,10 @@
 /// The result of a call to a store.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
+// Errors about keys are kinds of `Error::Other`, because new variants would break programs that match on all.
+const DECRYPTING: &str = "decrypting ";
+const AUTHENTICATING: &str = "authenticating ";
+
 /// Why a call to a store has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -125,6 +129,8 @@ impl Error {
             Self::UnknownFormat { .. } => "UnknownFormat",
             Self::BadInput(_) => "BadInput",
             Self::Unsupported(_) => "Unsupported",
+            Self::Other { what, .. } if what.starts_with(DECRYPTING) => "KeyMissing",
+            Self::Other { what, .. } if what.starts_with(AUTHENTICATING) => "NotEncrypted",
             Self::Disk { .. } | Self::Other { .. } => "Other",
         }
     }
@@ -132,6 +138,34 @@ impl Error {
     /// Whether the same call may succeed soon by itself. False for [`Error::Throttled`]: that call was already retried.
     pub fn is_retryable(&self) -> bool {
         matches!(self, Self::Unavailable(_) | Self::Timeout(_))
+    }
+
+    /// The object needs a key that is not there. Its [reason](Self::reason) is `KeyMissing`.
+    pub fn key_missing(what: impl std::fmt::Display, id: encryption::KeyId) -> Self {
+        let detail = format!(
+            "it needs the key {id}; add that key to the key file (--key-file, or key.txt in the cluster's Secret). \
+             With escrow, `age -d -i ESCROW_KEY key.age` recovers it from the backup's folder"
+        );
+        Self::Other { what: format!("{DECRYPTING}{what}"), detail }
+    }
+
+    /// An object cannot be encrypted.
+    pub fn encrypting(what: impl std::fmt::Display, error: &std::io::Error) -> Self {
+        Self::Other { what: format!("encrypting {what}"), detail: error.to_string() }
+    }
+
+    /// Keys are in use, but the object is not encrypted. Its [reason](Self::reason) is `NotEncrypted`.
+    pub(crate) fn not_encrypted(what: &str) -> Self {
+        let detail = "it is not encrypted, so anybody with access to the store could have written it; if you trust \
+                      it, restore it without a key"
+            .to_owned();
+        Self::Other { what: format!("{AUTHENTICATING}{what}"), detail }
+    }
+
+    /// Whether the object may be intact, and could be read with other keys or by a later version. Such an object must
+    /// not be marked as damaged, and no older one may take its place.
+    pub fn is_unread(&self) -> bool {
+        matches!(self.reason(), "UnknownFormat" | "KeyMissing" | "NotEncrypted")
     }
 
     /// Shorthand for [`Error::Damaged`].

@@ -11,7 +11,7 @@ use futures::{StreamExt, TryStreamExt, future, stream};
 use crate::{
     error::{Error, Result},
     key::Key,
-    layout::{ArchivePath, BackupId, Kind, ObjectPath},
+    layout::{ArchivePath, BackupId, ENCRYPTED_DATA, Kind, ObjectPath},
     store::{Hidden, Store, retry},
 };
 
@@ -115,8 +115,12 @@ async fn visit(
     others.try_for_each_concurrent(CONCURRENT_CALLS, bring_back).await?;
     let mut complete = Vec::new();
     for (archive, id, manifest) in manifests {
-        let key = archive.data(id)?;
-        if data.contains(&key) || is_visible(store, &key).await? {
+        let (plain, encrypted) = (archive.data(id)?, archive.object(id, ENCRYPTED_DATA)?);
+        if data.contains(&plain)
+            || data.contains(&encrypted)
+            || is_visible(store, &plain).await?
+            || is_visible(store, &encrypted).await?
+        {
             report.backups.push((archive, id));
             report.objects = report.objects.saturating_add(1);
             complete.push(manifest);

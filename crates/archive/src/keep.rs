@@ -2,9 +2,10 @@
 //!
 //! The marker object `wanted-99990101T000000Z.json` records this. Readers leave markers of the same kind.
 //!
-//! Earlier releases know neither that special time nor change logs, but keep a backup for a day after its newest
-//! marker. So a backup that they must not delete gets a marker dated in the year 9998. That marker is replaced every
-//! hour, and does not affect this release's retention.
+//! The first release knows neither that special time nor change logs, and the second does not see an encrypted log. But
+//! both keep a backup for a day after its newest marker. So a backup that they must not delete gets a marker dated in the
+//! year 9997; the second release ignores those of 9998. That marker is replaced every hour, and does not affect this
+//! release's retention.
 
 use bytes::Bytes;
 use jiff::Timestamp;

@@ -33,6 +33,10 @@ pub const OUTSIDE_KUBERNETES: &str = "_";
 const SNAPSHOTS: &str = "snapshots";
 /// The object with the snapshot's bytes in gzip.
 pub const DATA: &str = "data.db.gz";
+/// The same, encrypted.
+pub const ENCRYPTED_DATA: &str = "data.db.gz.age";
+/// The key file of an encrypted backup, encrypted to the escrow recipients.
+pub const ESCROWED_KEYS: &str = "key.age";
 /// Users may write this instead of an ID: the newest backup that is not known to be damaged.
 pub const LATEST: &str = "latest";
 /// How long a backup is kept after a client has read it. A restore over a slow line may take long, and its
@@ -40,8 +44,8 @@ pub const LATEST: &str = "latest";
 pub const PIN: SignedDuration = SignedDuration::from_hours(24);
 /// The time in the name of the marker that keeps a backup indefinitely, see [`crate::keep`].
 pub(crate) const FOR_GOOD: Timestamp = Timestamp::constant(253_370_764_800, 0);
-/// Times from here to [`FOR_GOOD`], the year 9998, name the markers for earlier releases.
-pub(crate) const HELD: Timestamp = Timestamp::constant(253_339_228_800, 0);
+/// Times from here to [`FOR_GOOD`], the years 9997 and 9998, name the markers for earlier releases.
+pub(crate) const HELD: Timestamp = Timestamp::constant(253_307_692_800, 0);
 /// The object that reserves a folder for one writer.
 pub const ATTEMPT: &str = "attempt.json";
 
@@ -185,7 +189,7 @@ impl ArchivePath {
         self.backup(id.start)?.join(name)
     }
 
-    /// The key of a backup's data.
+    /// The key of an unencrypted backup's data.
     pub fn data(&self, id: BackupId) -> Result<Key> {
         self.object(id, DATA)
     }
@@ -203,6 +207,12 @@ impl ArchivePath {
     /// The key of the result of a verification that finished at `time`.
     pub fn verification(&self, id: BackupId, time: Timestamp, is_good: bool) -> Result<Key> {
         let word = if is_good { "verified" } else { "damaged" };
+        self.object(id, &format!("{word}-{}.json", time::print(time)))
+    }
+
+    /// The key of the result of a restore drill that finished at `time`.
+    pub fn drill(&self, id: BackupId, time: Timestamp, is_proven: bool) -> Result<Key> {
+        let word = if is_proven { "proven" } else { "disproven" };
         self.object(id, &format!("{word}-{}.json", time::print(time)))
     }
 }
@@ -236,10 +246,13 @@ pub(crate) struct ObjectPath {
 pub(crate) enum Kind {
     Attempt,
     Data,
+    EscrowedKeys,
     /// With the last revision of the backup.
     Manifest(u64),
     Verified(Timestamp),
     Damaged(Timestamp),
+    Proven(Timestamp),
+    Disproven(Timestamp),
     Wanted(Timestamp),
     /// Earlier releases treat this marker as [`Self::Wanted`], see [`crate::keep`].
     Held,
@@ -264,7 +277,8 @@ impl ObjectPath {
 impl Kind {
     fn of(name: &str) -> Self {
         match name {
-            DATA => Self::Data,
+            DATA | ENCRYPTED_DATA => Self::Data,
+            ESCROWED_KEYS => Self::EscrowedKeys,
             ATTEMPT => Self::Attempt,
             _ => Self::parse_numbered(name).unwrap_or(Self::Unknown),
         }
@@ -279,6 +293,8 @@ impl Kind {
             }
             "verified" => time::parse(number).map(Self::Verified),
             "damaged" => time::parse(number).map(Self::Damaged),
+            "proven" => time::parse(number).map(Self::Proven),
+            "disproven" => time::parse(number).map(Self::Disproven),
             "wanted" => match time::parse(number)? {
                 time if (HELD..FOR_GOOD).contains(&time) => Some(Self::Held),
                 time => Some(Self::Wanted(time)),

@@ -4,9 +4,13 @@
 //! <prefix>/v1/<namespace>/<cluster>/<uid>/snapshots/<UTC start>/
 //!     attempt.json              written first, only if absent: one writer for each folder
 //!     data.db.gz                written once
+//!     data.db.gz.age            in its place if the backup is encrypted
+//!     key.age                   the key file of an encrypted backup, for the escrow recipients
 //!     manifest-<revision>.json  written last, only if absent: with it the backup is committed
 //!     verified-<UTC>.json       the result of each verification is a new object;
 //!     damaged-<UTC>.json        its name says whether the backup is good
+//!     proven-<UTC>.json         the same for a restore drill;
+//!     disproven-<UTC>.json      only a later drill lifts this mark
 //!     wanted-<UTC>.json         a client has read the backup, for instance to restore it: retention keeps it
 //!                               for a day, or for good if that time is in the year 9999
 //! ```
@@ -16,6 +20,7 @@
 
 pub mod abandoned;
 pub mod attempt;
+pub mod authenticity;
 pub mod catalogue;
 mod clock;
 pub mod compatibility;

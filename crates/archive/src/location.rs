@@ -22,15 +22,17 @@ use crate::{
     error::{Error, Result},
     key::Key,
     store::{
-        Store, Timeouts, cloud,
+        Environment, Store, Timeouts, cloud,
         files::Files,
         s3::{Encryption, Lock, S3, Settings},
     },
 };
 
 mod query;
+mod with_environment;
 
 use query::Query;
+pub use with_environment::StoreUrl;
 
 const FORMS: &str = "s3://BUCKET/PREFIX?endpoint=URL, file:///FOLDER, gs://BUCKET/PREFIX or \
                      az://ACCOUNT/CONTAINER/PREFIX";
@@ -73,18 +75,29 @@ impl Location {
     /// Opens the store. Fails for a missing folder. For other stores no call is made yet: if the credentials of a
     /// bucket are wrong, every later call fails.
     pub async fn open(&self, timeouts: Timeouts) -> Result<Arc<dyn Store>> {
+        self.open_in(&Environment::default(), timeouts).await
+    }
+
+    async fn open_in(&self, env: &Environment, timeouts: Timeouts) -> Result<Arc<dyn Store>> {
         Ok(match self {
-            Self::S3 { settings, .. } => Arc::new(S3::open(settings, timeouts).await),
+            Self::S3 { settings, .. } => Arc::new(S3::open_in(settings, env, timeouts).await),
             Self::Files(folder) => Arc::new(Files::open(folder, timeouts).await?),
             Self::Gcs { bucket, prefix } => {
-                let file = std::env::var_os(GCS_KEY_FILE).map(PathBuf::from);
-                Arc::new(cloud::gcs(bucket, prefix.clone(), file.as_deref(), timeouts)?)
+                let file = env.path(GCS_KEY_FILE);
+                Arc::new(cloud::gcs_in(env, bucket, prefix.clone(), file.as_deref(), timeouts)?)
             }
             Self::Azure { account, container, prefix } => {
-                let file = std::env::var_os(AZURE_KEY_FILE).map(PathBuf::from);
+                let file = env.path(AZURE_KEY_FILE);
                 let account = Some(account.as_str());
                 let prefix = prefix.clone();
-                Arc::new(cloud::azure(container, account, prefix, file.as_deref(), timeouts)?)
+                Arc::new(cloud::azure_in(
+                    env,
+                    container,
+                    account,
+                    prefix,
+                    file.as_deref(),
+                    timeouts,
+                )?)
             }
         })
     }
@@ -92,11 +105,19 @@ impl Location {
     /// Like [`Self::open`], but fails if the credentials of a bucket cannot be used. Meant for a program that retries
     /// until the store opens, because the credentials may be corrected meanwhile.
     pub async fn open_usable(&self, timeouts: Timeouts) -> Result<Arc<dyn Store>> {
+        self.open_usable_in(&Environment::default(), timeouts).await
+    }
+
+    async fn open_usable_in(
+        &self,
+        env: &Environment,
+        timeouts: Timeouts,
+    ) -> Result<Arc<dyn Store>> {
         match self {
             Self::S3 { settings, .. } => {
-                Ok(Arc::new(S3::open(settings, timeouts).await.check_open()?))
+                Ok(Arc::new(S3::open_in(settings, env, timeouts).await.check_open()?))
             }
-            other => other.open(timeouts).await,
+            other => other.open_in(env, timeouts).await,
         }
     }
 

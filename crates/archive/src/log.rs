@@ -59,15 +59,17 @@ pub use delete::delete;
 pub use entry::{Auth, Change, Entry, Lease, Mark, Row};
 pub use error::{Error, Result};
 pub use list::{Listed, Run, list, now};
+pub(crate) use name::INFO;
 pub use name::{PieceName, RunId, folder};
 pub use path::{Step, origin, path, tip};
 pub use piece::PieceReader;
-pub(crate) use piece::read_again;
+pub(crate) use piece::{not_authentic, read_again};
 pub use places::{Conflict, conflict, place};
 pub use reader::{Opened, Reader};
 pub use retention::{
     Base, Expired, Hole, LONGEST, Reach, discontinued, expired, first, holes, needed, staying,
 };
+pub(crate) use run::OTHER_HISTORY;
 pub use run::{Place, RunInfo};
 pub(crate) use source::Threads;
 pub use stored::{read_piece, write_piece};

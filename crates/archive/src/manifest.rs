@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use encryption::{KeyId, Keys};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -18,16 +19,23 @@ use crate::{
     log::Place,
 };
 
-/// The only format that this version reads and writes.
+/// The format of unencrypted backups.
 pub const FORMAT: u64 = 1;
-/// The only encoding so far: plain gzip, possibly of several members in a row.
+/// The format of encrypted backups. It has its own number, because earlier releases would take an unknown encoding for
+/// damage, and restore an older backup.
+pub const ENCRYPTED_FORMAT: u64 = 2;
+/// Plain gzip, possibly of several members in a row.
 pub const GZIP: &str = "gzip";
+/// The encoding that follows gzip in an encrypted backup.
+pub const AGE: &str = "age";
+/// The field of [`Manifest::encryption`]. It lives in [`Manifest::unknown`], so that the struct keeps its fields.
+pub(crate) const ENCRYPTION: &str = "encryption";
 
 /// Everything known about one backup.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
-    /// [`FORMAT`].
+    /// [`FORMAT`] or [`ENCRYPTED_FORMAT`].
     pub format: u64,
     /// The ID of the backup.
     pub id: BackupId,
@@ -76,6 +84,37 @@ pub struct Manifest {
     /// Fields of later versions.
     #[serde(flatten)]
     pub unknown: Map<String, Value>,
+}
+
+/// The keys of an encrypted backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Encryption {
+    /// The key to which the data is encrypted, and which has signed the manifest.
+    pub key: KeyId,
+    /// Present if the backup has the object `key.age`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub escrow: Option<Escrowed>,
+}
+
+/// The object `key.age`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Escrowed {
+    /// The hashes of the recipients that can decrypt it.
+    pub recipients: Vec<String>,
+    /// Its SHA-256.
+    pub sha256: Digest,
+}
+
+impl Encryption {
+    /// Whether a new backup with these keys would be protected in the same way. `None` is an unencrypted backup.
+    pub fn is_current(of_backup: Option<&Self>, keys: &Keys) -> bool {
+        let escrowed = of_backup.and_then(|it| it.escrow.as_ref());
+        let recipients = escrowed.iter().flat_map(|it| it.recipients.iter().cloned());
+        of_backup.map(|it| it.key) == keys.current()
+            && recipients.eq(keys.escrow().iter().map(encryption::Escrow::hash))
+    }
 }
 
 /// The cluster that was backed up.
@@ -227,6 +266,12 @@ impl Manifest {
         ArchivePath::new(&self.cluster.namespace, &self.cluster.name, &self.cluster.uid)
     }
 
+    /// `None` if the backup is not encrypted.
+    pub fn encryption(&self) -> Option<Encryption> {
+        let field = self.unknown.get(ENCRYPTION).filter(|_| self.format == ENCRYPTED_FORMAT)?;
+        Encryption::deserialize(field).ok()
+    }
+
     /// The manifest's bytes, ending in a line feed.
     pub fn to_bytes(&self) -> Result<Bytes> {
         let mut bytes = serde_json::to_vec_pretty(self)
@@ -240,9 +285,18 @@ impl Manifest {
         let value: Value = serde_json::from_slice(bytes).map_err(|error| {
             Error::damaged(what, format!("its manifest is not valid JSON: {error}"))
         })?;
-        check_format(what, &value)?;
-        serde_json::from_value(value)
-            .map_err(|error| Error::damaged(what, format!("its manifest is incomplete: {error}")))
+        let is_encrypted = value.get("format") == Some(&ENCRYPTED_FORMAT.into())
+            && value.get(ENCRYPTION).is_some();
+        if !is_encrypted {
+            check_format(what, &value)?;
+        }
+        let manifest: Self = serde_json::from_value(value).map_err(|error| {
+            Error::damaged(what, format!("its manifest is incomplete: {error}"))
+        })?;
+        if is_encrypted && manifest.encryption().is_none() {
+            return Err(Error::damaged(what, "its manifest does not name its key"));
+        }
+        Ok(manifest)
     }
 }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use encryption::Keys;
 use futures::{
     StreamExt,
     stream::{self, BoxStream},
@@ -27,6 +28,7 @@ mod ca_bundle;
 pub mod cloud;
 mod environment;
 pub mod files;
+mod keyed;
 mod limits;
 mod moved;
 pub mod objects;
@@ -34,6 +36,8 @@ mod parts;
 mod reading;
 pub mod s3;
 
+pub(crate) use environment::Environment;
+pub use keyed::Keyed;
 pub(crate) use limits::retry;
 pub use moved::Moved;
 pub use parts::Parts;
@@ -140,6 +144,11 @@ pub struct Hidden {
 pub trait Store: fmt::Debug + Send + Sync {
     /// The name of the store in messages, such as `the bucket backups`.
     fn name(&self) -> String;
+
+    /// The keys with which backups are written and read, see [`Keyed`].
+    fn keys(&self) -> Keys {
+        Keys::default()
+    }
 
     /// Writes a small object if no object with this key exists. When this returns [`Put::Created`], the object is
     /// durable and completely visible. After an error it may exist or not. If several writers write different

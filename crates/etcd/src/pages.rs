@@ -70,6 +70,12 @@ impl MemberClient {
 }
 
 impl Pages<'_> {
+    /// Skips the keys before this one.
+    pub(crate) fn starting_at(mut self, key: &[u8]) -> Self {
+        self.from = self.from.max(Some(key.to_vec()));
+        self
+    }
+
     /// The next keys, at least one; `None` after the last.
     pub async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
         self.next_with_hint(None).await

@@ -41,8 +41,8 @@ const STEPS: [&str; 37] = [
     "unfreeze-source",
 ];
 
-/// Points between the calls of a step, around other work of the operator, and around the restore server.
-const BETWEEN: [&str; 15] = [
+/// Points between the calls of a step, around other work of the operator, and around the restore server and drills.
+const BETWEEN: [&str; 19] = [
     "reserved",
     "pod-gone",
     "before-admit",
@@ -58,10 +58,14 @@ const BETWEEN: [&str; 15] = [
     "reader-service-gone",
     "reader-secret-gone",
     "reader-gone",
+    "before-drill",
+    "after-drill",
+    "after-drill-verdict",
+    "before-end-drill",
 ];
 
-/// Points of a backup and of the change log.
-const SIDECAR: [&str; 8] = [
+/// Points of a backup, of the change log and of the copy.
+const SIDECAR: [&str; 14] = [
     "after-attempt",
     "mid-upload",
     "after-parts",
@@ -70,6 +74,12 @@ const SIDECAR: [&str; 8] = [
     "after-manifest",
     "after-piece",
     "mid-merge",
+    "mid-copy",
+    "copy-before-read-back",
+    "copy-after-data",
+    "copy-after-manifest",
+    "copy-after-piece",
+    "mid-repair",
 ];
 
 /// Points of a restore.

@@ -1,5 +1,5 @@
-//! Backups that are stored and cannot be restored. Messages name each one that is skipped. A backup that only a later
-//! version can read is never skipped.
+//! Backups that are stored and cannot be restored. Messages name each one that is skipped. A backup that needs a later
+//! version or another key is never skipped.
 
 use std::collections::BTreeSet;
 
@@ -33,12 +33,12 @@ pub(crate) fn message(archive: &Archive, than: Option<&BackupRef>) -> String {
     format!("; listed, but not usable: {}", names.join(", "))
 }
 
-/// Why this backup must not be restored yet: a newer one may be usable by a later version.
+/// Why this backup must not be restored yet: a newer one may be usable by a later version, or with another key.
 pub(crate) fn unread(archive: &Archive, than: Option<&BackupRef>) -> Option<String> {
     let one = newer_unusable(archive, than).find(|one| one.is_unread)?;
     Some(format!(
-        "nothing older is restored in place of backup {}, which this version cannot read ({}): use \
-         a version that can, or remove it",
+        "nothing older is restored in place of backup {}, which may be intact ({}); make it readable, \
+         or remove it",
         one.id, one.why
     ))
 }

@@ -1,7 +1,9 @@
 //! One method for each route.
 
+use std::fmt::Write;
 use std::time::Duration;
 
+use api::drill::Verdict;
 use api::sidecar::{
     BackupList, BackupOrder, BackupRequest, RestorePoint, SidecarStatus, StoredBackup,
 };
@@ -155,10 +157,41 @@ impl SidecarClient {
 
     /// Stores the changes of etcd that the sidecar has received. Succeeds if it writes no change log.
     pub async fn flush_log(&self) -> Result<(), SidecarError> {
+        self.flushed_revision().await.map(drop)
+    }
+
+    /// Like [`Self::flush_log`], and returns the last stored revision if a change log is written.
+    pub async fn flushed_revision(&self) -> Result<Option<u64>, SidecarError> {
         let none = [StatusCode::NOT_FOUND, StatusCode::CONFLICT];
-        match self.call(Method::POST, "/v1/log/flush", None, FLUSH).await {
-            Err(SidecarError::Refused { status, .. }) if none.contains(&status) => Ok(()),
-            answer => answer.map(drop),
+        match self.read::<serde_json::Value>(Method::POST, "/v1/log/flush", None, FLUSH).await {
+            Err(SidecarError::Refused { status, .. }) if none.contains(&status) => Ok(None),
+            answer => Ok(answer?.get("revision").and_then(serde_json::Value::as_u64)),
+        }
+    }
+
+    /// Fingerprints of the running etcd's keys from `from` on, at a revision. They come from a follower, or from the
+    /// leader. The caller names their type, which belongs to the client of etcd.
+    pub async fn live<T: DeserializeOwned>(
+        &self,
+        from: &[u8],
+        revision: u64,
+        of_leader: bool,
+    ) -> Result<T, SidecarError> {
+        let mut path = format!("/v1/live?revision={revision}&leader={of_leader}&from=");
+        for byte in from {
+            write!(path, "{byte:02x}")
+                .map_err(|error| SidecarError::Unreadable(error.to_string()))?;
+        }
+        self.read(Method::GET, &path, None, LOG).await
+    }
+
+    /// Records what a drill has found out about a backup. Succeeds if the backup is gone.
+    pub async fn record_drill(&self, id: &str, verdict: &Verdict) -> Result<(), SidecarError> {
+        let body = serde_json::to_vec(verdict)
+            .map_err(|error| SidecarError::Unreadable(error.to_string()))?;
+        match self.call(Method::PUT, &format!("/v1/backups/{id}/drill"), Some(body), ANSWER).await {
+            Ok(_) | Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(()),
+            Err(error) => Err(error),
         }
     }
 

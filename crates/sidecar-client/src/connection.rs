@@ -27,6 +27,8 @@ const IDLE: Duration = Duration::from_mins(1);
 pub struct SidecarClient {
     http: reqwest::Client,
     url: String,
+    /// Query parameters of every call.
+    parameters: Vec<String>,
 }
 
 /// A stored object whose bytes are still to be read.
@@ -56,7 +58,30 @@ impl SidecarClient {
             .no_proxy()
             .build()
             .map_err(|error| SidecarError::Certificate(error.to_string()))?;
-        Ok(Self { http, url })
+        Ok(Self { http, url, parameters: Vec::new() })
+    }
+
+    /// A client whose calls concern only one of the sidecar's two stores, see [`api::drill::FIRST`].
+    #[must_use]
+    pub fn in_store(mut self, store: &str) -> Self {
+        self.parameters.push(format!("store={store}"));
+        self
+    }
+
+    /// A client whose reads do not keep backups from being pruned.
+    #[must_use]
+    pub fn without_pins(mut self) -> Self {
+        self.parameters.push("pin=false".to_owned());
+        self
+    }
+
+    fn request_to(&self, method: Method, path: &str) -> RequestBuilder {
+        let mut url = format!("{}{path}", self.url);
+        for parameter in &self.parameters {
+            url.push(if url.contains('?') { '&' } else { '?' });
+            url.push_str(parameter);
+        }
+        self.http.request(method, url)
     }
 
     /// The sidecar's URL, without a path.
@@ -82,7 +107,7 @@ impl SidecarClient {
         body: Option<Vec<u8>>,
         limit: Duration,
     ) -> Result<Vec<u8>, SidecarError> {
-        let request = self.http.request(method, format!("{}{path}", self.url));
+        let request = self.request_to(method, path);
         let request = match body {
             Some(body) => request.header(CONTENT_TYPE, "application/json").body(body),
             None => request,
@@ -96,7 +121,7 @@ impl SidecarClient {
         path: &str,
         from: Option<u64>,
     ) -> Result<Body, SidecarError> {
-        let mut request = self.http.request(method, format!("{}{path}", self.url));
+        let mut request = self.request_to(method, path);
         if let Some(from) = from {
             request = request.header(RANGE, format!("bytes={from}-"));
         }

@@ -48,6 +48,13 @@ pub fn released(name: &str) -> PathBuf {
     path
 }
 
+/// The path of Debian's `age` or `age-keygen`. Panics with instructions if the program is missing.
+pub fn age(name: &str) -> PathBuf {
+    let path = cache().join("tools/age/usr/bin").join(name);
+    assert!(path.is_file(), "{} is missing: run `cargo xtask test`", path.display());
+    path
+}
+
 /// The project's folder in the user's cache.
 pub(crate) fn cache() -> PathBuf {
     let cache = std::env::var_os("XDG_CACHE_HOME")

@@ -62,6 +62,11 @@ persistence:
   keep: true
 
 # Backups: spec.backup of a Cluster, such as {pv: {volumeSizeInMB: 2048}} or {storageType: S3, s3: {bucket: …}}.
+# These fields are off unless you set them:
+#   changeLog: {}                                          store every change
+#   drill: {rto: 2m}                                       restore the newest backup on trial every day
+#   encryption: {escrow: [age1…]}                          or {keySecret: NAME}
+#   copy: {s3: {bucket: far, credentialsSecret: far-keys}} a second store
 backup: {}
 
 # The Service <cluster>-client.

@@ -162,6 +162,7 @@ mod tests {
             include_str!("step/mod.rs"),
             include_str!("step/pods.rs"),
             include_str!("../controllers/report.rs"),
+            include_str!("drill.rs"),
             include_str!("image_pull.rs"),
             include_str!("objects.rs"),
             include_str!("restore_server.rs"),

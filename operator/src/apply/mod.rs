@@ -4,6 +4,7 @@ pub mod authentication;
 pub mod backup_objects;
 pub mod backup_volume;
 pub mod create_pod;
+pub mod drill;
 pub mod end_members;
 pub mod fault_points;
 pub mod image_pull;

@@ -7,6 +7,7 @@
 pub(crate) mod tests;
 
 use api::objects;
+use encryption::Keys;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
@@ -20,7 +21,7 @@ use crate::certificates::x509::leaf::{CertificateRequest, LIFE, Purpose};
 use crate::error::Error;
 use crate::k8s::owner::is_owned;
 use crate::k8s::with_timeout;
-use crate::spec::backup::{Credentials, ValidatedBackup};
+use crate::spec::backup::{Credentials, KeySecret, ValidatedBackup};
 use crate::spec::backup_defaults::DefaultBucket;
 use crate::spec::pod_template::hash;
 use crate::spec::store_access::{CaSource, CredentialKeys, CredentialsFormat, Data, StoreAccess};
@@ -65,12 +66,23 @@ impl<'a> SidecarSecrets<'a> {
     ) -> Result<ReadySecrets, Error> {
         let (credentials, data) = self.credentials(&backup.credentials, operators).await?;
         let (ca, trusted) = self.ca(backup.ca.as_ref()).await?;
+        let (mut copy, mut more) = (None, Vec::new());
+        if let Some(store) = &backup.copy {
+            let (credentials, data) = self.credentials(&store.credentials, operators).await?;
+            let (ca, trusted) = self.ca(store.ca.as_ref()).await?;
+            more.push(format!(" {data:?} {trusted:?}"));
+            copy = Some(Box::new(StoreAccess { credentials, ca, ..StoreAccess::default() }));
+        }
+        if let Some(key) = &backup.key {
+            more.push(format!(" {:?}", self.keys(key).await?));
+        }
         let authority = authorities::of_sidecars(self.client, operators, now).await?;
         // The hash is an annotation. Without a key that only the operator has, a short password could be guessed from it.
         let key = authority.current.key.expose();
-        let is_given = credentials.is_some() || ca.is_some();
-        let version = is_given.then(|| hash(&format!("{key} {data:?} {trusted:?}")));
-        let access = StoreAccess { version, credentials, ca };
+        let is_given = credentials.is_some() || ca.is_some() || !more.is_empty();
+        let version =
+            is_given.then(|| hash(&format!("{key} {data:?} {trusted:?}{}", more.concat())));
+        let access = StoreAccess { version, credentials, ca, copy };
         let name = &self.cluster.name.name;
         let server = server_certificate(self.cluster);
         self.certificate(&authority, &objects::backup_server_tls(name), server, now).await?;
@@ -186,6 +198,33 @@ impl<'a> SidecarSecrets<'a> {
         })?;
         let trusted = data.remove(&key);
         Ok((Some((source.clone(), key)), trusted))
+    }
+
+    /// Reads the key file of encrypted backups. The operator's own Secret is created if it is missing, and never changed.
+    async fn keys(&self, key: &KeySecret) -> Result<Keys, Error> {
+        let missing = |problem: String| Error::KeyMissing { name: key.name.clone(), problem };
+        let secret = match self.store.get(&key.name).await? {
+            Some(secret) => secret,
+            None if key.is_generated => {
+                let data =
+                    [(objects::KEY_FILE.to_owned(), ByteString(Keys::generate().into_bytes()))];
+                self.store.create_for_good(&key.name, OPAQUE, data.into()).await?
+            }
+            None => {
+                let remedy = format!(
+                    "kubectl create secret generic {} --from-file={}",
+                    key.name,
+                    objects::KEY_FILE
+                );
+                return Err(missing(format!("is missing; create it with `{remedy}`")));
+            }
+        };
+        let file = secret.data.unwrap_or_default().remove(objects::KEY_FILE);
+        let file = file.ok_or_else(|| {
+            missing(format!("has no {}; add the key file under that name", objects::KEY_FILE))
+        })?;
+        Keys::parse(objects::KEY_FILE, &file.0)
+            .map_err(|error| missing(format!("cannot be used: {error}")))
     }
 
     /// Reads a Secret that the spec names.

@@ -8,6 +8,7 @@ use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 use planner::{Phase, PodData, Requeue, Step};
 
+use crate::apply::drill::DrillRunner;
 use crate::apply::step::StepRunner;
 use crate::apply::{
     authentication, end_members, image_pull, leave_adopted, objects, pod_metadata, restore_source,
@@ -26,6 +27,7 @@ use crate::metrics::{StepResult, step_name};
 use crate::observe::history::History;
 use crate::observe::name_clash;
 use crate::sidecar::state::BackupState;
+use crate::status::drills::DrillState;
 use crate::status::outcome::StepOutcome;
 
 /// After this time the caches contain what was just written.
@@ -111,6 +113,7 @@ async fn one_step(
 
     // First what surrounds the members, then at most one step on a member.
     let (decided, backups) = Box::pin(backups(decided, ctx, history)).await;
+    let drills = Box::pin(drills(&decided, &backups, ctx)).await;
     let is_prepared = prepared.is_ok();
     let surroundings = match prepared {
         Ok(_) => apply_surroundings(&decided, ctx, history).await,
@@ -133,7 +136,7 @@ async fn one_step(
         backups.error.as_ref().filter(|_| decided.current.cluster.spec.backup.is_none());
     let refused = history.refused_writes.note(attempt.as_ref().err().or(of_backups), now());
     let decided = decided.with_problem(refused);
-    report(&decided, &attempt, &backups, ctx).await?;
+    report(&decided, &attempt, &backups, &drills, ctx).await?;
     let has_changed = attempt? == Some(StepOutcome::Done);
     match backups.error {
         Some(error) if !has_changed => return Err(error),
@@ -221,6 +224,15 @@ async fn backups(
     let applying = backup_context.apply(&current.cluster, may_change, &mut history.refused_sizes);
     let (backups, object) = Box::pin(applying).await;
     (decided.with_object(object), backups)
+}
+
+/// Starts or ends a restore drill, beside the step of this reconcile.
+async fn drills(decided: &Decision, backups: &BackupState, ctx: &Context) -> DrillState {
+    let Decision { current, cluster, plan } = decided;
+    let at = &backup_context(cluster, ctx);
+    let runner =
+        DrillRunner { at, current, backups, turns: &ctx.drills, init_image: &ctx.init_image };
+    Box::pin(runner.apply(plan.phase)).await
 }
 
 /// Switches etcd's authentication on or off. The status says what keeps the operator from it, or that clients are

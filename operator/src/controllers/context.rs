@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use kube::{Client, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
+use crate::apply::drill::turns::Turns;
 use crate::apply::sidecar::memory;
 use crate::certificates::cache;
 use crate::controllers::memory::Memories;
@@ -34,6 +35,8 @@ pub struct Context {
     pub certificates: cache::CertificateCache,
     /// What the backups of all clusters share.
     pub backup: memory::BackupMemory,
+    /// Which cluster's restore drill runs next.
+    pub drills: Turns,
     /// When this replica started to reconcile.
     pub started: Timestamp,
     /// Writes Events.

@@ -11,6 +11,7 @@ use crate::sidecar::state::BackupState;
 use crate::spec::SpecProblem;
 use crate::status;
 use crate::status::backups::with_backups;
+use crate::status::drills::{self, DrillState, with_drills};
 use crate::status::outcome::StepOutcome;
 use crate::status::pod_readiness::until_pods_are_ready;
 use crate::status::ready::with_ready;
@@ -27,6 +28,7 @@ pub async fn report(
     decided: &Decision,
     attempt: &StepAttempt,
     backups: &BackupState,
+    drills: &DrillState,
     ctx: &Context,
 ) -> Result<(), Error> {
     let Decision { current, cluster, plan } = decided;
@@ -38,7 +40,10 @@ pub async fn report(
     let after = status::status(cluster, current, plan, is_refused, now());
     let after = with_backups(after, &before, backups, now());
     let after = with_ready(after, &before, current.cluster.spec.size, now());
+    let after = with_drills(after, &before, drills, now());
     let (namespace, name) = (&current.name.namespace, &current.name.name);
+    ctx.metrics.drills.set(namespace, name, &after.drills);
+    let ended: Vec<_> = drills::new_rows(&before, &after).cloned().collect();
     let service = after.backup_service_status.as_ref();
     ctx.metrics.backups(namespace, name, service, backups::deadline(backups, service));
     let restored = after.last_restore.as_ref().map(|last| last.time.0);
@@ -50,6 +55,8 @@ pub async fn report(
     new_events
         .extend(attempt.as_ref().err().and_then(|e| events::name_clash_event(&before, &after, e)));
     new_events.extend(backups::event(&before, &after));
+    new_events.extend(backups::protection::key_event(&before, &after));
+    new_events.extend(ended.iter().map(drills::event));
     if let (Some(Step::FinishRestore { number, .. }), Some(StepOutcome::Done)) = (&plan.step, done)
     {
         new_events.extend(current.pods.get(number).and_then(|pod| recovery::log_refused(pod)));
@@ -62,6 +69,9 @@ pub async fn report(
         fault::point("after-report");
         written
     };
+    for row in &ended {
+        ctx.metrics.drills.count(row);
+    }
     ctx.event_recorder.publish(cluster.as_ref(), &new_events).await;
     Ok(())
 }

@@ -40,3 +40,6 @@ pub fn never_ran(pod: &Pod) -> bool {
 }
 
 pub(crate) const CRASH_LOOP: &str = "CrashLoopBackOff";
+
+/// The container of a restore drill.
+pub const DRILL_CONTAINER: &str = "drill";

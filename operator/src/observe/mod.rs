@@ -12,6 +12,7 @@ pub mod copy_source;
 pub mod corruption;
 pub mod crash_loops;
 pub mod databases;
+pub mod drill;
 pub mod earlier_cluster;
 pub mod etcd;
 pub mod etcd_container;

@@ -59,6 +59,10 @@ pub struct Args {
     #[arg(long, env = "PV_PROVISIONER", default_value = "", value_name = "PROVISIONER")]
     pub pv_provisioner: String,
 
+    /// How many restore drills may run at the same time, in all clusters together.
+    #[arg(long, env = "CONCURRENT_DRILLS", default_value = "2", value_name = "N")]
+    pub concurrent_drills: std::num::NonZeroUsize,
+
     /// DNS domain of the Kubernetes cluster, for the names in certificates. Default: the domain in the search list of
     /// /etc/resolv.conf, or else cluster.local.
     #[arg(long, env = "CLUSTER_DOMAIN", default_value = "", value_name = "DOMAIN")]

@@ -31,6 +31,8 @@ pub struct Config {
     pub lives: Validity,
     /// Defaults for the backups of all clusters.
     pub backup: BackupDefaults,
+    /// How many restore drills may run at the same time.
+    pub concurrent_drills: usize,
     /// Address of probes and metrics; `None` for all addresses.
     pub listen: Option<SocketAddr>,
 }
@@ -62,6 +64,7 @@ impl Config {
                 authority: life("--tls-authority-life", &args.tls_authority_life)?,
             },
             backup: backup_flags::check(args)?,
+            concurrent_drills: args.concurrent_drills.get(),
             listen,
         })
     }

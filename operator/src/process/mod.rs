@@ -147,6 +147,7 @@ async fn lead(
         init_image: config.init_image.clone(),
         certificates: cache::CertificateCache::new(config.cluster_domain.clone(), config.lives),
         backup: memory::BackupMemory::new(config.backup.clone(), links),
+        drills: crate::apply::drill::turns::Turns::new(config.concurrent_drills),
         started: clock::now(),
         metrics,
         memories: Memories::default(),

@@ -35,6 +35,8 @@ pub struct RestoreOrigin {
     pub uid: Option<String>,
     /// Secret with the client certificate for the sidecar.
     pub tls_secret: String,
+    /// Secret with the key file, if the backup is encrypted.
+    pub key_secret: Option<String>,
     /// How much the revision is raised beyond the last one that is restored. `None` keeps the revision.
     pub raised_by: Option<i64>,
     /// The last revision that is restored. `None`: as far as the backup and the change log after it reach.

@@ -3,6 +3,7 @@
 pub mod certificates;
 pub mod compute;
 pub mod disruption_budget;
+pub mod drill;
 pub mod etcd_container;
 pub mod image_pull;
 pub mod member_start;

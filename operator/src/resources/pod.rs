@@ -48,7 +48,8 @@ pub fn member_pod(
     volumes.extend(token_key::volume(cluster));
     if let MemberStart::Restored(origin) = start {
         init.push(restore_container::container(cluster, number, origin));
-        volumes.push(restore_container::volume(origin));
+        volumes
+            .extend(restore_container::volumes(&origin.tls_secret, origin.key_secret.as_deref()));
     }
     Pod {
         metadata: meta,

@@ -17,7 +17,8 @@ use crate::spec::ValidatedCluster;
 
 /// The user of distroless images. Any user except root works.
 const USER: i64 = 65532;
-const HOSTNAME_TOPOLOGY: &str = "kubernetes.io/hostname";
+/// The node label that stands for one machine.
+pub const HOSTNAME_TOPOLOGY: &str = "kubernetes.io/hostname";
 /// The architectures of the operator's image, as in the node label `kubernetes.io/arch`.
 const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
 

@@ -3,7 +3,7 @@
 //!
 //! The init container `guard` runs first and copies the program to the data volume.
 
-use k8s_openapi::api::core::v1::{Container, EnvVar, SecretVolumeSource, Volume};
+use k8s_openapi::api::core::v1::{Container, EnvVar, SecretVolumeSource, Volume, VolumeMount};
 
 use crate::k8s::containers::RESTORE_CONTAINER;
 use crate::resources::member_start::RestoreOrigin;
@@ -14,6 +14,8 @@ use crate::spec::ValidatedCluster;
 
 const TLS_VOLUME: &str = "restore-tls";
 const TLS_MOUNT: &str = "/etc/etcd-restore/tls";
+const KEY_VOLUME: &str = "restore-key";
+const KEY_MOUNT: &str = "/etc/etcd-restore/key";
 
 /// Builds the init container. A data directory that it restored before stays as it is.
 pub fn container(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin) -> Container {
@@ -25,16 +27,29 @@ pub fn container(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin
         env: Some(env(cluster)),
         // etcdutl needs about as much memory as etcd, since it reads the whole database.
         resources: cluster.pod.resources.clone(),
-        volume_mounts: Some(vec![
-            mount(DATA_VOLUME, DATA_MOUNT, false),
-            mount(TLS_VOLUME, TLS_MOUNT, true),
-        ]),
+        volume_mounts: Some(mounts(origin.key_secret.is_some())),
         security_context: Some(container_security()),
         ..Container::default()
     }
 }
 
-fn env(cluster: &ValidatedCluster) -> Vec<EnvVar> {
+/// The mounts of a container that restores.
+pub fn mounts(has_key: bool) -> Vec<VolumeMount> {
+    let key = has_key.then(|| mount(KEY_VOLUME, KEY_MOUNT, true));
+    [mount(DATA_VOLUME, DATA_MOUNT, false), mount(TLS_VOLUME, TLS_MOUNT, true)]
+        .into_iter()
+        .chain(key)
+        .collect()
+}
+
+/// The flags for these mounts.
+pub fn mount_args(has_key: bool) -> impl Iterator<Item = String> {
+    let key = has_key.then(|| format!("--key-file={KEY_MOUNT}/{}", api::objects::KEY_FILE));
+    std::iter::once(format!("--tls-dir={TLS_MOUNT}")).chain(key)
+}
+
+/// The variables of a container that restores.
+pub fn env(cluster: &ValidatedCluster) -> Vec<EnvVar> {
     let ours = [
         ("SSL_CERT_FILE", format!("{}/ca-certificates.crt", pre_stop::FOLDER)),
         // With the quota, the program checks whether the restored database has room, so that etcd accepts writes
@@ -56,12 +71,14 @@ fn args(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin) -> Vec<
         format!("--data-dir={DATA_DIR}"),
         format!("--name={member}"),
         format!("--initial-advertise-peer-urls={}", cluster.peer_url(number)),
-        format!("--tls-dir={TLS_MOUNT}"),
+    ];
+    args.extend(mount_args(origin.key_secret.is_some()));
+    args.extend([
         format!("--to={}", up_to(origin)),
         // This ID is stored in the data directory. After a restart of the pod, a directory with the same ID is used
         // as it is.
         format!("--restore-id={}/{member}/{}", cluster.uid, restored_from(origin)),
-    ];
+    ]);
     args.extend(origin.uid.iter().map(|uid| format!("--uid={uid}")));
     // A recovery takes what is left of the change log, and the report says what is missing.
     args.extend(origin.up_to.is_none().then(|| "--allow-inexact".to_owned()));
@@ -84,12 +101,17 @@ fn restored_from(origin: &RestoreOrigin) -> String {
     }
 }
 
-/// The additional volume of a restored first member.
-pub fn volume(origin: &RestoreOrigin) -> Volume {
+/// The volumes with the certificate for the sidecar, and with the key file. etcd's container mounts neither.
+pub fn volumes(tls_secret: &str, key_secret: Option<&str>) -> impl Iterator<Item = Volume> {
+    std::iter::once(volume(TLS_VOLUME, tls_secret))
+        .chain(key_secret.map(|secret| volume(KEY_VOLUME, secret)))
+}
+
+fn volume(name: &str, secret: &str) -> Volume {
     Volume {
-        name: TLS_VOLUME.into(),
+        name: name.into(),
         secret: Some(SecretVolumeSource {
-            secret_name: Some(origin.tls_secret.clone()),
+            secret_name: Some(secret.to_owned()),
             // The container reads the files by the pod's group.
             default_mode: Some(0o440),
             // The Secret is deleted after the restore, but the pod may restart later.

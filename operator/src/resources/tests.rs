@@ -86,6 +86,7 @@ fn origin() -> RestoreOrigin {
         from: "https://orders-backup-sidecar.shop.svc:19999".into(),
         uid: Some("u-0".into()),
         tls_secret: "orders-backup-client-tls".into(),
+        key_secret: None,
         raised_by: Some(1_000_000_058),
         up_to: None,
         without_passwords: false,

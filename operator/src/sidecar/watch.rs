@@ -16,7 +16,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use api::sidecar::{BackupList, SidecarStatus};
+use api::sidecar::{BackupList, ProtectionReport, SidecarStatus};
 use jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
 use tokio::sync::{mpsc, watch};
@@ -128,10 +128,16 @@ impl SidecarWatches {
         watches.get(uid).map(SidecarWatch::report).unwrap_or_default()
     }
 
-    /// Whether a cluster's sidecar last reported that its backups fail.
+    /// Whether a cluster's sidecar last reported that its backups, keys or copy fail.
     pub fn is_failing(&self, uid: &str) -> bool {
         let report = self.report(uid);
-        report.unlisted.is_some() || report.status.is_some_and(|status| status.failing.is_some())
+        report.unlisted.is_some()
+            || report.status.is_some_and(|status| {
+                let is_unwell = |it: &ProtectionReport| {
+                    it.problem.is_some() || it.copy.as_ref().is_some_and(|it| it.problem.is_some())
+                };
+                status.failing.is_some() || status.protection.as_ref().is_some_and(is_unwell)
+            })
     }
 
     /// Triggers a reconcile of a cluster.
@@ -284,5 +290,6 @@ impl WatchTask {
 fn is_same_list(before: &SidecarStatus, after: &SidecarStatus) -> bool {
     before.backups == after.backups
         && before.recent_backup == after.recent_backup
+        && before.protection == after.protection
         && (before.sequence == after.sequence || after.running.is_some() || after.failing.is_some())
 }

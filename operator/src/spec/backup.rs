@@ -3,7 +3,10 @@
 //! The API server has checked the schema. The errors here depend on the operator's flags. They do not stop the
 //! cluster: the condition `BackupHealthy` has their message.
 
-use api::v1beta1::{BackupPolicy, Cluster, S3Source, StorageType};
+use api::objects;
+use api::sidecar::store_identity;
+use api::v1beta1::{BackupPolicy, Cluster, CopyPolicy, S3Source, StorageType};
+use kube::ResourceExt;
 use schedule::Schedule;
 
 use crate::spec::backup_defaults::{BackupDefaults, DefaultBucket, VolumeProvisioner};
@@ -25,6 +28,38 @@ pub struct ValidatedBackup {
     pub access: StoreAccess,
     /// The volume, if backups are stored on one.
     pub volume: Option<BackupVolume>,
+    /// The key file, if backups are encrypted.
+    pub key: Option<KeySecret>,
+    /// The second store, if there is one.
+    pub copy: Option<CopyStore>,
+}
+
+/// A Secret with the key file of encrypted backups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeySecret {
+    /// Its name.
+    pub name: String,
+    /// Whether the operator creates it if it is missing.
+    pub is_generated: bool,
+}
+
+/// The store to which backups are copied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CopyStore {
+    /// Its URL.
+    pub store: String,
+    /// Where its credentials are.
+    pub credentials: Credentials,
+    /// Where the certificates of its certificate authority are, if it has its own.
+    pub ca: Option<CaSource>,
+}
+
+impl ValidatedBackup {
+    /// The copy as the only store.
+    pub fn copy_alone(&self) -> Option<Self> {
+        let CopyStore { store, credentials, ca } = self.copy.clone()?;
+        Some(Self { store, credentials, ca, volume: None, copy: None, ..self.clone() })
+    }
 }
 
 /// Where the store's credentials are.
@@ -67,10 +102,40 @@ pub fn validate(
     defaults: &BackupDefaults,
 ) -> Option<Result<ValidatedBackup, String>> {
     let backup = place(cluster, defaults)?;
-    Some(backup.and_then(|backup| match Schedule::from_policy(&backup.policy) {
-        Ok(_) => Ok(backup),
-        Err(error) => Err(error.to_string()),
+    Some(backup.and_then(|backup| {
+        Schedule::from_policy(&backup.policy).map_err(|error| error.to_string())?;
+        for recipient in backup.policy.encryption.iter().flat_map(|it| &it.escrow) {
+            recipient.parse::<encryption::Escrow>().map_err(|error| format!("spec.backup.encryption: {error}"))?;
+        }
+        if backup.policy.copy.is_some() && backup.copy.is_none() {
+            return Err("spec.backup.copy names the store that backups are written to: set another bucket or prefix".into());
+        }
+        Ok(backup)
     }))
+}
+
+/// The Secret with the key file of the cluster's own backups, if they are encrypted.
+pub fn key_secret(cluster: &Cluster) -> Option<KeySecret> {
+    let own = cluster.spec.backup.as_ref()?.encryption.as_ref()?.key_secret.clone();
+    let is_generated = own.is_none();
+    Some(KeySecret {
+        name: own.unwrap_or_else(|| objects::backup_key(&cluster.name_any())),
+        is_generated,
+    })
+}
+
+fn copy_store(copy: &CopyPolicy, defaults: &BackupDefaults) -> Option<CopyStore> {
+    let as_policy = BackupPolicy {
+        gcs: copy.gcs.clone(),
+        azure: copy.azure.clone(),
+        ..BackupPolicy::default()
+    };
+    let place = match copy.s3.as_ref().filter(|s3| s3.bucket().is_some()) {
+        Some(s3) => in_s3(Some(s3), defaults),
+        None => in_gcs(&as_policy).or_else(|_| in_azure(&as_policy)),
+    };
+    let (store, credentials, _) = place.ok()?;
+    Some(CopyStore { store, credentials, ca: copy.s3.as_ref().and_then(ca) })
 }
 
 /// Validates only the store and ignores an invalid schedule. That is enough to read existing backups, and for a
@@ -87,8 +152,11 @@ pub fn place(
         StorageType::Azure => in_azure(policy),
     };
     let s3 = policy.s3.as_ref().filter(|_| policy.storage_type == StorageType::S3);
+    let copy = policy.copy.as_ref().and_then(|copy| copy_store(copy, defaults));
     Some(place.map(|(store, credentials, volume)| ValidatedBackup {
         policy: policy.clone(),
+        key: key_secret(cluster),
+        copy: copy.filter(|copy| store_identity(&copy.store) != store_identity(&store)),
         store,
         credentials,
         ca: s3.and_then(ca),

@@ -7,6 +7,7 @@ pub mod backup;
 pub mod backup_age;
 pub mod backup_defaults;
 pub mod certificate_names;
+pub mod drill;
 pub mod pitfalls;
 pub mod pod_template;
 pub mod restore;

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
 use crate::spec::backup;
-use crate::spec::backup::{Credentials, ValidatedBackup, place as place_of};
+use crate::spec::backup::{Credentials, KeySecret, ValidatedBackup, place as place_of};
 use crate::spec::backup_defaults::BackupDefaults;
 use crate::spec::pod_template::hash;
 use crate::spec::store_access::StoreAccess;
@@ -89,6 +89,23 @@ impl BackupTarget {
 
 /// Validates `spec.restore`. `backup` finds a `Backup` of the namespace by its name.
 pub fn read<'a>(
+    cluster: &Cluster,
+    defaults: &BackupDefaults,
+    backup: impl FnOnce(&str) -> Option<&'a Backup>,
+) -> Result<BackupQuery, String> {
+    let query = query(cluster, defaults, backup)?;
+    Ok(BackupQuery { place: ValidatedBackup { key: key_secret(cluster), ..query.place }, ..query })
+}
+
+/// The Secret with the key file of the backups that `spec.restore` names, if they are encrypted.
+pub fn key_secret(cluster: &Cluster) -> Option<KeySecret> {
+    match cluster.spec.restore.as_ref()?.key_secret.clone() {
+        None => backup::key_secret(cluster),
+        Some(name) => (!name.is_empty()).then_some(KeySecret { name, is_generated: false }),
+    }
+}
+
+fn query<'a>(
     cluster: &Cluster,
     defaults: &BackupDefaults,
     backup: impl FnOnce(&str) -> Option<&'a Backup>,
@@ -182,10 +199,13 @@ fn of_backup(
     let (place, claim) = if location.starts_with(&volume_store()) {
         (on_volume(cluster), Some(objects::backup_claim(source)))
     } else {
-        (own_place(cluster, defaults)?, None)
+        let own = own_place(cluster, defaults)?;
+        let copy =
+            own.copy_alone().filter(|copy| !is_in(&location, &own) && is_in(&location, copy));
+        (copy.unwrap_or(own), None)
     };
-    let root = place.store.split('?').next().unwrap_or_default().trim_end_matches('/');
-    if !location.strip_prefix(root).is_some_and(|rest| rest.starts_with('/')) {
+    if !is_in(&location, &place) {
+        let root = root(&place);
         return Err(format!(
             "Backup {name} is stored at {location}, but spec.backup points to {root}: set its location in \
              spec.restore.location instead"
@@ -201,6 +221,14 @@ fn of_backup(
         claim,
         copied: None,
     })
+}
+
+fn root(place: &ValidatedBackup) -> &str {
+    place.store.split('?').next().unwrap_or_default().trim_end_matches('/')
+}
+
+fn is_in(location: &str, place: &ValidatedBackup) -> bool {
+    location.strip_prefix(root(place)).is_some_and(|rest| rest.starts_with('/'))
 }
 
 fn at_location(
@@ -237,6 +265,8 @@ fn on_volume(cluster: &Cluster) -> ValidatedBackup {
         ca: None,
         access: StoreAccess::default(),
         volume,
+        key: None,
+        copy: None,
     }
 }
 

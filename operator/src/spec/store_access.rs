@@ -22,6 +22,8 @@ pub struct StoreAccess {
     pub credentials: Option<CredentialKeys>,
     /// The object and its key with the certificates of the store's certificate authority.
     pub ca: Option<(CaSource, String)>,
+    /// The same for the second store.
+    pub copy: Option<Box<StoreAccess>>,
 }
 
 /// The keys of a Secret that a pod gets.

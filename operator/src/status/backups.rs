@@ -2,6 +2,7 @@
 
 mod change_log;
 mod health;
+pub mod protection;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -47,8 +48,10 @@ pub fn with_backups(
         DesiredBackup::Valid(backup) => {
             let is_hibernated = after.phase == Some(Phase::Hibernated);
             let suspended = backup.policy.suspend || is_hibernated;
-            after.backup_service_status = service(seen.seen.status.as_deref(), known)
-                .map(|status| BackupServiceStatus { suspended, ..status });
+            after.backup_service_status =
+                service(seen.seen.status.as_deref(), known).map(|status| {
+                    protection::only_wanted(backup, BackupServiceStatus { suspended, ..status })
+                });
             note_first(&mut after);
             let service = after.backup_service_status.as_ref();
             let health = if is_hibernated {
@@ -93,6 +96,8 @@ fn service(
         change_log: status.log.as_ref().map(|log| {
             change_log::status(log, before.and_then(|before| before.change_log.as_ref()))
         }),
+        keys: protection::keys(status, before),
+        copy: protection::copy(status, before),
         final_backup: before.and_then(|before| before.final_backup.clone()),
     })
 }
@@ -148,6 +153,7 @@ fn current(
         change_log::behind(seen.log.as_ref()?, policy, now)
     };
     let why = refusal(state).or_else(|| failure(&state.seen, now)).or_else(behind);
+    let why = why.or_else(|| protection::problem(state.seen.status.as_deref()?, known?, now));
     let is_old = deadline(state, known).is_some_and(|deadline| now > deadline);
     if let Some(last) = last {
         if is_old && !is_resumed(backup, before, now) {

@@ -4,6 +4,7 @@ pub mod alarms;
 pub mod backups;
 pub mod condition;
 pub mod conditions;
+pub mod drills;
 pub mod events;
 pub mod maintenance_events;
 pub mod members;
@@ -90,6 +91,7 @@ pub fn status(
         service_name: before.served.then(|| objects::client_service(&current.cluster.name_any())),
         client_port: before.served.then_some(i32::from(ports::CLIENT)),
         backup_service_status: before.backup_service_status.clone(),
+        drills: before.drills.clone(),
         conditions: conditions::conditions(
             cluster,
             current,

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 const ALERTS: &str = include_str!("../../../deploy/monitoring/alerts.yaml");
 const SCRAPE: &str = include_str!("../../../deploy/monitoring/scrape.yaml");
-const METRICS: &str = include_str!("../metrics.rs");
+const METRICS: &str = concat!(include_str!("../metrics.rs"), include_str!("../metrics/drills.rs"));
 const CONDITIONS: &str = include_str!("../../../crates/api/src/condition.rs");
 const DASHBOARD: &str = include_str!("../../../deploy/monitoring/dashboard.json");
 const MONITORING: &str = include_str!("../../../docs/monitoring.md");
@@ -17,7 +17,8 @@ const ERRORS: [&str; 2] = [
 ];
 
 /// Files with the reasons of Events. Each reason follows a bracket, or the value for `warning`.
-const EVENT_SOURCES: [&str; 4] = [
+const EVENT_SOURCES: [&str; 5] = [
+    include_str!("../status/drills.rs"),
     include_str!("../status/events.rs"),
     include_str!("../status/maintenance_events.rs"),
     include_str!("../status/recovery.rs"),

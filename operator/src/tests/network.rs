@@ -97,6 +97,8 @@ fn network_policies_allow_exactly_the_needed_connections() {
     let sidecar = || Host::new("shop", SIDECAR);
     let reader = || Host::new("shop", READER);
     let operator = || Host::new("etcd-operator", DEPLOYMENT);
+    let labels = json!(api::labels::of_drill("kv", "uid"));
+    let drill = || Host { labels: labels.clone(), ..Host::other("shop") };
     let client = || Host::other("shop");
     let outsider = || Host::other("elsewhere");
     for (from, to, port, expected) in [
@@ -118,6 +120,8 @@ fn network_policies_allow_exactly_the_needed_connections() {
         (operator(), restored(), 2379, true),
         (operator(), sidecar(), 19999, true),
         (operator(), reader(), 19999, true),
+        (drill(), sidecar(), 19999, true),
+        (drill(), member(), 2379, false),
         (sidecar(), member(), 2379, true),
         (sidecar(), member(), 2380, false),
     ] {

@@ -44,10 +44,7 @@ pub(crate) struct Etcdutl {
 impl Etcdutl {
     /// Finds the program, unless its path is given, and reads its version and its flags.
     pub(crate) async fn find(named: Option<&Path>) -> Result<Self, RestoreError> {
-        let program = match named {
-            Some(program) => program.to_owned(),
-            None => on_path(env::var_os("PATH").as_deref()).unwrap_or(DEFAULT_PATH.into()),
-        };
+        let program = locate(named);
         let (version, help) = tokio::try_join!(
             run_for_output(&program, &["version"]),
             run_for_output(&program, &["snapshot", "restore", "--help"])
@@ -96,6 +93,12 @@ impl Etcdutl {
         let database = workspace.data().join("member").join("snap").join("db");
         watch::run(child, &database, size, signals).await
     }
+}
+
+/// The path of etcdutl, unless it is given.
+pub(crate) fn locate(named: Option<&Path>) -> PathBuf {
+    let found = || on_path(env::var_os("PATH").as_deref()).unwrap_or(DEFAULT_PATH.into());
+    named.map_or_else(found, Path::to_owned)
 }
 
 async fn run_for_output(program: &Path, args: &[&str]) -> Result<String, RestoreError> {

@@ -16,7 +16,7 @@ pub(crate) struct Member {
     pub token: String,
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub(crate) struct MemberArgs {
     /// Name of the member that gets the data directory. Default: the host name, if a member in the backup had
     /// it, as with kubeadm; otherwise `default`

@@ -120,7 +120,7 @@ impl Workspace {
     }
 
     /// Removes the content of the folder.
-    fn empty(&self) -> Result<(), RestoreError> {
+    pub(crate) fn empty(&self) -> Result<(), RestoreError> {
         let removing = || RestoreError::disk(format!("emptying {}", self.folder.display()));
         for file in [self.snapshot(), self.folder.join(REBUILT)] {
             ignore_missing(fs::remove_file(file)).map_err(removing())?;

@@ -38,15 +38,8 @@ fn quota(text: &str) -> Result<i64, std::num::ParseIntError> {
 #[derive(Debug, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "these are flags")]
 pub(crate) struct RunArgs {
-    /// Where the backup is: `s3://BUCKET/PREFIX?endpoint=…&region=…`, a folder, `gs://…`, `az://…`,
-    /// or a backup sidecar, `https://HOST:19999`. Credentials come from the environment and the
-    /// usual files, never from the URL
-    #[arg(long, value_parser = credentials::argument, value_name = "URL")]
-    pub from: String,
-
-    /// The backup's ID, or `latest`
-    #[arg(long, value_name = "ID", default_value = "latest")]
-    pub backup: String,
+    #[command(flatten)]
+    pub common: CommonArgs,
 
     /// The moment to restore: a revision, a time such as 2026-11-24T03:00:00Z or '10m ago', or `latest`, which is the
     /// end of the change log. With --backup, only that backup is used
@@ -56,22 +49,6 @@ pub(crate) struct RunArgs {
     /// If that exact state cannot be restored, restore the last one before it instead of refusing
     #[arg(long)]
     pub allow_inexact: bool,
-
-    /// SHA-256 of the backup's manifest; a backup with any other content is refused
-    #[arg(long, value_name = "SHA256")]
-    pub manifest_digest: Option<String>,
-
-    /// Namespace of the cluster that was backed up; `_` for one outside Kubernetes
-    #[arg(long, value_parser = credentials::argument, value_name = "NAMESPACE", default_value = archive::layout::OUTSIDE_KUBERNETES)]
-    pub namespace: String,
-
-    /// Name of the cluster that was backed up; a sidecar knows its own
-    #[arg(long, value_parser = credentials::argument, value_name = "NAME")]
-    pub cluster: Option<String>,
-
-    /// UID of the cluster that was backed up, if several clusters had its name
-    #[arg(long, value_parser = credentials::argument, value_name = "UID")]
-    pub uid: Option<String>,
 
     /// The data directory to create. It must be missing or empty, and must not be a mount point
     #[arg(long, value_name = "DIR")]
@@ -94,6 +71,62 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     pub without_passwords: bool,
 
+    /// ID of this restore. If the data directory has the same ID, the restore is already done. Default: derived from
+    /// the backup's URL and ID
+    #[arg(long, value_name = "ID")]
+    pub restore_id: Option<String>,
+
+    /// The file for the container's termination message; only written if it exists
+    #[arg(long, value_name = "FILE", default_value = "/dev/termination-log")]
+    pub termination_log: PathBuf,
+
+    /// Print the termination message on standard output
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// The flags that `run` and `drill` share.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct CommonArgs {
+    /// Where the backup is: `s3://BUCKET/PREFIX?endpoint=…&region=…`, a folder, `gs://…`, `az://…`,
+    /// or a backup sidecar, `https://HOST:19999`. Credentials come from the environment and the
+    /// usual files, never from the URL
+    #[arg(long, value_parser = credentials::argument, value_name = "URL")]
+    pub from: String,
+
+    /// The backup's ID, or `latest`
+    #[arg(long, value_name = "ID", default_value = "latest")]
+    pub backup: String,
+
+    /// SHA-256 of the backup's manifest; a backup with any other content is refused
+    #[arg(long, value_name = "SHA256")]
+    pub manifest_digest: Option<String>,
+
+    /// Namespace of the cluster that was backed up; `_` for one outside Kubernetes
+    #[arg(long, value_parser = credentials::argument, value_name = "NAMESPACE",
+          default_value = archive::layout::OUTSIDE_KUBERNETES)]
+    pub namespace: String,
+
+    /// Name of the cluster that was backed up; a sidecar knows its own
+    #[arg(long, value_parser = credentials::argument, value_name = "NAME")]
+    pub cluster: Option<String>,
+
+    /// UID of the cluster that was backed up, if several clusters had its name
+    #[arg(long, value_parser = credentials::argument, value_name = "UID")]
+    pub uid: Option<String>,
+
+    /// Folder with tls.crt, tls.key and ca.crt, for a sidecar
+    #[arg(long, value_name = "DIR")]
+    pub tls_dir: Option<PathBuf>,
+
+    /// The age identity file of encrypted backups. With it, only a backup that one of its keys has written is restored
+    #[arg(long, value_name = "FILE", env = "ETCD_BACKUP_KEY_FILE")]
+    pub key_file: Option<PathBuf>,
+
+    /// For a sidecar with a second store: read only the first store, or only the copy. Default: both
+    #[arg(long, value_name = "STORE", value_parser = [api::drill::FIRST, api::drill::COPY])]
+    pub only: Option<String>,
+
     /// The restored etcd's flag of the same name: the size at which it refuses writes. If the data is smaller,
     /// a NOSPACE alarm in the backup is removed
     #[arg(
@@ -109,21 +142,4 @@ pub(crate) struct RunArgs {
     /// The etcdutl of the etcd version that will run. Default: from PATH or /usr/local/bin
     #[arg(long, value_name = "FILE")]
     pub etcdutl: Option<PathBuf>,
-
-    /// Folder with tls.crt, tls.key and ca.crt, for a sidecar
-    #[arg(long, value_name = "DIR")]
-    pub tls_dir: Option<PathBuf>,
-
-    /// ID of this restore. If the data directory has the same ID, the restore is already done. Default: derived from
-    /// the backup's URL and ID
-    #[arg(long, value_name = "ID")]
-    pub restore_id: Option<String>,
-
-    /// The file for the container's termination message; only written if it exists
-    #[arg(long, value_name = "FILE", default_value = "/dev/termination-log")]
-    pub termination_log: PathBuf,
-
-    /// Print the termination message on standard output
-    #[arg(long)]
-    pub json: bool,
 }

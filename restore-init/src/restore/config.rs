@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use archive::{
     digest::Digest,
     layout::{ArchivePath, LATEST},
-    location::Location,
+    location::StoreUrl,
     timeline::Moment,
 };
 use archive_reader::{Target, input};
 use url::Url;
 
-use super::args::RunArgs;
+use super::args::{CommonArgs, RunArgs};
 use crate::data_dir::alarms::Quota;
 use crate::data_dir::member::MemberFlags;
 use crate::problem::RestoreError;
@@ -33,25 +33,29 @@ pub(crate) struct Config {
     /// `None`: searched on `PATH`.
     pub etcdutl: Option<PathBuf>,
     pub restore_id: String,
+    /// Read only when it is needed: a restored pod may restart after the Secret was deleted.
+    pub key_file: Option<PathBuf>,
+    /// Whether the backup is kept from being pruned for a day.
+    pub pins: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum From {
     /// A store, with the name of the cluster that was backed up.
-    Store { location: Location, namespace: String, cluster: String },
-    /// A backup sidecar, by mutual TLS.
-    Sidecar { url: Url, tls_dir: PathBuf },
+    Store { location: StoreUrl, namespace: String, cluster: String },
+    /// A backup sidecar, by mutual TLS. `only` selects one of its two stores.
+    Sidecar { url: Url, tls_dir: PathBuf, only: Option<String> },
 }
 
 impl TryFrom<RunArgs> for Config {
     type Error = RestoreError;
 
     fn try_from(args: RunArgs) -> Result<Self, RestoreError> {
-        let backup = match args.backup.as_str() {
+        let backup = match args.common.backup.as_str() {
             LATEST => None,
             id => Some(id.parse().map_err(usage)?),
         };
-        if backup.is_none() && args.manifest_digest.is_some() {
+        if backup.is_none() && args.common.manifest_digest.is_some() {
             return Err(usage("--manifest-digest applies to one backup; select it with --backup"));
         }
         let to = args.to.as_deref().map(input::moment).transpose().map_err(usage)?;
@@ -65,33 +69,38 @@ impl TryFrom<RunArgs> for Config {
             .to
             .as_ref()
             .map(|to| to.parse().map_or_else(|_| to.clone(), |it: Moment| it.to_string()));
-        let manifest_digest = args.manifest_digest.as_deref().map(str::parse).transpose();
+        let manifest_digest = args.common.manifest_digest.as_deref().map(str::parse).transpose();
         Ok(Self {
-            from: from(&args)?,
+            from: from(&args.common)?,
             target,
             manifest_digest: manifest_digest.map_err(usage)?,
             data_dir: std::path::absolute(&args.data_dir).map_err(usage)?.components().collect(),
             member: MemberFlags::try_from(&args.member)?,
-            quota: Quota::of(args.quota_backend_bytes),
+            quota: Quota::of(args.common.quota_backend_bytes),
             bump: (!args.keep_revisions && args.bump_revision > 0).then_some(args.bump_revision),
             without_passwords: args.without_passwords,
-            etcdutl: args.etcdutl,
+            etcdutl: args.common.etcdutl,
             restore_id: args.restore_id.unwrap_or_else(|| match at {
-                None => format!("{} of {}", args.backup, args.from),
-                Some(to) => format!("{} of {} at {to}", args.backup, args.from),
+                None => format!("{} of {}", args.common.backup, args.common.from),
+                Some(to) => format!("{} of {} at {to}", args.common.backup, args.common.from),
             }),
-            uid: args.uid,
+            uid: args.common.uid,
+            key_file: args.common.key_file,
+            pins: true,
         })
     }
 }
 
-fn from(args: &RunArgs) -> Result<From, RestoreError> {
+fn from(args: &CommonArgs) -> Result<From, RestoreError> {
     if args.from.starts_with("https:") {
         let url = Url::parse(&args.from).map_err(|error| usage(format!("--from: {error}")))?;
         let missing = "a sidecar needs mutual TLS; pass --tls-dir with tls.crt, tls.key and ca.crt. For a bucket, use \
                        s3://BUCKET/PREFIX?endpoint=URL";
         let tls_dir = args.tls_dir.clone().ok_or_else(|| usage(missing))?;
-        return Ok(From::Sidecar { url, tls_dir });
+        return Ok(From::Sidecar { url, tls_dir, only: args.only.clone() });
+    }
+    if args.only.is_some() {
+        return Err(usage("--only applies to a sidecar; pass the store that you want as --from"));
     }
     let location = input::store(&args.from).map_err(usage)?;
     let missing = "a store can hold the backups of many clusters; pass --cluster, and also --namespace if it ran in \

@@ -24,10 +24,10 @@
 
 pub(crate) mod args;
 mod compatibility;
-mod config;
+pub(crate) mod config;
 mod refused;
 mod report;
-mod source;
+pub(crate) mod source;
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
@@ -36,9 +36,9 @@ use archive::timeline::OtherUsers;
 use archive_reader::{DatabaseFile, Destination, Reader, RestorePlan};
 use tokio::task::spawn_blocking;
 
-pub(crate) use report::Outcome;
+pub(crate) use report::{Outcome, Report};
 
-use self::{args::RunArgs, config::Config, report::Report};
+use self::{args::RunArgs, config::Config};
 use crate::data_dir::marker::{self, State};
 use crate::data_dir::{self, etcdutl::Etcdutl, workspace::Workspace};
 use crate::{
@@ -55,7 +55,7 @@ pub(crate) async fn run(args: RunArgs) -> Outcome {
     report.finish(result, start.elapsed())
 }
 
-async fn restore(config: &Config, report: &mut Report) -> Result<(), RestoreError> {
+pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), RestoreError> {
     let mut signals = StopSignals::new()?;
     if let State::Restored(earlier, remarks) = marker::check(&config.data_dir, &config.restore_id)?
     {
@@ -140,9 +140,20 @@ async fn database(
     let on_progress =
         |done, _| progress.lock().unwrap_or_else(PoisonError::into_inner).update(done);
     let mut to = Destination::new(workspace.folder(), config.bump.is_none(), &on_progress);
-    to.stall_timeout = stall_timeout::limit();
+    (to.stall_timeout, to.pins) = (stall_timeout::limit(), config.pins);
     let (planned, warned) = (plan.revision, plan.warnings.len());
-    let written = reader.write_database(plan, &to).await;
+    let mut written = reader.write_database(plan, &to).await.map_err(RestoreError::from);
+    if let Err(problem) = &written
+        && (problem.is_damage() || matches!(problem, RestoreError::Vanished(_)))
+        && let Some(copy) = source::copy(config).await?
+    {
+        eprintln!("{problem}; reading the backup from the copy instead");
+        workspace.empty()?;
+        match reader.with_data_of(&copy).write_database(plan, &to).await {
+            Err(archive_reader::Error::Vanished(_)) => {}
+            from_copy => written = from_copy.map_err(RestoreError::from),
+        }
+    }
     plan.warnings.iter().skip(warned).for_each(|warning| eprintln!("{warning}"));
     let database = written?;
     if plan.revision != planned {

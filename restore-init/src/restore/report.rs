@@ -42,11 +42,16 @@ impl Report {
             None if plan.target.is_latest() => "the newest",
             None => "the closest to that moment",
         };
+        let key = plan.manifest.encryption().map(|it| format!(", encrypted with key {}", it.key));
         let [raw, stored] = [raw.size, stored.size].map(|bytes| bytes.div_ceil(1_000_000));
         print(format_args!(
             "restoring backup {id} ({how}) of {}/{} (UID {}), taken at {started} from etcd {}: {raw} MB, {stored} MB \
-             compressed",
-            cluster.namespace, cluster.name, cluster.uid, source.etcd_version,
+             compressed{}",
+            cluster.namespace,
+            cluster.name,
+            cluster.uid,
+            source.etcd_version,
+            key.unwrap_or_default(),
         ));
         self.shortened(plan)
     }

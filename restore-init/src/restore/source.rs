@@ -1,7 +1,12 @@
 //! Finds the data to restore.
 
+use std::{path::Path, sync::Arc};
+
+use archive::store::Keyed;
 use archive_reader::{Reader, RestorePlan, Scope, SidecarSource, StoreSource, input};
-use sidecar_client::SidecarClient;
+use encryption::Keys;
+use sidecar_client::{SidecarClient, SidecarError};
+use url::Url;
 
 use super::config::{Config, From};
 use crate::{certificates, output::print, problem::RestoreError};
@@ -21,29 +26,54 @@ pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), Res
     Ok((reader, plan))
 }
 
-async fn open(config: &Config) -> Result<Reader, RestoreError> {
-    let uid = config.uid.as_deref();
+pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {
+    let (uid, keys) = (config.uid.as_deref(), keys(config)?);
     match &config.from {
         From::Store { location, namespace, cluster } => {
-            let store = location.open(input::store_timeouts()?).await?;
+            let store = Keyed::new(location.open(input::store_timeouts()?).await?, keys);
             let scope = Scope::new(Some(namespace), Some(cluster), uid);
-            Ok(Reader::new(StoreSource::new(store, &location.to_string(), scope)))
+            Ok(Reader::new(StoreSource::new(Arc::new(store), &location.to_string(), scope)))
         }
-        From::Sidecar { url, tls_dir } => {
-            let [authorities, chain, key] =
-                ["ca.crt", "tls.crt", "tls.key"].map(|it| tls_dir.join(it));
-            let client = certificates::config(&authorities, &chain, &key).and_then(|tls| {
-                SidecarClient::new(&url.origin().ascii_serialization(), tls)
-                    .map_err(|it| it.to_string())
-            });
-            let unusable = |error| {
-                RestoreError::Usage(format!(
-                    "cannot load the certificates for the sidecar: {error}"
-                ))
-            };
-            Ok(Reader::new(SidecarSource::new(client.map_err(unusable)?, uid)))
+        From::Sidecar { url, tls_dir, only } => {
+            let mut client = sidecar(url, tls_dir)?;
+            if let Some(store) = only {
+                client = client.in_store(store);
+            }
+            let client = if config.pins { client } else { client.without_pins() };
+            Ok(Reader::new(SidecarSource::new(client, uid).with_keys(keys)))
         }
     }
+}
+
+/// A reader of the sidecar's second store, if it has one and the flags allow both stores.
+pub(super) async fn copy(config: &Config) -> Result<Option<Reader>, RestoreError> {
+    let From::Sidecar { url, tls_dir, only: None } = &config.from else { return Ok(None) };
+    let client = sidecar(url, tls_dir)?;
+    let status = match client.status(None).await {
+        // Without an answer the backup must not be given up, because the copy may be good.
+        Err(error @ (SidecarError::Timeout(_) | SidecarError::Unreachable(_))) => {
+            return Err(archive::Error::Unavailable(format!("{url}: {error}")).into());
+        }
+        status => status.unwrap_or_default(),
+    };
+    let source = SidecarSource::new(client.in_store(api::drill::COPY), config.uid.as_deref());
+    let has_copy = status.protection.is_some_and(|report| report.copy.is_some());
+    Ok(has_copy.then_some(Reader::new(source.with_keys(keys(config)?))))
+}
+
+pub(crate) fn sidecar(url: &Url, tls_dir: &Path) -> Result<SidecarClient, RestoreError> {
+    let [authorities, chain, key] = ["ca.crt", "tls.crt", "tls.key"].map(|it| tls_dir.join(it));
+    let client = certificates::config(&authorities, &chain, &key).and_then(|tls| {
+        SidecarClient::new(&url.origin().ascii_serialization(), tls).map_err(|it| it.to_string())
+    });
+    client.map_err(|error| {
+        RestoreError::Usage(format!("cannot load the certificates for the sidecar: {error}"))
+    })
+}
+
+fn keys(config: &Config) -> Result<Keys, RestoreError> {
+    let keys = config.key_file.as_deref().map(Keys::read).transpose();
+    Ok(keys.map_err(|error| RestoreError::Usage(error.to_string()))?.unwrap_or_default())
 }
 
 /// Prints other clusters with the same name and the sizes of their newest backups, so that users notice if they restore

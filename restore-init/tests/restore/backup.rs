@@ -29,10 +29,16 @@ pub(crate) struct Stored {
 impl Stored {
     /// A backup of this etcd.
     pub(crate) async fn of(original: &Original) -> Self {
+        Self::of_snapshot(original, &original.snapshot()).await
+    }
+
+    /// A backup of this etcd that has these bytes.
+    pub(crate) async fn of_snapshot(original: &Original, raw: &[u8]) -> Self {
         let status = original.ctl(&["version"]);
         let version =
             status.lines().find_map(|line| line.strip_prefix("etcdctl version: ")).unwrap();
-        Self::of_bytes(&original.snapshot(), version, |_| {}).await
+        let id = EtcdId(original.client().await.status().await.unwrap().cluster_id.0);
+        Self::of_bytes(raw, version, |manifest| manifest.cluster.etcd_cluster_id = id).await
     }
 
     /// A backup of these bytes; `change` may edit the manifest.

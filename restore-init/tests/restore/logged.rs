@@ -25,22 +25,31 @@ const V: Version = Version::V3_6;
 on_each_version!(what_was_written_after_the_backup_comes_back_too);
 
 /// A backup with a change log. The log has all changes after the backup, and some changes before the backup.
-struct Logged {
-    original: Original,
-    backup: Stored,
-    last: u64,
+pub(crate) struct Logged {
+    pub(crate) original: Original,
+    pub(crate) backup: Stored,
+    pub(crate) last: u64,
     /// The second of two pieces, and the last revision of the first one.
     piece: PathBuf,
     first_half: u64,
 }
 
 impl Logged {
-    async fn start(version: Version) -> Self {
+    pub(crate) async fn start(version: Version) -> Self {
         Self::with(version, &[]).await
     }
 
     /// The last piece ends with these entries.
     async fn with(version: Version, more: &[Entry]) -> Self {
+        Self::edited(version, more, |_| {}).await
+    }
+
+    /// `edit` changes the rows before they are stored.
+    pub(crate) async fn edited(
+        version: Version,
+        more: &[Entry],
+        edit: impl FnOnce(&mut Vec<Record>),
+    ) -> Self {
         let original = Original::start(version).await;
         let backup = Stored::of(&original).await;
         for number in 0..12 {
@@ -54,12 +63,13 @@ impl Logged {
         database.records(|record| records.push(record)).unwrap();
         let after = backup.manifest.revision - 3;
         records.retain(|record| record.mod_revision > after);
+        edit(&mut records);
         let last = records.last().unwrap().mod_revision;
         let (piece, first_half) = store(&backup, after, &records, more).await;
         Self { original, backup, last, piece, first_half }
     }
 
-    fn lose_first_piece(&self) {
+    pub(crate) fn lose_first_piece(&self) {
         for file in std::fs::read_dir(self.piece.parent().unwrap()).unwrap() {
             let file = file.unwrap().path();
             if file != self.piece && file.extension().unwrap() == "gz" {

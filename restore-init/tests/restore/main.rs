@@ -12,6 +12,7 @@
 mod alarms;
 mod backup;
 mod clients;
+mod drills;
 mod etcdutls;
 mod installed;
 mod killed;

@@ -56,6 +56,10 @@ impl Original {
         &self.cluster.members[0].place
     }
 
+    pub(crate) async fn client(&self) -> etcd::MemberClient {
+        self.cluster.client(0).await
+    }
+
     pub(crate) fn ctl(&self, args: &[&str]) -> String {
         etcdctl(self.version, self.place(), args)
     }

@@ -167,8 +167,8 @@ async fn a_backup_whose_manifest_is_not_the_pinned_one_is_refused() {
 #[tokio::test]
 async fn what_a_later_version_wrote_is_refused() {
     let whole = raw().await;
-    let encrypted = |manifest: &mut Manifest| manifest.stored.encodings.push("age".into());
-    let backup = Stored::of_bytes(&whole, "3.6.16", encrypted).await;
+    let later = |manifest: &mut Manifest| manifest.stored.encodings.push("zstd".into());
+    let backup = Stored::of_bytes(&whole, "3.6.16", later).await;
     let report = run(&backup, &[]).await.failed(3, "Unsupported");
     assert!(report.message.contains("use a newer version"), "{}", report.message);
 

@@ -74,6 +74,20 @@ impl BackupStore {
         }
     }
 
+    /// Deletes the bucket, or everything on the cluster's volume.
+    pub async fn destroy(&self, sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+        match self {
+            Self::Bucket(bucket) => bucket.remove().await,
+            Self::Volume => {
+                let volume = backup_volume(sandbox, &cluster.name).await?;
+                std::fs::remove_dir_all(
+                    volume.context("the PersistentVolumeClaim is not bound")?.join("v1"),
+                )?;
+            }
+        }
+        Ok(())
+    }
+
     /// Flips a bit in the middle of each stored backup whose ID is chosen. A second call undoes the damage.
     pub async fn flip_bits(
         &self,
@@ -95,7 +109,8 @@ impl BackupStore {
         let all = self.archive(sandbox, cluster).await?;
         // A backup's ID ends with the name of its folder.
         let is_data = |file: &&String| {
-            file.strip_suffix(DATA)
+            file.trim_end_matches(".age")
+                .strip_suffix(DATA)
                 .and_then(|folder| folder.trim_end_matches('/').rsplit('/').next())
                 .is_some_and(&is_chosen)
         };
@@ -136,7 +151,7 @@ impl BackupStore {
 }
 
 /// The folder of a cluster's archive in any store.
-fn folder(sandbox: &Sandbox, cluster: &TestCluster) -> String {
+pub(super) fn folder(sandbox: &Sandbox, cluster: &TestCluster) -> String {
     format!("v1/{}/{}/{}", sandbox.namespace(), cluster.name, cluster.uid)
 }
 

@@ -80,6 +80,11 @@ impl Bucket {
         self.server.create_bucket(bucket).await;
     }
 
+    /// Deletes the bucket that [`Bucket::start`] creates, with its objects.
+    pub async fn remove(&self) {
+        self.server.remove_bucket(BUCKET).await;
+    }
+
     /// The bucket that [`Bucket::start`] creates.
     pub fn name(&self) -> &'static str {
         BUCKET
@@ -97,10 +102,15 @@ impl Bucket {
 
     /// The files below a folder of the bucket, as paths from that folder.
     pub async fn files(&self, folder: &str) -> Result<BTreeSet<String>> {
+        self.files_in(BUCKET, folder).await
+    }
+
+    /// The same for any bucket.
+    pub async fn files_in(&self, bucket: &str, folder: &str) -> Result<BTreeSet<String>> {
         let mut files = BTreeSet::new();
         let mut folders = vec![String::new()];
         while let Some(inner) = folders.pop() {
-            for (name, is_folder) in self.entries(&format!("{folder}/{inner}")).await? {
+            for (name, is_folder) in self.entries(&format!("{bucket}/{folder}/{inner}")).await? {
                 if is_folder {
                     folders.push(format!("{inner}{name}/"));
                 } else {
@@ -113,7 +123,12 @@ impl Bucket {
 
     /// Reads a file without credentials, through the server's own file API.
     pub async fn read(&self, path: &str) -> Result<Vec<u8>> {
-        let path = format!("/buckets/{BUCKET}/{path}");
+        self.read_in(BUCKET, path).await
+    }
+
+    /// The same for any bucket.
+    pub async fn read_in(&self, bucket: &str, path: &str) -> Result<Vec<u8>> {
+        let path = format!("/buckets/{bucket}/{path}");
         let (status, body) = http::call("GET", &self.server.files(), &path, &[]).await?;
         ensure!(status == 200, "{path} is answered {status}");
         Ok(body)
@@ -129,7 +144,7 @@ impl Bucket {
 
     /// The names in one folder, each with whether it is a folder. A folder that does not exist has none.
     async fn entries(&self, folder: &str) -> Result<Vec<(String, bool)>> {
-        let path = format!("/buckets/{BUCKET}/{folder}?limit=10000");
+        let path = format!("/buckets/{folder}?limit=10000");
         let (status, body) = http::get(&self.server.files(), &path).await?;
         if status == 404 {
             return Ok(Vec::new());

@@ -68,7 +68,8 @@ pub async fn backup_of(
         if status.phase == Some(BackupPhase::Failed) {
             return Ok(Poll::Failed(status.message.unwrap_or_default()));
         }
-        Ok(Poll::ready_if(status.phase == Some(BackupPhase::Stored), || format!("{status:?}")))
+        let is_stored = matches!(status.phase, Some(BackupPhase::Stored | BackupPhase::Proven));
+        Ok(Poll::ready_if(is_stored, || format!("{status:?}")))
     })
     .await?;
     request(api.get(name)).await

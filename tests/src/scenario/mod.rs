@@ -24,6 +24,7 @@ pub mod namespaced_operator;
 mod old_etcd;
 pub mod operator;
 mod pod;
+pub mod protected;
 mod sandbox;
 mod strict_writer;
 mod upgrade;

@@ -222,8 +222,8 @@ async fn columns(client: Client, namespace: &str) -> anyhow::Result<()> {
     let backups: Api<api::v1beta1::Backup> = Api::namespaced(client, namespace);
     in_time(backups.create(&PostParams::default(), &serde_json::from_value(backup)?)).await??;
     for (short, output, columns) in [
-        ("etcd", "", "NAME PHASE READY VERSION BACKUP RESTORABLE AGE"),
-        ("etcd", "wide", "NAME PHASE READY VERSION BACKUP RESTORABLE MESSAGE AGE"),
+        ("etcd", "", "NAME PHASE READY VERSION BACKUP RESTORABLE PROVEN RESTORE AGE"),
+        ("etcd", "wide", "NAME PHASE READY VERSION BACKUP RESTORABLE PROVEN RESTORE MESSAGE AGE"),
         ("etcdbackup", "", "NAME CLUSTER PHASE REVISION SIZE TAKEN AGE"),
         ("etcdbackups", "", "NAME CLUSTER PHASE REVISION SIZE TAKEN AGE"),
         ("etcdbackup", "wide", "NAME CLUSTER PHASE REVISION SIZE TAKEN KEPT MESSAGE AGE"),

@@ -8,9 +8,9 @@ use tests::command::{command, run};
 use tests::scenario::{Sandbox, XTASK};
 
 /// Less than nextest's limit, so that a demo that hangs fails with this test's own error.
-const LIMIT: Duration = Duration::from_secs(400);
+const LIMIT: Duration = Duration::from_mins(9);
 
-const STEPS: [&str; 20] = [
+const STEPS: [&str; 23] = [
     "install the operator",
     "start an S3 server",
     "create a cluster of three",
@@ -30,6 +30,9 @@ const STEPS: [&str; 20] = [
     "kill two of three with their data",
     "the survivor is saved, the cluster comes back",
     "compare it with what was acknowledged",
+    "encrypt, copy to a second bucket, and drill",
+    "destroy the first bucket and all members",
+    "the copy brings every key back",
     "delete it all",
 ];
 

@@ -38,6 +38,7 @@ mod operator_upgrade;
 mod partition;
 mod pod_deletion;
 mod pod_policy;
+mod protection;
 mod quorum;
 mod readme;
 mod recovery;

@@ -30,7 +30,7 @@ async fn logged(
     cluster.ready(size).await?;
     fill(sandbox, &cluster).await?;
     cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
-    // The last columns are BACKUP, RESTORABLE and AGE.
+    // The last columns that are not empty are BACKUP, RESTORABLE and AGE.
     let row = sandbox.kubectl(&["get", "etcd", "kv", "--no-headers"], "").await?;
     let restorable = row.split_whitespace().nth(6).and(row.split_whitespace().nth(5));
     ensure!(restorable.is_some_and(|age| age.starts_with(char::is_numeric)), "{row}");

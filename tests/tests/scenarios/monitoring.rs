@@ -10,6 +10,7 @@ use api::condition::READY;
 use api::v1beta1::Cluster;
 use serde_json::{Value, json};
 use tests::localkube::ProcessFault;
+use tests::scenario::protected::drill;
 use tests::scenario::{BackupStore, Sandbox, holds_for};
 
 use self::prometheus::{Prometheus, at, list};
@@ -36,8 +37,12 @@ async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_d
         let writer = cluster.writer();
         let prometheus = Prometheus::start(sandbox).await?;
         let restore = json!({"backupClusterName": "kv"});
-        let copy = json!({"size": 1, "backup": backup, "restore": restore});
-        sandbox.cluster("copy", copy).await?.ready(1).await?;
+        let copy = sandbox
+            .cluster("copy", json!({"size": 1, "backup": backup, "restore": restore}))
+            .await?;
+        cluster.change(json!({"backup": {"drill": {}}})).await?;
+        copy.ready(1).await?;
+        drill(sandbox, &cluster, "now", 1).await?;
         has_data(&prometheus, sandbox.namespace()).await?;
         each_cluster_is_a_job(&prometheus, sandbox.namespace()).await?;
         // With a threshold of zero, the alert's expression has to match every cluster with a change log.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ::tests::scenario::Bucket;
 use ::tests::scenario::bucket::{BUCKET, CREDENTIALS_SECRET, credentials, policy_at};
+use ::tests::scenario::protected::FAR;
 use anyhow::{Context, Result, bail};
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};
 use kube::Api;
@@ -60,7 +61,7 @@ impl S3Server {
                 namespace.name()
             )
         })??;
-        make_bucket(namespace).await?;
+        ask(namespace, &format!("POST /buckets/{BUCKET}/")).await?;
         Ok(Self::Pod { endpoint: format!("http://{NAME}.{}.svc:{S3_PORT}", namespace.name()) })
     }
 
@@ -70,6 +71,32 @@ impl S3Server {
             Self::Local(bucket) => bucket.policy(),
             Self::Pod { endpoint } => policy_at(endpoint, BUCKET),
         }
+    }
+
+    /// Creates a second bucket, and returns the value of `copy` in a backup policy for it.
+    pub(crate) async fn second_bucket(&self, namespace: &Namespace) -> Result<Value> {
+        let policy = match self {
+            Self::Local(bucket) => {
+                bucket.create(FAR).await;
+                bucket.policy_for(FAR)
+            }
+            Self::Pod { endpoint } => {
+                ask(namespace, &format!("POST /buckets/{FAR}/")).await?;
+                policy_at(endpoint, FAR)
+            }
+        };
+        Ok(json!({"s3": policy.get("s3")}))
+    }
+
+    /// Replaces the first bucket with an empty one.
+    pub(crate) async fn lose_first_bucket(&self, namespace: &Namespace) -> Result<()> {
+        let Self::Local(bucket) = self else {
+            ask(namespace, &format!("DELETE /buckets/{BUCKET}?recursive=true")).await?;
+            return ask(namespace, &format!("POST /buckets/{BUCKET}/")).await;
+        };
+        bucket.remove().await;
+        bucket.create(BUCKET).await;
+        Ok(())
     }
 
     /// Keeps the server running when this program ends.
@@ -141,36 +168,37 @@ fn pod(image: &str) -> Value {
     })
 }
 
-/// Retries, because the server is Ready before its components are connected, and cannot create a bucket until they are.
-async fn make_bucket(namespace: &Namespace) -> Result<()> {
+/// Calls the server's file API. Retries, because the server is Ready before its components are connected, and cannot
+/// create a bucket until they are.
+async fn ask(namespace: &Namespace, line: &str) -> Result<()> {
     let trying = async {
         loop {
-            match asked_for_bucket(namespace).await {
+            match ask_once(namespace, line).await {
                 Ok(()) => return,
                 Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
             }
         }
     };
-    tokio::time::timeout(START, trying).await.context("the S3 server makes no bucket")
+    tokio::time::timeout(START, trying)
+        .await
+        .with_context(|| format!("the S3 server refuses {line}"))
 }
 
-async fn asked_for_bucket(namespace: &Namespace) -> Result<()> {
+async fn ask_once(namespace: &Namespace, line: &str) -> Result<()> {
     let pods: Api<Pod> = namespace.all();
     let forwarding = pods.portforward(NAME, &[FILES_PORT]);
     let mut forwarded = within("reaching the S3 server", forwarding).await?;
     let mut stream = forwarded.take_stream(FILES_PORT).context("no stream was opened")?;
     let asking = async {
-        let request = format!(
-            "POST /buckets/{BUCKET}/ HTTP/1.0\r\nHost: {NAME}\r\nContent-Length: 0\r\n\r\n"
-        );
+        let request = format!("{line} HTTP/1.0\r\nHost: {NAME}\r\nContent-Length: 0\r\n\r\n");
         stream.write_all(request.as_bytes()).await?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await?;
         Ok::<_, std::io::Error>(answer)
     };
-    let answer = within("making a bucket", asking).await?;
+    let answer = within("calling the S3 server", asking).await?;
     match answer.split(' ').nth(1) {
         Some(status) if status.starts_with('2') || status == "409" => Ok(()),
-        status => bail!("making a bucket is answered {status:?}"),
+        status => bail!("{line} is answered {status:?}"),
     }
 }

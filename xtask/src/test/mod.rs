@@ -240,6 +240,7 @@ impl Run {
 async fn build_programs(has_scenarios: bool, all: bool, progress: &Progress) -> Result<()> {
     programs::etcd_versions(progress).await?;
     stores::minio(progress).await?;
+    localkube::packages::unpacked("age", progress).await?;
     if all {
         programs::newest_kubernetes(progress).await?;
     }

@@ -30,19 +30,19 @@ impl Rate {
 }
 
 #[derive(Debug)]
-pub(super) struct RateLimiter {
+pub(crate) struct RateLimiter {
     rate: Option<Rate>,
     /// When the next piece may be read.
     next: Instant,
 }
 
 impl RateLimiter {
-    pub(super) fn new(rate: Option<Rate>) -> Self {
+    pub(crate) fn new(rate: Option<Rate>) -> Self {
         Self { rate, next: Instant::now() }
     }
 
     /// Waits after a piece of this size until the next piece may be read.
-    pub(super) async fn wait(&mut self, bytes: usize) {
+    pub(crate) async fn wait(&mut self, bytes: usize) {
         let Some(rate) = self.rate else { return };
         let now = Instant::now();
         let earliest = now.checked_sub(CATCH_UP).unwrap_or(now);

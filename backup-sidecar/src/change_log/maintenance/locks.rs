@@ -30,11 +30,11 @@ struct Lock {
 
 /// The locks that this process has checked.
 #[derive(Debug, Default)]
-pub(super) struct Locks(BTreeSet<Lock>);
+pub(crate) struct Locks(BTreeSet<Lock>);
 
 impl Locks {
     /// Locks each piece for `time` from when it was written. Continues after an error, and returns the first one.
-    pub(super) async fn extend(
+    pub(crate) async fn extend(
         &mut self,
         store: &dyn Store,
         archive: &ArchivePath,

@@ -66,6 +66,7 @@ fn maintenance(
 ) -> (Maintenance, tokio::sync::mpsc::Receiver<String>) {
     let (snapshots, orders) = BackupRequests::new();
     let maintenance = Maintenance {
+        whole: tokio::sync::Mutex::default(),
         store: store.clone(),
         archive: archive(),
         state: State::new(LogMetrics::default()),

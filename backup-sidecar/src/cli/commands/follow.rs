@@ -4,7 +4,10 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use anyhow::{anyhow, bail};
-use archive::{layout::ArchivePath, store::Store};
+use archive::{
+    layout::ArchivePath,
+    store::{Keyed, Store},
+};
 use archive_reader::input;
 use etcd::ClusterId;
 use jiff::SignedDuration;
@@ -13,10 +16,10 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup::pipeline::Rate;
-use crate::backup::{EtcdBackup, Owner};
+use crate::backup::{EtcdBackup, Owner, compare};
 use crate::change_log::members::find;
 use crate::change_log::{BackupRequests, Backups, ChangeLog, Ending, Limits, Settings};
-use crate::cli::args::{EtcdArgs, OwnerArgs, StoreArgs};
+use crate::cli::args::{EncryptionArgs, EtcdArgs, OwnerArgs, StoreArgs};
 use crate::cli::{config, output};
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
@@ -34,6 +37,8 @@ pub(crate) struct FollowArgs {
     pub store: StoreArgs,
     #[command(flatten)]
     pub owner: OwnerArgs,
+    #[command(flatten)]
+    pub encryption: EncryptionArgs,
 
     /// The longest span of changes that may be lost if only the store survives
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = input::duration)]
@@ -53,6 +58,7 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
     let owner = Owner::try_from(args.owner)?;
     let members = EtcdConnection::try_from(args.etcd)?;
     let location = config::location(&args.store.store)?;
+    let keys = config::keys(&args.store.key, &args.encryption.escrow)?;
     let mut signals = telemetry::StopSignals::new()?;
     let stop = CancellationToken::new();
     let signalled = stop.clone();
@@ -60,8 +66,18 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
         signals.next().await;
         signalled.cancel();
     }));
-    let store: Arc<dyn Store> = location.open(config::store_timeouts()?).await?;
+    let store: Arc<dyn Store> =
+        Arc::new(Keyed::new(location.open(config::store_timeouts()?).await?, keys));
     let (archive, mut cluster) = first_archive(&owner, &members, &*store).await?;
+    if !args.encryption.no_encryption {
+        // A store that fails now must not keep the log from starting.
+        let checked = timeout(BACKUP_TIMEOUT, compare::refuse_unencrypted(&*store, &archive)).await;
+        if let Ok(Err(refusal)) = checked
+            && refusal.is_final
+        {
+            bail!(refusal);
+        }
+    }
     let mut settings = Settings {
         members,
         cluster_info: ClusterInfoSource::None,
@@ -125,6 +141,7 @@ async fn write(
             cluster_info: ClusterInfoSource::None,
             lock: settings.lock,
             rate,
+            guards_encryption: false,
             stop: CancellationToken::new(),
         },
         cluster,

@@ -62,6 +62,10 @@ fn row(backup: &Backup) -> [String; 9] {
         (_, Some(time)) => format!("verified {}", output::time(time)),
         _ => "stored".to_owned(),
     };
+    let state = match &backup.encryption {
+        Some(encryption) => format!("{state}, key {}", encryption.key),
+        None => state,
+    };
     [
         id.to_string(),
         archive.to_string(),

@@ -16,7 +16,7 @@ use super::opened::OpenStore;
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use crate::backup::pipeline::Rate;
 use crate::backup::{EtcdBackup, Owner};
-use crate::cli::args::{EtcdArgs, OwnerArgs, ScopeArgs, StoreArgs};
+use crate::cli::args::{EncryptionArgs, EtcdArgs, OwnerArgs, ScopeArgs, StoreArgs};
 use crate::cli::config::client_url;
 use crate::cli::{output, progress::Bar, signals::interrupted};
 use crate::clock::now;
@@ -35,6 +35,8 @@ pub(crate) struct OnceArgs {
     pub store: StoreArgs,
     #[command(flatten)]
     pub owner: OwnerArgs,
+    #[command(flatten)]
+    pub encryption: EncryptionArgs,
 
     /// Why the backup is taken. `before-recovery` and `final` can back up a single surviving member without a quorum;
     /// `scheduled` stores nothing if nothing has changed since the last backup
@@ -77,11 +79,21 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
     let members = EtcdConnection::try_from(args.etcd)?;
     let is_tls = members.tls.is_some();
     let member = args.member.map(|url| client_url("--member", &url, is_tls)).transpose()?;
-    let opened = OpenStore::new(&args.store, &ScopeArgs::default()).await?;
+    let opened =
+        OpenStore::with_escrow(&args.store, &ScopeArgs::default(), &args.encryption.escrow).await?;
     let rate = Rate::from_megabytes(args.rate);
     let (lock, stop) = (opened.location.lock(), CancellationToken::new());
-    let cluster_info = ClusterInfoSource::None;
-    let backup = EtcdBackup { members, owner, cluster_info, lock, rate, stop: stop.clone() };
+    let (cluster_info, guards_encryption) =
+        (ClusterInfoSource::None, !args.encryption.no_encryption);
+    let backup = EtcdBackup {
+        members,
+        owner,
+        cluster_info,
+        lock,
+        rate,
+        guards_encryption,
+        stop: stop.clone(),
+    };
     let job = BackupJob { reason: args.reason.into(), request: None, member, cluster: None };
     let counts = Arc::new(Progress::default());
     let running = backup.run(opened.store.clone(), job, counts.clone());
@@ -142,14 +154,16 @@ fn print_result(opened: &OpenStore, manifest: &Manifest, is_json: bool) -> anyho
     if is_json {
         return output::json(manifest);
     }
-    let data = manifest.archive()?.data(manifest.id)?;
+    let data = manifest.archive()?.object(manifest.id, &manifest.stored.object)?;
+    let key = manifest.encryption().map(|it| format!(", encrypted with key {}", it.key));
     output::remark(format!(
-        "stored revision {} of {}: {} as {} at {}",
+        "stored revision {} of {}: {} as {} at {}{}",
         manifest.revision,
         manifest.source.member,
         output::bytes(manifest.raw.size),
         output::bytes(manifest.stored.size),
         archive_reader::object_url(&opened.location.to_string(), &data),
+        key.unwrap_or_default(),
     ));
     output::line(manifest.id.to_string())
 }

@@ -6,7 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use archive::{layout::LATEST, location::Location, store::Store};
+use archive::{
+    layout::LATEST,
+    location::StoreUrl,
+    store::{Keyed, Store},
+};
 use archive_reader::{Backup, Reader, Scope, StoreSource};
 use tempfile::TempDir;
 
@@ -14,7 +18,7 @@ use crate::cli::args::{ScopeArgs, StoreArgs};
 use crate::cli::{config, output};
 
 pub(super) struct OpenStore {
-    pub location: Location,
+    pub location: StoreUrl,
     pub store: Arc<dyn Store>,
     pub scope: Scope,
     pub source: StoreSource,
@@ -26,8 +30,18 @@ pub(super) struct OpenStore {
 
 impl OpenStore {
     pub async fn new(args: &StoreArgs, scope: &ScopeArgs) -> anyhow::Result<Self> {
-        let location = config::location(&args.store)?;
+        Self::with_escrow(args, scope, &[]).await
+    }
+
+    /// For commands that write backups.
+    pub async fn with_escrow(
+        args: &StoreArgs,
+        scope: &ScopeArgs,
+        escrow: &[String],
+    ) -> anyhow::Result<Self> {
+        let (location, keys) = (config::location(&args.store)?, config::keys(&args.key, escrow)?);
         let store = location.open(config::store_timeouts()?).await?;
+        let store: Arc<dyn Store> = Arc::new(Keyed::new(store, keys));
         let scope =
             Scope::new(scope.namespace.as_deref(), scope.cluster.as_deref(), scope.uid.as_deref());
         let source = StoreSource::new(store.clone(), &location.to_string(), scope.clone());

@@ -9,16 +9,17 @@ use archive::{
     keep,
     layout::ArchivePath,
     prune::{self, Pruned},
-    retention::{Fate, Policy, Verdict},
+    retention::{Fate, Verdict},
 };
 
 use super::opened::OpenStore;
-use crate::cli::args::{ScopeArgs, StoreArgs};
+use crate::cli::args::{KeepArgs, ScopeArgs, StoreArgs};
 use crate::cli::{output, progress::Bar};
 use crate::clock::now;
 use crate::retention::{self, Stored};
 
 #[derive(Debug, clap::Args)]
+#[command(mut_group("keep", |group| group.required(true)))]
 pub(crate) struct PruneArgs {
     #[command(flatten)]
     pub store: StoreArgs,
@@ -38,43 +39,6 @@ pub(crate) struct PruneArgs {
     /// Only print what would be deleted, and why
     #[arg(long)]
     pub dry_run: bool,
-}
-
-/// A backup is kept as long as any of these rules applies to it.
-#[derive(Debug, Clone, Copy, clap::Args)]
-#[group(id = "keep", required = true, multiple = true)]
-pub(crate) struct KeepArgs {
-    /// Keep the newest N; 0 keeps all
-    #[arg(long, value_name = "N")]
-    pub max_backups: Option<u32>,
-    /// Keep the newest N
-    #[arg(long, value_name = "N")]
-    pub keep_last: Option<u32>,
-    /// Keep the newest of each hour, for the last N hours that have one
-    #[arg(long, value_name = "N")]
-    pub keep_hourly: Option<u32>,
-    /// Keep the newest of each day (UTC), for the last N days that have one
-    #[arg(long, value_name = "N")]
-    pub keep_daily: Option<u32>,
-    /// Keep the newest of each week (from Monday, UTC), for the last N weeks that have one
-    #[arg(long, value_name = "N")]
-    pub keep_weekly: Option<u32>,
-    /// Keep the newest of each month (UTC), for the last N months that have one
-    #[arg(long, value_name = "N")]
-    pub keep_monthly: Option<u32>,
-}
-
-impl From<KeepArgs> for Policy {
-    fn from(keep: KeepArgs) -> Self {
-        Self {
-            max_backups: keep.max_backups,
-            keep_last: keep.keep_last,
-            keep_hourly: keep.keep_hourly,
-            keep_daily: keep.keep_daily,
-            keep_weekly: keep.keep_weekly,
-            keep_monthly: keep.keep_monthly,
-        }
-    }
 }
 
 pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use crate::backup::pipeline::Rate;
-use crate::cli::user::UserArgs;
+use crate::cli::{args::KeyArgs, config::keys, user::UserArgs};
 use crate::server::{self, Options};
 
 /// Run the backup scheduler and the HTTP API.
@@ -35,12 +35,32 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "MB", env = "ETCD_BACKUP_RATE", default_value_t = 100)]
     pub rate: u32,
 
+    /// A second store, to which backups and the change log are copied. Reads use both stores.
+    #[arg(long, value_name = "URL", value_parser = credentials::argument)]
+    pub copy_to: Option<String>,
+
+    #[command(flatten)]
+    pub key: KeyArgs,
+
     #[command(flatten)]
     pub user: UserArgs,
 }
 
 pub(super) async fn run(args: ServeArgs) -> anyhow::Result<()> {
-    let ServeArgs { config, listen, health_listen, tls_dir, read_only, rate, user } = args;
+    let ServeArgs { config, listen, health_listen, tls_dir, read_only, rate, copy_to, key, user } =
+        args;
+    let keys = keys(&key, &[])?;
     let (rate, user) = (Rate::from_megabytes(rate), user.try_into()?);
-    server::run(Options { config, listen, health_listen, tls_dir, read_only, rate, user }).await
+    server::run(Options {
+        config,
+        listen,
+        health_listen,
+        tls_dir,
+        read_only,
+        keys,
+        copy_to,
+        rate,
+        user,
+    })
+    .await
 }

@@ -72,6 +72,10 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
         ("etcdutl's hash", hash.map_or_else(unhashed, |hash| format!("{hash:x}"))),
         ("data", data),
     ]);
+    let facts = facts.chain(manifest.encryption().map(|it| {
+        let escrow = it.escrow.map_or(0, |escrow| escrow.recipients.len());
+        ("encrypted", format!("with key {}; escrow recipients: {escrow}", it.key))
+    }));
     for (what, value) in facts {
         output::line(format!("{what:<16} {value}"))?;
     }

@@ -29,7 +29,12 @@ async fn with_a_change_log_retention_keeps_the_first_backup_with_passwords() {
         put(&*world.store, &world.archive, &manifest, GZIPPED.into()).await;
     }
     let (store, path) = (world.store.clone(), world.archive.clone());
-    let archive = ClusterArchive::new(store, path, "memory://", world.clock.clone());
+    let archive = ClusterArchive::new(
+        archive::store::Keyed::new(store, encryption::Keys::default()),
+        path,
+        "memory://",
+        world.clock.clone(),
+    );
     archive.list().await.unwrap();
     let policy = ::archive::retention::Policy { keep_last: Some(1), ..Default::default() };
     let pruned = archive.prune(&policy, Some(jiff::SignedDuration::from_hours(24)), now).await;
@@ -106,7 +111,12 @@ async fn while_the_archive_is_deleted_the_number_falls() {
         put(&*world.store, &world.archive, &manifest, "plums".into()).await;
     }
     let (store, archive) = (world.store.clone(), world.archive.clone());
-    let archive = ClusterArchive::new(store, archive, "s3://bucket", world.clock.clone());
+    let archive = ClusterArchive::new(
+        archive::store::Keyed::new(store, encryption::Keys::default()),
+        archive,
+        "s3://bucket",
+        world.clock.clone(),
+    );
     let reported = std::sync::Mutex::new(Vec::new());
     archive.delete_all(|left| reported.lock().unwrap().push(left)).await.unwrap();
     assert_eq!((reported.into_inner().unwrap(), world.stored().await), (vec![66, 2, 0], 0));

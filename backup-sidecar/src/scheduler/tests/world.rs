@@ -276,6 +276,7 @@ impl World {
             ..retention::Policy::default()
         };
         let context = SchedulerContext {
+            keys: encryption::Keys::default(),
             schedule: self.schedule.clone(),
             is_suspended: self.is_suspended,
             retention: policy,

@@ -15,7 +15,7 @@ use super::range::Range;
 use super::{
     answers::answer, answers::json, failure::Failure, parameters::Parameters, state::Api, stream,
 };
-use crate::cluster_archive::ClusterArchive;
+use crate::cluster_archive::both::Stores;
 use crate::scheduler::Command;
 
 /// The deletion of thousands of backups takes minutes.
@@ -32,26 +32,23 @@ pub(super) async fn list(
     let limit = limit.ok().filter(|limit| *limit > 0);
     let limit =
         limit.ok_or_else(|| Failure::bad("invalid limit; use a positive number, such as 1000"))?;
-    let archive = api.archive()?;
+    let stores = api.stores(&parameters)?;
+    let archive = stores.first;
     let (page, next) = match parameters.text("page") {
         Some(token) => archive.next_page(token, limit).ok_or_else(|| {
             let sentence = "this page has expired; start again from the first page";
             Failure::new(StatusCode::GONE, "NoPage", sentence)
         })?,
-        None if all => archive.page(archive.catalog().await?.backups, limit),
-        None => archive.page(archive.catalog_of(None).await?.backups, limit),
+        None if all => archive.page(stores.catalog().await?.backups, limit),
+        None => archive.page(stores.catalog_of(None).await?.backups, limit),
     };
     let backups = page.iter().map(|known| known.stored.clone()).collect();
     json(StatusCode::OK, &BackupList { store: archive.identity().to_owned(), backups, next })
 }
 
 /// The ID in the path, or that of the newest backup for `latest`.
-async fn resolve_id(
-    archive: &ClusterArchive,
-    id: &str,
-    uid: Option<&str>,
-) -> Result<BackupId, Failure> {
-    Ok(if id == LATEST { newest_of(archive, uid).await?.id } else { id.parse()? })
+async fn resolve_id(stores: Stores<'_>, id: &str, uid: Option<&str>) -> Result<BackupId, Failure> {
+    Ok(if id == LATEST { newest_of(stores, uid).await?.id } else { id.parse()? })
 }
 
 pub(super) async fn one(
@@ -61,10 +58,10 @@ pub(super) async fn one(
 ) -> Result<Response, Failure> {
     let parameters = Parameters::of(query.as_deref());
     let uid = parameters.text("uid");
-    let archive = api.archive()?;
-    let id = resolve_id(archive, &id, uid).await?;
+    let stores = api.stores(&parameters)?;
+    let id = resolve_id(stores, &id, uid).await?;
     let missing = || Failure::not_found(format!("there is no backup {id}"));
-    let catalog = match archive.catalog_of(uid).await {
+    let catalog = match stores.catalog_of(uid).await {
         // No cluster can have had an invalid UID.
         Err(archive::Error::BadInput(_)) => return Err(missing()),
         catalog => catalog?,
@@ -83,8 +80,11 @@ pub(super) async fn data(
 ) -> Result<Response, Failure> {
     let parameters = Parameters::of(query.as_deref());
     let uid = parameters.text("uid");
-    let archive = api.archive()?;
-    let manifest = archive.committed(resolve_id(archive, &id, uid).await?, uid).await?.manifest;
+    let stores = api.stores(&parameters)?;
+    let id = resolve_id(stores, &id, uid).await?;
+    let archive = stores.holder(id, uid).await?;
+    let manifest = archive.committed(id, uid).await?.manifest;
+    let is_plain = manifest.encryption().is_none();
     let (size, tag) = (manifest.stored.size, format!("\"{}\"", manifest.stored.sha256));
     let wanted = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let is_same = wanted(header::IF_RANGE).is_none_or(|condition| condition == tag);
@@ -103,12 +103,18 @@ pub(super) async fn data(
         Body::empty()
     } else {
         let permit = api.permit()?;
-        stream::stored(archive.data(&manifest, uid, range.span()).await?, permit)
+        stream::stored(
+            archive.data(&manifest, uid, range.span(), parameters.pins()?).await?,
+            permit,
+        )
     };
     let headers = [
         (header::ACCEPT_RANGES, "bytes".to_owned()),
         (header::CONTENT_LENGTH, length.to_string()),
-        (header::CONTENT_TYPE, "application/gzip".to_owned()),
+        (
+            header::CONTENT_TYPE,
+            if is_plain { "application/gzip" } else { "application/octet-stream" }.to_owned(),
+        ),
         (header::ETAG, tag),
         (header::LAST_MODIFIED, written.map_err(Failure::internal)?),
     ];
@@ -138,8 +144,9 @@ pub(super) async fn manifest(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Failure> {
     let parameters = Parameters::of(query.as_deref());
-    let (archive, uid) = (api.archive()?, parameters.text("uid"));
-    let bytes = archive.manifest(resolve_id(archive, &id, uid).await?, uid).await?;
+    let (stores, uid) = (api.stores(&parameters)?, parameters.text("uid"));
+    let id = resolve_id(stores, &id, uid).await?;
+    let bytes = stores.holder(id, uid).await?.manifest(id, uid, parameters.pins()?).await?;
     let headers = [(header::CONTENT_TYPE, "application/json".to_owned())];
     answer(StatusCode::OK, headers, Body::from(bytes))
 }
@@ -154,7 +161,16 @@ pub(super) async fn keep(
     api.check_may_write()?;
     let id: BackupId = id.parse()?;
     let parameters = Parameters::of(query.as_deref());
-    api.archive()?.set_kept(id, parameters.text("uid"), method == Method::PUT).await?;
+    let (stores, uid) = (api.stores(&parameters)?, parameters.text("uid"));
+    if method == Method::PUT {
+        stores.holder(id, uid).await?.set_kept(id, uid, true).await?;
+        return Ok(StatusCode::NO_CONTENT);
+    }
+    // The copy gets this mark from the first store, but never loses anything that way.
+    stores.first.set_kept(id, uid, false).await?;
+    if let Some(copy) = stores.copy {
+        copy.open()?.set_kept(id, uid, false).await?;
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 

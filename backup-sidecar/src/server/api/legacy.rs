@@ -12,7 +12,7 @@ use axum::http::{HeaderName, Method, StatusCode, header};
 use axum::response::Response;
 
 use super::{answers::answer, failure::Failure, parameters::Parameters, state::Api, stream};
-use crate::cluster_archive::ClusterArchive;
+use crate::cluster_archive::both::Stores;
 use crate::scheduler::Command;
 
 /// The timeout of the 2017 operator.
@@ -32,8 +32,9 @@ pub(super) async fn newest(
 ) -> Result<Response, Failure> {
     let parameters = Parameters::of(query.as_deref());
     let uid = parameters.text("uid");
-    let archive = api.archive()?;
-    let known = newest_of(archive, uid).await?;
+    let stores = api.stores(&parameters)?;
+    let known = newest_of(stores, uid).await?;
+    let archive = stores.holder(known.id, uid).await?;
     let manifest = archive.committed(known.id, uid).await?.manifest;
     if let Some(wanted) = parameters.text("etcdVersion") {
         compatibility::check(wanted, &manifest.source)
@@ -56,15 +57,15 @@ pub(super) async fn newest(
 
 /// The newest backup that is not known to be damaged.
 pub(super) async fn newest_of(
-    archive: &ClusterArchive,
+    stores: Stores<'_>,
     uid: Option<&str>,
 ) -> Result<Arc<Backup>, Failure> {
-    let catalog = archive.catalog_of(uid).await?;
+    let catalog = stores.catalog_of(uid).await?;
     let none = || Failure::not_found("there is no backup yet; call /v1/backupnow to take one");
     let newest = catalog.latest().ok_or_else(none)?;
     if !newest.is_good() {
         // Fails with the format of its manifest.
-        archive.committed(newest.id, uid).await?;
+        stores.holder(newest.id, uid).await?.committed(newest.id, uid).await?;
     }
     Ok(newest.clone())
 }

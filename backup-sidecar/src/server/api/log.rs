@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::sidecar::SidecarStatus;
-use archive::log::{PieceName, RunId};
+use archive::log::{PieceName, RunId, Step};
 use archive_reader::LogListing;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{StatusCode, header};
@@ -45,10 +45,13 @@ pub(super) async fn list(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Failure> {
     let parameters = Parameters::of(query.as_deref());
-    json(StatusCode::OK, &LogListing::from(api.archive()?.log(parameters.text("uid")).await?))
+    json(
+        StatusCode::OK,
+        &LogListing::from(api.stores(&parameters)?.log(parameters.text("uid")).await?),
+    )
 }
 
-/// A piece as it is stored.
+/// A piece in gzip, decrypted if it is stored encrypted.
 pub(super) async fn piece(
     State(api): State<Api>,
     Path((run, piece)): Path<(String, String)>,
@@ -56,12 +59,16 @@ pub(super) async fn piece(
 ) -> Result<Response, Failure> {
     let (run, piece): (RunId, PieceName) = (run.parse()?, piece.parse()?);
     let parameters = Parameters::of(query.as_deref());
-    let reading = api.archive()?.log_piece(run, &piece, parameters.text("uid")).await?;
-    let headers = [
-        (header::CONTENT_LENGTH, reading.size().to_string()),
-        (header::CONTENT_TYPE, "application/gzip".to_owned()),
-    ];
-    answer(StatusCode::OK, headers, stream::stored(reading, api.permit()?))
+    let (stores, uid, permit) = (api.stores(&parameters)?, parameters.text("uid"), api.permit()?);
+    let (size, body) = if let Some(bytes) = stores.piece(Step { piece, run }, uid).await? {
+        (bytes.len().to_string(), stream::whole(bytes, permit))
+    } else {
+        let reading = stores.first.log_piece(run, &piece, uid).await?;
+        (reading.size().to_string(), stream::stored(reading, permit))
+    };
+    let headers =
+        [(header::CONTENT_LENGTH, size), (header::CONTENT_TYPE, "application/gzip".to_owned())];
+    answer(StatusCode::OK, headers, body)
 }
 
 /// Stores the changes received so far, and answers with the last stored revision.

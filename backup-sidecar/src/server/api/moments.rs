@@ -29,7 +29,7 @@ pub(super) async fn get(
     let mut target = input::moment(&moment)?;
     target.or_earlier = true;
     let parameters = Parameters::of(query.as_deref());
-    let plan = api.archive()?.plan(target, parameters.text("uid")).await?;
+    let plan = api.stores(&parameters)?.plan(target, parameters.text("uid")).await?;
     // The operator then chooses a backup by its time, and reports that.
     if matches!(target.moment, Some(Moment::Time(_))) && !plan.is_marked {
         return Err(archive::Error::NotFound("a change log of that time".into()).into());

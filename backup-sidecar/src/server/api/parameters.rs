@@ -37,6 +37,11 @@ impl Parameters {
         }
     }
 
+    /// Whether a read keeps the backup from being pruned for a day.
+    pub(super) fn pins(&self) -> Result<bool, Failure> {
+        Ok(self.text("pin").is_none() || self.flag("pin")?)
+    }
+
     pub(super) fn wait(&self) -> Result<Option<Duration>, Failure> {
         let parse = |text: &str| {
             let wait = text.parse::<api::duration::Duration>().map_err(Failure::bad)?;

@@ -24,7 +24,7 @@ pub(super) async fn put(
 ) -> Result<Response, Failure> {
     check_id(&id)?;
     let wait = Parameters::of(query.as_deref()).wait()?;
-    let order = read(&api, body).await?;
+    let order: BackupOrder = read(&api, body, r#"{"reason": "on-demand"}"#).await?;
     let name = id.clone();
     let command = |reply| Command::Order { id: name, order, reply };
     let request = api.send(ORDER_TIMEOUT, command).await?;
@@ -68,7 +68,12 @@ async fn find_stored(api: &Api, id: &str) -> Result<BackupRequest, Failure> {
     })
 }
 
-async fn read(api: &Api, body: Body) -> Result<BackupOrder, Failure> {
+/// Reads a JSON body like the `example`.
+pub(super) async fn read<T: serde::de::DeserializeOwned>(
+    api: &Api,
+    body: Body,
+    example: &str,
+) -> Result<T, Failure> {
     let limits = &api.limits;
     let bytes = match timeout(limits.body, to_bytes(body, limits.body_size)).await {
         Ok(Ok(bytes)) => bytes,
@@ -82,9 +87,8 @@ async fn read(api: &Api, body: Body) -> Result<BackupOrder, Failure> {
             return Err(Failure::new(StatusCode::REQUEST_TIMEOUT, "Body", sentence));
         }
     };
-    serde_json::from_slice(&bytes).map_err(|error| {
-        Failure::bad(format!("invalid request body ({error}); send {{\"reason\": \"on-demand\"}}"))
-    })
+    serde_json::from_slice(&bytes)
+        .map_err(|error| Failure::bad(format!("invalid request body ({error}); send {example}")))
 }
 
 /// IDs appear in manifests and logs.

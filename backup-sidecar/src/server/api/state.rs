@@ -3,12 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::drill::{COPY, FIRST};
 use axum::http::StatusCode;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::failure::Failure;
-use crate::cluster_archive::ClusterArchive;
+use super::{failure::Failure, parameters::Parameters};
+use crate::backup::{EtcdBackup, pipeline::Rate};
+use crate::cluster_archive::{ClusterArchive, both::Stores};
+use crate::members::{EtcdConnection, cluster_info::ClusterInfoSource};
 use crate::metrics::Metrics;
 use crate::scheduler::{Command, PublishedStatus, Refusal, SharedState};
 use crate::server::listener::Limits;
@@ -21,6 +24,25 @@ pub(crate) struct Api {
     pub(super) limits: Limits,
     pub(super) metrics: Metrics,
     pub(super) is_read_only: bool,
+    pub(super) live: Option<LiveEtcd>,
+}
+
+/// The running etcd, with which drills compare their result.
+#[derive(Clone, Debug)]
+pub(crate) struct LiveEtcd {
+    pub(super) members: EtcdConnection,
+    pub(super) cluster_info: ClusterInfoSource,
+    pub(super) rate: Option<Rate>,
+}
+
+impl From<&EtcdBackup> for LiveEtcd {
+    fn from(backup: &EtcdBackup) -> Self {
+        Self {
+            members: backup.members.clone(),
+            cluster_info: backup.cluster_info.clone(),
+            rate: backup.rate,
+        }
+    }
 }
 
 impl Api {
@@ -32,7 +54,24 @@ impl Api {
         is_read_only: bool,
     ) -> Self {
         let streams = Arc::new(Semaphore::new(limits.streams));
-        Self { shared, commands, streams, limits, metrics, is_read_only }
+        Self { shared, commands, streams, limits, metrics, is_read_only, live: None }
+    }
+
+    pub(crate) fn with_live(self, live: Option<LiveEtcd>) -> Self {
+        Self { live, ..self }
+    }
+
+    /// The store that the parameter `store` selects, or both as one.
+    pub(super) fn stores(&self, parameters: &Parameters) -> Result<Stores<'_>, Failure> {
+        match (parameters.text("store"), self.shared.copy.as_deref()) {
+            (None, copy) => Ok(Stores { first: self.archive()?, copy }),
+            (Some(FIRST), _) => Ok(Stores { first: self.archive()?, copy: None }),
+            (Some(COPY), Some(copy)) => Ok(Stores { first: copy.open()?, copy: None }),
+            (Some(COPY), None) => {
+                Err(Failure::not_found("there is no copy; add copy to the backup policy"))
+            }
+            (Some(other), _) => Err(Failure::bad(format!("store={other}: use first or copy"))),
+        }
     }
 
     pub(super) fn status(&self) -> &PublishedStatus {

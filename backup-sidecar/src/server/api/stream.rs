@@ -13,6 +13,7 @@ use super::{failure::Failure, state::Api};
 enum Source {
     Stored(Reading),
     Decoded(Download),
+    Whole(Option<Bytes>),
 }
 
 impl Source {
@@ -20,6 +21,7 @@ impl Source {
         match self {
             Self::Stored(reading) => reading.next().await,
             Self::Decoded(download) => download.next().await,
+            Self::Whole(bytes) => Ok(bytes.take()),
         }
     }
 }
@@ -36,6 +38,11 @@ impl Api {
 /// The compressed bytes as they are stored.
 pub(super) fn stored(reading: Reading, permit: OwnedSemaphorePermit) -> Body {
     body(Source::Stored(reading), permit)
+}
+
+/// Bytes that are in memory already.
+pub(super) fn whole(bytes: Bytes, permit: OwnedSemaphorePermit) -> Body {
+    body(Source::Whole(Some(bytes)), permit)
 }
 
 /// The decompressed database.

@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use serde::{Deserialize, Serialize};
 
+use super::protection::{CopyPolicy, DrillPolicy, EncryptionPolicy};
 #[cfg(feature = "crd")]
 use super::rules;
 use super::stores::{AzureSource, GcsSource, PvSource, S3Source, StorageType};
@@ -79,6 +80,20 @@ pub struct BackupPolicy {
     /// restored. If unset, only backups are stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change_log: Option<ChangeLog>,
+
+    /// Encrypts backups and the change log before they leave the sidecar, in the age format. If unset, they are only
+    /// compressed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<EncryptionPolicy>,
+
+    /// Copies backups and the change log to a second store. A recovery uses whichever store is left.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<CopyPolicy>,
+
+    /// Restores the newest backup in a pod of its own on a schedule, and compares the result with the cluster. {}:
+    /// daily. If unset, no drills run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill: Option<DrillPolicy>,
 
     /// Recovery point objective, such as 1h. The condition BackupHealthy is False once the newest backup is older than
     /// this. Default: three intervals, or two runs of the schedule.

@@ -131,6 +131,10 @@ pub struct BackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
 
+    /// The stores that have the backup, first and copy, if the cluster has spec.backup.copy.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub stores: Vec<String>,
+
     /// UID of the cluster that was backed up. A cluster recreated under the same name has another UID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_uid: Option<String>,

@@ -3,6 +3,8 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
+use super::{CopyStatus, KeyStatus};
+
 /// The backups of a cluster, as its sidecar last reported them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -36,6 +38,14 @@ pub struct BackupServiceStatus {
     /// The change log, with spec.backup.changeLog.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change_log: Option<ChangeLogStatus>,
+
+    /// The encryption keys that are in the key file or that stored data needs, with spec.backup.encryption.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<KeyStatus>,
+
+    /// The second store, with spec.backup.copy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copy: Option<CopyStatus>,
 
     /// Progress of the final backup before the cluster is deleted.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -71,6 +71,18 @@ use super::{ClusterStatus, rules};
             description = "How far back any revision can be restored, with spec.backup.changeLog."
         ),
         printcolumn(
+            name = "Proven",
+            type_ = "date",
+            json_path = ".status.drills[0].lastProven",
+            description = "How long ago a drill last restored the data, with spec.backup.drill."
+        ),
+        printcolumn(
+            name = "Restore",
+            type_ = "string",
+            json_path = ".status.drills[0].restoreTime",
+            description = "How long that restore took."
+        ),
+        printcolumn(
             name = "Message",
             type_ = "string",
             json_path = ".status.message",

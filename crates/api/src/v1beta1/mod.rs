@@ -16,6 +16,8 @@ mod etcd;
 mod hibernation_status;
 mod jwt;
 mod pod;
+mod protection;
+mod protection_status;
 mod recovery;
 mod restore;
 mod restore_status;
@@ -44,6 +46,8 @@ pub use {
     hibernation_status::HibernationStatus,
     jwt::{JwtPolicy, SignMethod},
     pod::{EtcdVariable, PodPolicy},
+    protection::{CopyPolicy, DrillPolicy, EncryptionPolicy},
+    protection_status::{CopyStatus, DrillStatus, KeyStatus},
     recovery::{QuorumLossPolicy, RecoveryPolicy},
     restore::{ClaimSource, RestoreLocation, RestorePolicy, RestoreTarget},
     restore_status::{LastRestoreStatus, PinnedBackup, RestoreCause, RestoreStage, RestoreStatus},

@@ -43,6 +43,12 @@ pub struct RestorePolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<RestoreTarget>,
 
+    /// A Secret with the key file of the encrypted backups, under key.txt. Default: the key of spec.backup.encryption,
+    /// if that is set. An empty string means that the backups are not encrypted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
+    pub key_secret: Option<String>,
+
     /// Continue from the backup's own revision. By default the revision is raised by more than a billion, so that a
     /// client that remembers an old revision does not miss changes. Set this only for a copy that no client of the old
     /// cluster will use.

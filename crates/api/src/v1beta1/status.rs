@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    AdoptionStatus, BackupServiceStatus, HibernationStatus, LastRestoreStatus, RestoreStatus,
-    UpgradeStatus,
+    AdoptionStatus, BackupServiceStatus, DrillStatus, HibernationStatus, LastRestoreStatus,
+    RestoreStatus, UpgradeStatus,
 };
 
 /// The state of the cluster, as the operator last observed it.
@@ -156,6 +156,10 @@ pub struct ClusterStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "BackupServiceStatus"))]
     pub backup_service_status: Option<BackupServiceStatus>,
+
+    /// The last restore drill from each store, with spec.backup.drill.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drills: Vec<DrillStatus>,
 
     /// Standard Kubernetes conditions, such as Ready, Available, Degraded and BackupHealthy. The manual lists them all
     /// in docs/status.md.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use archive::{
-    Error, Result,
+    Error, Result, authenticity,
     catalogue::Committed,
     digest::Digest,
     download::{Origin, retry},
@@ -14,6 +14,7 @@ use archive::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
+use encryption::Keys;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use sidecar_client::{Body, SidecarClient, SidecarError};
@@ -26,12 +27,19 @@ use crate::{backup::Backup, log_listing::LogListing};
 pub struct SidecarSource {
     client: SidecarClient,
     uid: Option<String>,
+    keys: Keys,
 }
 
 impl SidecarSource {
     /// Without a UID, the sidecar's own cluster is meant.
     pub fn new(client: SidecarClient, uid: Option<&str>) -> Self {
-        Self { client, uid: uid.map(str::to_owned) }
+        Self { client, uid: uid.map(str::to_owned), keys: Keys::default() }
+    }
+
+    /// The keys for encrypted backups. The sidecar sends their data as it is stored, but decrypts the change log.
+    #[must_use]
+    pub fn with_keys(self, keys: Keys) -> Self {
+        Self { keys, ..self }
     }
 
     fn uid(&self) -> Option<&str> {
@@ -97,6 +105,7 @@ impl ArchiveSource for SidecarSource {
                 format!("its manifest belongs to backup {}", manifest.id),
             ));
         }
+        authenticity::check_manifest(&self.keys, &what, &manifest, &bytes)?;
         Ok(Committed { manifest, digest: Digest::of(&bytes) })
     }
 
@@ -157,6 +166,10 @@ impl Origin for Data {
             _ => Err(other(url, format!("the response does not start at byte {from}"))),
         }
     }
+
+    fn keys(&self) -> Keys {
+        self.source.keys.clone()
+    }
 }
 
 /// The same errors as from a store, so that callers need not know the source.
@@ -166,6 +179,10 @@ fn translate(url: &str, error: SidecarError) -> Error {
         SidecarError::Unreachable(why) => Error::Unavailable(format!("{url}: {why}")),
         SidecarError::Refused { status, reason, message } => match (&*reason, status.as_u16()) {
             ("Damaged", _) | (_, 416) => Error::damaged(url, message),
+            ("KeyMissing" | "NotEncrypted", _) => match message.split_once(" failed: ") {
+                Some((what, detail)) => Error::Other { what: what.into(), detail: detail.into() },
+                None => other(url, message),
+            },
             (_, 404) => Error::NotFound(message),
             (_, 401 | 403) => Error::Credentials(message),
             (_, 429 | 500..) => Error::Unavailable(message),

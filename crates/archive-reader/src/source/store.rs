@@ -81,11 +81,17 @@ impl StoreSource {
         archive::hidden::hint(&*self.store, &self.scope.folder().ok()?).await
     }
 
+    /// The selected archives, also those with abandoned uploads only.
+    pub async fn archives(&self) -> Result<BTreeSet<ArchivePath>> {
+        let mut archives = catalogue::archives(&*self.store, Some(&self.scope.folder()?)).await?;
+        archives.retain(|archive| self.scope.contains(archive));
+        Ok(archives)
+    }
+
     /// The folder of the one selected cluster, or of its UID if the scope has one. It may contain only abandoned
     /// uploads. `None` if the store has nothing of it.
     pub async fn cluster_folder(&self) -> crate::error::Result<Option<Key>> {
-        let mut archives = catalogue::archives(&*self.store, Some(&self.scope.folder()?)).await?;
-        archives.retain(|archive| self.scope.contains(archive));
+        let archives = self.archives().await?;
         one_cluster(&archives)?;
         let scope = |one: &ArchivePath| {
             Scope::new(Some(one.namespace()), Some(one.cluster()), self.scope.uid.as_deref())

@@ -21,6 +21,7 @@ fn listed(uid: &str, revision: u64, start: &str, committed: &str) -> Listed {
         wanted: None,
         is_kept: false,
         shares_its_folder: false,
+        is_disproven: false,
     }
 }
 

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc::{Receiver, Sender};
 
+use super::decrypt::Decryption;
 use crate::{
     digest::Digest,
     error::{Error, Result},
@@ -14,16 +15,21 @@ use crate::{
 /// The sizes and digests in the manifest.
 pub(super) struct Expected {
     stored: (u64, Digest),
+    decryption: Option<Decryption>,
     raw_size: u64,
     /// Absent if the caller checks it.
     raw_sha256: Option<Digest>,
 }
 
 impl Expected {
-    pub(super) fn of(manifest: &Manifest, checks_raw_digest: bool) -> Self {
+    pub(super) fn of(
+        manifest: &Manifest,
+        decryption: Option<Decryption>,
+        checks_raw_digest: bool,
+    ) -> Self {
         let Manifest { stored, raw, .. } = manifest;
         let raw_sha256 = checks_raw_digest.then_some(raw.sha256);
-        Self { stored: (stored.size, stored.sha256), raw_size: raw.size, raw_sha256 }
+        Self { stored: (stored.size, stored.sha256), decryption, raw_size: raw.size, raw_sha256 }
     }
 }
 
@@ -45,12 +51,17 @@ fn decode(
     mut stored: Receiver<Result<Bytes>>,
     raw: &Sender<Result<Option<Bytes>>>,
 ) -> Result<()> {
-    let mut stored_count = Count::new(true);
     let mut raw_count = Count::new(expected.raw_sha256.is_some());
     let mut decoder = Unpacker::new(what, expected.raw_size, |chunk: Bytes| {
         raw_count.add(&chunk);
         raw.blocking_send(Ok(Some(chunk))).map_err(|_| dropped())
     });
+    if let Some(decryption) = &expected.decryption {
+        decryption.run(what, stored, |bytes| decoder.push(bytes))?;
+        decoder.finish()?;
+        return raw_count.compare(what, "decoded", expected.raw_size, expected.raw_sha256);
+    }
+    let mut stored_count = Count::new(true);
     while let Some(bytes) = stored.blocking_recv() {
         let bytes = bytes?;
         stored_count.add(&bytes);

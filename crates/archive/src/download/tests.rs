@@ -6,13 +6,15 @@ use std::time::Duration;
 use flate2::{Compression, write::GzEncoder};
 
 use super::*;
-use crate::{catalogue::fixture, digest::Digest, store::objects::Objects};
+use crate::manifest::{ENCRYPTED_FORMAT, ENCRYPTION};
+use crate::{catalogue::fixture, digest::Digest, layout::ENCRYPTED_DATA, store::objects::Objects};
 
-/// A store that sends small pieces and breaks the connection a given number of times.
+/// A store that sends small pieces and breaks connections after the given numbers of bytes, last first.
 struct Breaking {
     stored: Bytes,
     breaks: Mutex<Vec<(usize, Error)>>,
     reads: Mutex<Vec<u64>>,
+    keys: Keys,
 }
 
 #[async_trait]
@@ -20,13 +22,13 @@ impl Origin for Breaking {
     async fn read(&self, from: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
         self.reads.lock().unwrap().push(from);
         let rest = self.stored.slice(usize::try_from(from).unwrap()..);
-        let mut pieces: Vec<Result<Bytes>> =
-            rest.chunks(1000).map(|piece| Ok(Bytes::copy_from_slice(piece))).collect();
-        if let Some((after, error)) = self.breaks.lock().unwrap().pop() {
-            pieces.truncate(after);
-            pieces.push(Err(error));
-        }
-        Ok(stream::iter(pieces).boxed())
+        let (length, error) = self.breaks.lock().unwrap().pop().unzip();
+        let pieces = rest[..length.unwrap_or(rest.len())].chunks(1000).map(Bytes::copy_from_slice);
+        Ok(stream::iter(pieces.map(Ok).chain(error.map(Err)).collect::<Vec<_>>()).boxed())
+    }
+
+    fn keys(&self) -> Keys {
+        self.keys.clone()
     }
 }
 
@@ -53,7 +55,7 @@ fn manifest(raw: &[u8], stored: &[u8]) -> Manifest {
 
 fn breaking(stored: Vec<u8>, breaks: Vec<(usize, Error)>) -> Arc<Breaking> {
     let (breaks, reads) = (Mutex::new(breaks), Mutex::default());
-    Arc::new(Breaking { stored: stored.into(), breaks, reads })
+    Arc::new(Breaking { stored: stored.into(), breaks, reads, keys: Keys::default() })
 }
 
 async fn whole(mut download: Download) -> Result<Vec<u8>> {
@@ -95,10 +97,30 @@ async fn a_broken_connection_is_taken_up_where_it_broke() {
     let raw = raw();
     let stored = gzip(&raw);
     let origin =
-        breaking(stored.clone(), vec![(0, unavailable()), (70, unavailable()), (3, unavailable())]);
+        breaking(stored.clone(), [0, 70_000, 3000].map(|length| (length, unavailable())).into());
     let download = Download::of(origin.clone(), &manifest(&raw, &stored)).unwrap();
     assert!(whole(download).await.unwrap() == raw);
     assert_eq!(*origin.reads.lock().unwrap(), [0, 3000, 73_000, 73_000]);
+}
+
+#[tokio::test]
+async fn an_encrypted_download_resumes_in_the_header_in_a_chunk_and_at_its_end() {
+    const TAG: usize = 16;
+    let (raw, keys) = (raw(), Keys::parse("key.txt", Keys::generate().as_bytes()).unwrap());
+    let (plain, key) = (gzip(&raw), keys.current().unwrap());
+    let path = fixture::archive().object(manifest(b"", b"").id, ENCRYPTED_DATA).unwrap();
+    let stored = keys.encrypt(key, path.as_str(), &plain).unwrap();
+    let mut manifest = manifest(&raw, &stored);
+    (manifest.format, manifest.stored.object) = (ENCRYPTED_FORMAT, ENCRYPTED_DATA.to_owned());
+    manifest.stored.encodings = Encoding { is_encrypted: true }.names();
+    manifest.unknown.insert(ENCRYPTION.to_owned(), serde_json::json!({"key": key}));
+
+    let header = stored.len() - plain.len() - TAG * plain.len().div_ceil(1 << 16);
+    let cuts = [0, 50, header + 100, header + (1 << 16) + TAG, stored.len() - 1];
+    let breaks = cuts.windows(2).rev().map(|pair| (pair[1] - pair[0], unavailable())).collect();
+    let origin = Arc::new(Breaking { keys, ..Arc::into_inner(breaking(stored, breaks)).unwrap() });
+    assert!(whole(Download::of(origin.clone(), &manifest).unwrap()).await.unwrap() == raw);
+    assert_eq!(*origin.reads.lock().unwrap(), cuts.map(|cut| u64::try_from(cut).unwrap()));
 }
 
 /// Without the decoding thread, which would stop the paused clock.
@@ -128,7 +150,7 @@ async fn what_no_second_try_mends_is_not_tried_again() {
     let raw = raw();
     let stored = gzip(&raw);
     let gone = Error::NotFound("plum".to_owned());
-    let origin = breaking(stored.clone(), vec![(2, gone.clone())]);
+    let origin = breaking(stored.clone(), vec![(2000, gone.clone())]);
     let download = Download::of(origin.clone(), &manifest(&raw, &stored)).unwrap();
     assert_eq!(whole(download).await.unwrap_err(), gone);
     assert_eq!(origin.reads.lock().unwrap().len(), 1);
@@ -159,7 +181,7 @@ async fn every_disagreement_with_the_manifest_is_found() {
 #[test]
 fn an_encoding_that_is_not_known_is_refused() {
     let mut manifest = manifest(b"", b"");
-    manifest.stored.encodings = vec!["gzip".into(), "age".into()];
+    manifest.stored.encodings = vec!["gzip".into(), "zstd".into()];
     let error = Download::of(breaking(Vec::new(), Vec::new()), &manifest).unwrap_err();
     assert!(error.to_string().contains("use a newer version"), "{error}");
 }

@@ -16,7 +16,7 @@ use crate::{
 /// The folder of the change log within an archive, beside `snapshots`.
 const LOG: &str = "log";
 /// The object that describes a run: its cluster, its writer and its start.
-pub(super) const INFO: &str = "run.json";
+pub(crate) const INFO: &str = "run.json";
 
 /// The folder of the change log of an archive.
 pub fn folder(archive: &ArchivePath) -> Result<Key> {

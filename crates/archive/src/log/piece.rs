@@ -18,6 +18,8 @@ use crate::digest::Digest;
 /// The maximum size of an entry. etcd limits a row to 1.5 MiB by default, and the client rejects responses over 32 MiB.
 const LARGEST_ENTRY: u64 = 34 << 20;
 const ENDS: Problem = "it is truncated";
+/// The only field of [`not_authentic`].
+const NOT_AUTHENTIC_FIELD: u64 = 15;
 
 /// Reads one piece from its compressed bytes, with memory for one entry. [`Reader`](super::Reader) reads several.
 #[derive(Debug)]
@@ -45,6 +47,7 @@ impl<R: Read> PieceReader<R> {
         let mut source = Source::new(&what, compressed, threads);
         let head = match field(&mut source).map_err(|fault| fault.of(&what))? {
             (1, Some(head)) => Head::decode(head),
+            (NOT_AUTHENTIC_FIELD, _) => Err(crate::authenticity::NOT_AUTHENTIC),
             _ => Err("it does not begin with a header"),
         };
         let head = head.map_err(|problem| damaged(&what, problem))?;
@@ -164,6 +167,17 @@ pub(crate) fn read_again<R: Read>(
         Ok(None)
     };
     std::iter::from_fn(move || next().map_err(|fault: Fault| fault.of(&what)).transpose())
+}
+
+/// What is read in place of an encrypted piece that is not authentic. Readers then find the damage where they find that
+/// of any other piece, and can still use the pieces before it.
+pub(crate) fn not_authentic() -> Bytes {
+    let mut raw = Vec::new();
+    wire::put_number(&mut raw, NOT_AUTHENTIC_FIELD, 1);
+    let mut compressed = Vec::new();
+    let mut gzip = flate2::read::GzEncoder::new(&raw[..], flate2::Compression::none());
+    // Without its bytes the piece is damaged all the same.
+    gzip.read_to_end(&mut compressed).map(|_| compressed.into()).unwrap_or_default()
 }
 
 fn damaged(piece: &str, problem: &str) -> Error {

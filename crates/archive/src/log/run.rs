@@ -18,7 +18,7 @@ use crate::{
 const MAX_SIZE: u64 = 1 << 20;
 
 /// The field of a run that starts another history. It lives in [`RunInfo::unknown`], so that the struct keeps its fields.
-const OTHER_HISTORY: &str = "otherHistory";
+pub(crate) const OTHER_HISTORY: &str = "otherHistory";
 
 /// A place in a change log. The chain covers all changes of the run up to the revision. A backup's manifest stores a
 /// place in the field `log`.

@@ -131,6 +131,7 @@ fn one_without_its_data_takes_no_good_ones_place() {
         is_kept: false,
         others: Vec::new(),
         shares_its_folder: false,
+        is_disproven: false,
     };
     let manifest = fixture::manifest(7, "2026-11-22T12:00:00Z");
     let whole = manifest.stored.size;

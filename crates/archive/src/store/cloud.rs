@@ -23,7 +23,7 @@ use object_store::{
 
 use super::{
     PART, Timeouts,
-    environment::{self, Profile},
+    environment::{Environment, Profile},
     http_date,
     limits::ThrottleBackoff,
     objects::{Commit, LastDate, Objects, error::translate},
@@ -44,13 +44,23 @@ pub fn gcs(
     key_file: Option<&Path>,
     timeouts: Timeouts,
 ) -> Result<Objects> {
+    gcs_in(&Environment::default(), bucket, prefix, key_file, timeouts)
+}
+
+pub(crate) fn gcs_in(
+    env: &Environment,
+    bucket: &str,
+    prefix: Option<Key>,
+    key_file: Option<&Path>,
+    timeouts: Timeouts,
+) -> Result<Objects> {
     let name = format!("the bucket {bucket}");
     let connector = Connector::new(timeouts);
-    let mut builder = GoogleCloudStorageBuilder::new().with_client_options(client(timeouts)?);
-    if let Some(file) = variable("SERVICE_ACCOUNT")? {
+    let mut builder = GoogleCloudStorageBuilder::new().with_client_options(client(env, timeouts)?);
+    if let Some(file) = variable(env, "SERVICE_ACCOUNT")? {
         builder = builder.with_service_account_path(file);
     }
-    builder = with_variables(builder, "GOOGLE_", GoogleCloudStorageBuilder::with_config)?
+    builder = with_variables(env, builder, "GOOGLE_", GoogleCloudStorageBuilder::with_config)?
         .with_bucket_name(bucket)
         .with_retry(retries(timeouts))
         .with_http_connector(connector.clone());
@@ -70,14 +80,25 @@ pub fn azure(
     key_file: Option<&Path>,
     timeouts: Timeouts,
 ) -> Result<Objects> {
+    azure_in(&Environment::default(), container, account, prefix, key_file, timeouts)
+}
+
+pub(crate) fn azure_in(
+    env: &Environment,
+    container: &str,
+    account: Option<&str>,
+    prefix: Option<Key>,
+    key_file: Option<&Path>,
+    timeouts: Timeouts,
+) -> Result<Objects> {
     let name = format!("the container {container}");
     let connector = Connector::new(timeouts);
-    let mut builder = MicrosoftAzureBuilder::new().with_client_options(client(timeouts)?);
-    builder = with_variables(builder, "AZURE_", MicrosoftAzureBuilder::with_config)?
+    let mut builder = MicrosoftAzureBuilder::new().with_client_options(client(env, timeouts)?);
+    builder = with_variables(env, builder, "AZURE_", MicrosoftAzureBuilder::with_config)?
         .with_container_name(container)
         .with_retry(retries(timeouts))
         .with_http_connector(connector.clone());
-    if let Some(endpoint) = variable("IDENTITY_ENDPOINT")? {
+    if let Some(endpoint) = variable(env, "IDENTITY_ENDPOINT")? {
         builder = builder.with_msi_endpoint(endpoint);
     }
     if let Some(account) = account {
@@ -98,26 +119,28 @@ pub fn azure(
 /// Applies the options in the variables with this prefix. Unlike `from_env` of `object_store`, it skips empty values
 /// and trims the others: a line end in a token causes a panic in the client.
 fn with_variables<B, K: FromStr>(
+    env: &Environment,
     mut builder: B,
     prefix: &str,
     set: fn(B, K, String) -> B,
 ) -> Result<B> {
-    for (name, value) in std::env::vars_os() {
-        let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
+    for name in env.names() {
+        let value = std::env::var_os(env.name(&name)).unwrap_or_default();
+        let value = value.to_string_lossy();
         let key = Some(name.to_ascii_lowercase()).filter(|_| name.starts_with(prefix));
         let Some(key) = key.and_then(|key| key.parse().ok()) else { continue };
         // A JSON key or a PEM certificate spans several lines.
         if value.trim_start().starts_with('{') || value.trim_start().starts_with("-----BEGIN") {
             builder = set(builder, key, value.into_owned());
-        } else if let Some(value) = variable(&name)? {
+        } else if let Some(value) = variable(env, &name)? {
             builder = set(builder, key, value);
         }
     }
     Ok(builder)
 }
 
-fn variable(name: &str) -> Result<Option<String>> {
-    environment::line(name).map_err(|error| Error::NoCredentials(error.to_string()))
+fn variable(env: &Environment, name: &str) -> Result<Option<String>> {
+    env.line(name).map_err(|error| Error::NoCredentials(error.to_string()))
 }
 
 /// The path of a key file comes from a variable, which may be empty.
@@ -153,11 +176,12 @@ fn retries(timeouts: Timeouts) -> RetryConfig {
     RetryConfig { backoff, max_retries: 2, retry_timeout: timeouts.call }
 }
 
-fn client(timeouts: Timeouts) -> Result<ClientOptions> {
+fn client(env: &Environment, timeouts: Timeouts) -> Result<ClientOptions> {
     let connect = Duration::from_secs(5).min(timeouts.call);
     let options = ClientOptions::new().with_connect_timeout(connect).with_timeout(timeouts.idle);
     // Only the CA bundle is used from the files of `~/.aws`, so errors in them are ignored.
-    let profile = Profile::read(true).unwrap_or_default();
+    let profile = Profile::read(env, true)
+        .unwrap_or_else(|_| Profile { env: env.clone(), ..Profile::default() });
     let Some(ca_bundle) = profile.ca_bundle()? else { return Ok(options) };
     let mut options = options.with_no_system_certificates(true);
     for one in ca_bundle.iter() {

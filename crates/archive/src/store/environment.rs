@@ -18,27 +18,77 @@ const CONFIG_FILE: &str = "AWS_CONFIG_FILE";
 pub(super) const PROFILE: &str = "AWS_PROFILE";
 const DEFAULT: &str = "default";
 
-/// Reads a variable and trims it; `None` if it is empty.
-pub(super) fn word(name: &str) -> Result<Option<String>, Unusable> {
-    read(name, credentials::word)
+/// The variables by which a platform gives a pod or a machine its identity, which serves every store.
+const IDENTITY: [&str; 11] = [
+    "AWS_WEB_IDENTITY_TOKEN_FILE",
+    "AWS_ROLE_ARN",
+    "AWS_ROLE_SESSION_NAME",
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    "AWS_EC2_METADATA_DISABLED",
+    "AZURE_CLIENT_ID",
+    "AZURE_TENANT_ID",
+    "AZURE_FEDERATED_TOKEN_FILE",
+    "AZURE_AUTHORITY_HOST",
+    "IDENTITY_ENDPOINT",
+];
+
+/// The variables of one store. With a prefix, the usual variables and `~/.aws` are ignored, so that the keys, the
+/// endpoint and the CA of one store are never used for another.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Environment {
+    pub(crate) prefix: String,
 }
 
-/// Like [`word`], for values that may contain spaces, such as a secret or a path.
-pub(super) fn line(name: &str) -> Result<Option<String>, Unusable> {
-    read(name, credentials::line)
-}
+impl Environment {
+    /// The variable that is read for the usual one of this name.
+    pub(crate) fn name(&self, usual: &str) -> String {
+        let own = format!("{}{usual}", self.prefix);
+        if IDENTITY.contains(&usual) && std::env::var_os(&own).is_none() {
+            usual.into()
+        } else {
+            own
+        }
+    }
 
-fn read(
-    name: &str,
-    clean: fn(&str, &str) -> Result<String, Unusable>,
-) -> Result<Option<String>, Unusable> {
-    let Some(value) = std::env::var_os(name) else { return Ok(None) };
-    Ok(Some(clean(name, &value.to_string_lossy())?).filter(|value| !value.is_empty()))
+    /// The usual names of the variables that are set.
+    pub(super) fn names(&self) -> impl Iterator<Item = String> {
+        std::env::vars_os().filter_map(|(name, _)| {
+            let name = name.to_str()?;
+            let usual = name.strip_prefix(&self.prefix).unwrap_or(name);
+            (self.name(usual) == name).then(|| usual.to_owned())
+        })
+    }
+
+    pub(crate) fn path(&self, name: &str) -> Option<PathBuf> {
+        std::env::var_os(self.name(name)).map(PathBuf::from)
+    }
+
+    /// Reads a variable and trims it; `None` if it is empty.
+    pub(super) fn word(&self, name: &str) -> Result<Option<String>, Unusable> {
+        self.read(name, credentials::word)
+    }
+
+    /// Like [`Self::word`], for values that may contain spaces, such as a secret or a path.
+    pub(super) fn line(&self, name: &str) -> Result<Option<String>, Unusable> {
+        self.read(name, credentials::line)
+    }
+
+    fn read(
+        &self,
+        name: &str,
+        clean: fn(&str, &str) -> Result<String, Unusable>,
+    ) -> Result<Option<String>, Unusable> {
+        let name = self.name(name);
+        let Some(value) = std::env::var_os(&name) else { return Ok(None) };
+        Ok(Some(clean(&name, &value.to_string_lossy())?).filter(|value| !value.is_empty()))
+    }
 }
 
 /// One profile of `~/.aws`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Profile {
+    pub(super) env: Environment,
     pub(super) name: String,
     /// The file `credentials`.
     pub(super) credentials: AwsFile,
@@ -49,14 +99,14 @@ pub(super) struct Profile {
 impl Profile {
     /// Reads both files. A missing file counts as empty, and so does an unusable `credentials` if its keys are not needed.
     /// `config` may name the store, so without it requests would go to Amazon.
-    pub(super) fn read(has_keys: bool) -> Result<Self, Unusable> {
-        let name = line(PROFILE)?.unwrap_or_else(|| DEFAULT.to_owned());
-        let credentials = match open(CREDENTIALS_FILE, "credentials") {
+    pub(super) fn read(env: &Environment, has_keys: bool) -> Result<Self, Unusable> {
+        let name = env.line(PROFILE)?.unwrap_or_else(|| DEFAULT.to_owned());
+        let credentials = match open(env, CREDENTIALS_FILE, "credentials") {
             Err(_) if has_keys => AwsFile::default(),
             file => file?,
         };
-        let config = open(CONFIG_FILE, "config")?;
-        Ok(Self { name, credentials, config })
+        let config = open(env, CONFIG_FILE, "config")?;
+        Ok(Self { env: env.clone(), name, credentials, config })
     }
 
     /// The sections of the profile. The file `credentials` comes first.
@@ -96,21 +146,24 @@ impl Profile {
     /// The CA bundle that a variable or the profile names.
     pub(super) fn ca_bundle(&self) -> Result<Option<CaBundle>> {
         let unusable = |error: Unusable| crate::Error::BadInput(error.to_string());
-        let (name, file) = match line(ca_bundle::VARIABLE).map_err(unusable)? {
-            Some(file) => (ca_bundle::VARIABLE, file),
+        let (name, file) = match self.env.line(ca_bundle::VARIABLE).map_err(unusable)? {
+            Some(file) => (self.env.name(ca_bundle::VARIABLE), file),
             None => match self.get("ca_bundle").map_err(unusable)? {
-                Some(file) => ("ca_bundle of the AWS profile", file),
+                Some(file) => ("ca_bundle of the AWS profile".to_owned(), file),
                 None => return Ok(None),
             },
         };
-        CaBundle::read(name, &at_home(&file)).map(Some)
+        CaBundle::read(&name, &at_home(&file)).map(Some)
     }
 }
 
 /// Reads the file that a variable names, or the file with this name in `~/.aws`. That folder may be unreadable, as
 /// root's folder is for a container's user.
-fn open(variable: &str, name: &str) -> Result<AwsFile, Unusable> {
-    let named = line(variable)?;
+fn open(env: &Environment, variable: &str, name: &str) -> Result<AwsFile, Unusable> {
+    let (named, variable) = (env.line(variable)?, env.name(variable));
+    if named.is_none() && !env.prefix.is_empty() {
+        return Ok(AwsFile::default());
+    }
     let file = at_home(named.as_deref().unwrap_or(&format!("~/.aws/{name}")));
     let name = file.display().to_string();
     match std::fs::read(&file) {

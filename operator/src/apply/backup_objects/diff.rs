@@ -30,6 +30,10 @@ pub struct StoreLocation<'a> {
     pub store: &'a str,
     /// When the backup volume's `PersistentVolumeClaim` was created, if the backups are on one.
     pub volume_created: Option<Timestamp>,
+    /// The IDs of the backups that have just passed a drill.
+    pub proven: &'a [String],
+    /// The IDs of the backups in the copy, if there is one and it was listed.
+    pub copied: Option<&'a [String]>,
 }
 
 /// The message of a `Backup` whose volume is gone. Stored objects have it, so it must not change.
@@ -52,7 +56,11 @@ pub fn diff<'a>(
     for one in stored.iter().filter(|one| one.cluster_uid == uid) {
         match records.get(one.id.as_str()) {
             Some(record) => {
-                let status = with_proven_phase(record, status_in(store, one));
+                let status = place.with_stores(with_proven_phase(
+                    record,
+                    place.proven,
+                    status_in(store, one),
+                ));
                 if !ready::has_status(record, &status) {
                     diff.refresh.push((record, status));
                 }
@@ -80,6 +88,19 @@ pub fn diff<'a>(
 }
 
 impl StoreLocation<'_> {
+    /// Adds which stores have the backup. The sidecar lists it at its location in the first store, if it is good there.
+    fn with_stores(&self, mut status: BackupStatus) -> BackupStatus {
+        let Some(copied) = self.copied else { return status };
+        let root = format!("{}/v1/", self.store.split('?').next().unwrap_or_default());
+        let is_in_first =
+            status.location.as_ref().is_some_and(|location| location.starts_with(&root));
+        let is_in_copy = status.id.as_ref().is_some_and(|id| copied.contains(id));
+        let stores = [(api::drill::FIRST, is_in_first), (api::drill::COPY, is_in_copy)];
+        status.stores =
+            stores.into_iter().filter(|(_, has)| *has).map(|(store, _)| store.to_owned()).collect();
+        status
+    }
+
     /// Whether this backup was stored before the volume was created. Then it was lost with an
     /// earlier volume, and not deleted by the rules of retention.
     fn has_lost(&self, record: &Backup) -> bool {
@@ -147,12 +168,14 @@ pub fn status_in(store: &str, stored: &StoredBackup) -> BackupStatus {
     BackupStatus { store: Some(store.to_owned()), ..status_of(stored) }
 }
 
-/// This status, with the phase `Proven` if the object has it: the store does not know which backups
-/// were restored in a drill.
-fn with_proven_phase(record: &Backup, mut status: BackupStatus) -> BackupStatus {
-    let before = record.status.as_ref();
-    if before.and_then(|before| before.phase) == Some(BackupPhase::Proven) {
-        status.phase = Some(BackupPhase::Proven);
+/// This status, with the phase `Proven` after a drill: the sidecar's list shows only that the backup was read back.
+fn with_proven_phase(record: &Backup, proven: &[String], mut status: BackupStatus) -> BackupStatus {
+    let before = record.status.as_ref().and_then(|before| before.phase);
+    let is_proven = before == Some(BackupPhase::Proven)
+        || status.id.as_ref().is_some_and(|id| proven.contains(id));
+    if is_proven && status.phase != Some(BackupPhase::Failed) {
+        (status.phase, status.message) =
+            (Some(BackupPhase::Proven), Some("restored in a drill".into()));
     }
     status
 }
@@ -202,7 +225,8 @@ mod tests {
     use serde_json::{Value, json};
 
     const STORE: &str = "s3://backups?endpoint=http%3A%2F%2Fweed";
-    const HERE: StoreLocation = StoreLocation { store: STORE, volume_created: None };
+    const HERE: StoreLocation =
+        StoreLocation { store: STORE, volume_created: None, proven: &[], copied: None };
 
     #[allow(clippy::needless_pass_by_value, reason = "literals read better without ampersands")]
     fn stored(id: &str, more: Value) -> StoredBackup {
@@ -253,6 +277,8 @@ mod tests {
         existing: &[Arc<Backup>],
     ) -> [Vec<String>; 3] {
         let place = StoreLocation {
+            proven: &[],
+            copied: None,
             store: STORE,
             volume_created: volume_created.map(|time| time.parse().unwrap()),
         };

@@ -7,7 +7,7 @@ pub mod diff;
 
 use std::sync::Arc;
 
-use api::sidecar::{BackupList, StoredBackup};
+use api::sidecar::{BackupList, SidecarStatus, StoredBackup};
 use api::v1beta1::{Backup, BackupSpec, BackupStatus};
 use api::{annotations, labels, objects};
 use jiff::Timestamp;
@@ -39,6 +39,8 @@ pub struct BackupObjects<'a> {
     pub cluster: &'a ValidatedCluster,
     /// The store that the policy names. Objects of backups in another store are left alone.
     pub store: String,
+    /// What the sidecar has reported last.
+    pub status: Option<&'a SidecarStatus>,
 }
 
 impl BackupObjects<'_> {
@@ -72,8 +74,25 @@ impl BackupObjects<'_> {
     }
 
     fn diff<'b>(&self, stored: &'b [StoredBackup], existing: &'b [Arc<Backup>]) -> ObjectDiff<'b> {
-        let place = StoreLocation { store: &self.store, volume_created: self.volume_created() };
+        let copied =
+            self.status.and_then(|it| it.protection.as_ref()?.copy.as_ref()?.backups.as_deref());
+        let place = StoreLocation {
+            store: &self.store,
+            volume_created: self.volume_created(),
+            proven: &self.proven(),
+            copied,
+        };
         diff(&self.cluster.name.name, &self.cluster.uid, &place, stored, existing)
+    }
+
+    /// The backups of the last successful drills.
+    fn proven(&self) -> Vec<String> {
+        let key = ObjectRef::new(&self.cluster.name.name).within(&self.cluster.name.namespace);
+        let cluster = self.caches.clusters.get(&key);
+        let status = cluster.as_ref().and_then(|it| it.0.as_ref().ok()?.status.as_ref());
+        let rows =
+            status.iter().flat_map(|it| &it.drills).filter(|row| row.time == row.last_proven);
+        rows.filter_map(|row| row.backup.clone()).collect()
     }
 
     /// When the backup volume's `PersistentVolumeClaim` was created, if the backups are on one.

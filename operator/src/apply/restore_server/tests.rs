@@ -31,6 +31,8 @@ fn query() -> BackupQuery {
         id: None,
         target: BackupTarget::Latest,
         place: ValidatedBackup {
+            key: None,
+            copy: None,
             policy: serde_json::from_value(json!({})).unwrap(),
             store: store_url::volume(),
             credentials: Credentials::None,

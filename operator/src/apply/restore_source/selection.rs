@@ -274,6 +274,8 @@ mod tests {
             id: None,
             target,
             place: ValidatedBackup {
+                key: None,
+                copy: None,
                 policy: serde_json::from_value(json!({})).unwrap(),
                 store: "s3://b".into(),
                 credentials: Credentials::None,

@@ -64,7 +64,7 @@ impl BackupContext<'_> {
         let ready = secrets.ensure(backup, &self.memory.defaults.namespace, now).await?;
         let is_same = |known: &CachedSecrets| known.identity == ready.identity;
         let clients = known.filter(is_same).map(|known| known.clients).unwrap_or_default();
-        let found = Some((backup.credentials.clone(), backup.ca.clone(), ready.access.clone()));
+        let found = Some(with(ready.access.clone()));
         let identity = ready.identity;
         self.memory.set_secrets(uid, CachedSecrets { at: now, found, identity, clients });
         Ok(with(ready.access))

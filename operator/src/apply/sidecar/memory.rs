@@ -9,9 +9,9 @@ use jiff::Timestamp;
 use crate::certificates::sidecar_secrets::ClientCertificate;
 use crate::sidecar::client::SidecarClient;
 use crate::sidecar::watch::SidecarWatches;
-use crate::spec::backup::{Credentials, ValidatedBackup};
+use crate::spec::backup::ValidatedBackup;
 use crate::spec::backup_defaults::BackupDefaults;
-use crate::spec::store_access::{CaSource, StoreAccess};
+use crate::spec::store_access::StoreAccess;
 
 /// What is remembered of the backups of all clusters.
 pub struct BackupMemory {
@@ -26,8 +26,8 @@ pub struct BackupMemory {
 #[derive(Clone)]
 pub struct CachedSecrets {
     pub(crate) at: Timestamp,
-    /// Where the policy says that credentials and certificate authorities are, and what was found there.
-    pub found: Option<(Credentials, Option<CaSource>, StoreAccess)>,
+    /// The policy, with what was found in the Secrets that it names.
+    pub found: Option<ValidatedBackup>,
     pub(crate) identity: ClientCertificate,
     /// By the host name that the server must prove.
     pub(crate) clients: HashMap<String, (SocketAddr, Arc<SidecarClient>)>,
@@ -40,8 +40,10 @@ impl CachedSecrets {
 
     /// The credentials of the store of these backups, if they are known.
     pub fn access(&self, backup: &ValidatedBackup) -> Option<&StoreAccess> {
-        let (credentials, ca, access) = self.found.as_ref()?;
-        (*credentials == backup.credentials && *ca == backup.ca).then_some(access)
+        let ValidatedBackup { credentials, ca, key, copy, access, .. } = self.found.as_ref()?;
+        ((credentials, ca, key, copy)
+            == (&backup.credentials, &backup.ca, &backup.key, &backup.copy))
+            .then_some(access)
     }
 }
 

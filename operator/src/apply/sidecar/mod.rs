@@ -102,7 +102,8 @@ impl BackupContext<'_> {
             let refused = self.update_backup_objects(backup, &seen).await;
             let short = self.obstacle(backup, &seen).await;
             let short = short.or_else(|| self.volume_shortage(backup.volume.as_ref()?, refusals));
-            let all = [short, refused, self.backup_objects(backup).lost()].into_iter().flatten();
+            let all =
+                [short, refused, self.backup_objects(backup, &seen).lost()].into_iter().flatten();
             shortage = Some(all.collect::<Vec<_>>().join("; ")).filter(|all| !all.is_empty());
         }
         let answers = seen.unreachable.is_none() && seen.status.is_some();
@@ -129,7 +130,7 @@ impl BackupContext<'_> {
         let is_current = seen.unreachable.is_none() && seen.unlisted.is_none();
         let stored = seen.backups.as_ref().filter(|_| is_current)?;
         let sidecar = self.memory.watches.client(&self.cluster.uid)?;
-        match self.backup_objects(backup).apply(stored, &sidecar).await {
+        match self.backup_objects(backup, seen).apply(stored, &sidecar).await {
             Ok(false) | Err(Error::Conflict { .. }) => {}
             Ok(true) => self.memory.watches.trigger(&self.key()),
             Err(error) => {
@@ -142,9 +143,19 @@ impl BackupContext<'_> {
         None
     }
 
-    fn backup_objects(&self, backup: &ValidatedBackup) -> BackupObjects<'_> {
+    fn backup_objects<'b>(
+        &'b self,
+        backup: &ValidatedBackup,
+        seen: &'b SidecarReport,
+    ) -> BackupObjects<'b> {
         let (client, caches, cluster) = (self.client, self.caches, self.cluster);
-        BackupObjects { client, caches, cluster, store: store_identity(&backup.store) }
+        BackupObjects {
+            client,
+            caches,
+            cluster,
+            store: store_identity(&backup.store),
+            status: seen.status.as_deref(),
+        }
     }
 
     fn key(&self) -> ClusterKey {

@@ -102,7 +102,9 @@ impl StepRunner<'_> {
         let host = objects::restore_reader_host(name, namespace);
         let from = format!("https://{host}:{}", ports::SIDECAR);
         let uid = pins::uid_in(&backup.location);
-        RestoreOrigin { from, uid, ..self.by_sidecar(backup, raised_by) }
+        let key_secret =
+            crate::spec::restore::key_secret(&self.current.cluster).map(|key| key.name);
+        RestoreOrigin { from, uid, key_secret, ..self.by_sidecar(backup, raised_by) }
     }
 
     /// The cluster's own sidecar serves its backups, wherever they are stored.
@@ -116,6 +118,7 @@ impl StepRunner<'_> {
             from: format!("https://{host}:{}", ports::SIDECAR),
             uid: None,
             tls_secret: objects::backup_client_tls(name),
+            key_secret: crate::spec::backup::key_secret(&self.current.cluster).map(|key| key.name),
             raised_by,
             up_to: None,
             // Not with `true`: clients reach the first member before authentication is switched on.

@@ -314,6 +314,7 @@ impl Deletion<'_> {
             caches: &self.ctx.caches,
             cluster: self.validated,
             store: store_identity(&self.backup.store),
+            status: None,
         };
         let update = async {
             let stored = client

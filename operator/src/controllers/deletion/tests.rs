@@ -168,6 +168,7 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
         init_image: "guard:1".into(),
         certificates: cache::CertificateCache::for_tests(),
         backup: BackupMemory::new(defaults, watches),
+        drills: crate::apply::drill::turns::Turns::new(2),
         started,
         metrics: Metrics::register(registry.registry()),
         memories: crate::controllers::memory::Memories::default(),

@@ -29,7 +29,8 @@ pub fn config_map(
             name: cluster.name.name.clone(),
             uid: cluster.uid.clone(),
         },
-        policy: backup.policy.clone(),
+        // Drills are the operator's business, so a change of them must not restart the sidecar.
+        policy: BackupPolicy { drill: None, ..backup.policy.clone() },
         store: backup.store.clone(),
         endpoints: vec![cluster.tls.clients.url(&headless(cluster), ports::CLIENT)],
         // The Service leads to any member.

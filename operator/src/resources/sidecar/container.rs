@@ -30,7 +30,7 @@ pub fn sidecar(mode: &SidecarMode, backup: &ValidatedBackup, image: &str) -> Con
         name: mode.container.into(),
         image: Some(image.to_owned()),
         command: Some(program(PROGRAM)),
-        args: Some(mode.args.iter().map(|&argument| argument.into()).collect()),
+        args: Some(args(mode, backup)),
         env: Some(env(backup)),
         ports: Some(vec![port(API_PORT, ports::SIDECAR), port(HEALTH_PORT, ports::SIDECAR_HEALTH)]),
         volume_mounts: Some(volumes::mounts(mode, backup)),
@@ -41,6 +41,18 @@ pub fn sidecar(mode: &SidecarMode, backup: &ValidatedBackup, image: &str) -> Con
         security_context: Some(container_security()),
         ..Container::default()
     }
+}
+
+/// The key file is passed as a flag, so that the image of an earlier release fails instead of writing plain backups.
+fn args(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<String> {
+    let key = backup.key.as_ref().map(|_| format!("--key-file={}", paths::KEY_FILE));
+    let copy = copy_url(backup).map(|url| format!("--copy-to={url}"));
+    mode.args.iter().map(|&argument| argument.into()).chain(key).chain(copy).collect()
+}
+
+fn copy_url(backup: &ValidatedBackup) -> Option<String> {
+    let url = &backup.copy.as_ref()?.store;
+    Some(format!("{url}{}env={}", if url.contains('?') { '&' } else { '?' }, store::COPY_PREFIX))
 }
 
 /// Takes a backup of a running etcd, which the container then serves.
@@ -103,6 +115,7 @@ fn env(backup: &ValidatedBackup) -> Vec<EnvVar> {
     // The store is for commands that a person runs by `kubectl exec`.
     let mut env =
         vec![value("ETCD_BACKUP_LOG_FORMAT", "json"), value("ETCD_BACKUP_STORE", &backup.store)];
+    env.extend(backup.key.as_ref().map(|_| value("ETCD_BACKUP_KEY_FILE", paths::KEY_FILE)));
     env.extend(env_of_program());
     env.extend(store::env(&backup.access));
     env

@@ -15,13 +15,32 @@ const FILES: [(&str, &str); 3] = [
     ("credentials.json", "GOOGLE_APPLICATION_CREDENTIALS"),
 ];
 
-/// Variables with the credentials, or with the paths of their files.
+/// The prefix of the second store's variables.
+pub const COPY_PREFIX: &str = "COPY_";
+
+/// Where the credentials and the CA certificates of a store are mounted.
+#[derive(Clone, Copy)]
+struct Paths {
+    credentials: &'static str,
+    ca: &'static str,
+}
+
+const FIRST: Paths = Paths { credentials: paths::CREDENTIALS, ca: paths::STORE_CA };
+const COPY: Paths = Paths { credentials: paths::COPY_CREDENTIALS, ca: paths::COPY_CA };
+
+/// Variables with the credentials of both stores, or with the paths of their files.
 pub fn env(access: &StoreAccess) -> Vec<EnvVar> {
-    let ca = access.ca.as_ref().map(|_| value("AWS_CA_BUNDLE", paths::STORE_CA));
+    let of_copy = access.copy.iter().flat_map(|copy| env_of(copy, COPY));
+    let of_copy = of_copy.map(|one| EnvVar { name: format!("{COPY_PREFIX}{}", one.name), ..one });
+    env_of(access, FIRST).into_iter().chain(of_copy).collect()
+}
+
+fn env_of(access: &StoreAccess, paths: Paths) -> Vec<EnvVar> {
+    let ca = access.ca.as_ref().map(|_| value("AWS_CA_BUNDLE", paths.ca));
     let Some(keys) = &access.credentials else { return ca.into_iter().collect() };
     let file = |(name, _): &(&str, String)| {
         let (_, variable) = FILES.into_iter().find(|(file, _)| file == name)?;
-        Some(value(variable, &format!("{}/{name}", paths::CREDENTIALS)))
+        Some(value(variable, &format!("{}/{name}", paths.credentials)))
     };
     let of_key = |(name, key): &(&str, String)| EnvVar {
         name: (*name).to_owned(),
@@ -43,14 +62,24 @@ pub fn env(access: &StoreAccess) -> Vec<EnvVar> {
 
 /// The files themselves.
 pub fn files(access: &StoreAccess) -> Vec<VolumeProjection> {
-    let folder = name(paths::CREDENTIALS);
+    let of_copy = access.copy.iter().flat_map(|copy| files_of(copy, COPY));
+    files_of(access, FIRST).into_iter().chain(of_copy).collect()
+}
+
+/// The key file of encrypted backups.
+pub fn key_file(secret: &str) -> VolumeProjection {
+    of_secret(secret, vec![item(api::objects::KEY_FILE, name(paths::KEY_FILE))])
+}
+
+fn files_of(access: &StoreAccess, paths: Paths) -> Vec<VolumeProjection> {
+    let folder = name(paths.credentials);
     let credentials = access.credentials.as_ref().filter(|keys| !keys.files.is_empty());
     let credentials = credentials.map(|CredentialKeys { secret, files, .. }| {
         let items = files.iter().map(|(name, key)| item(key, &format!("{folder}/{name}")));
         of_secret(secret, items.collect())
     });
     let ca = access.ca.as_ref().map(|(source, key)| {
-        let items = vec![item(key, name(paths::STORE_CA))];
+        let items = vec![item(key, name(paths.ca))];
         match source {
             CaSource::Secret(secret) => of_secret(secret, items),
             CaSource::ConfigMap(map) => VolumeProjection {

@@ -308,6 +308,7 @@ fn single_keys_become_variables_and_an_authority_a_file() {
     let variables = vec![("AWS_ACCESS_KEY_ID", "accessKey".to_owned())];
     backup.access = StoreAccess {
         version: None,
+        copy: None,
         credentials: Some(CredentialKeys { secret: "keys".into(), files: Vec::new(), variables }),
         ca: Some((CaSource::ConfigMap("company".into()), "root.crt".into())),
     };

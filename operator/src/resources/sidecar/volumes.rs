@@ -53,6 +53,7 @@ fn writes_log(mode: &SidecarMode, backup: &ValidatedBackup) -> bool {
 pub fn volumes(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<Volume> {
     let mut sources = vec![config(&mode.name), tls(&mode.tls_secret)];
     sources.extend(store::files(&backup.access));
+    sources.extend(backup.key.iter().map(|key| store::key_file(&key.name)));
     sources.extend(mode.etcd.client.as_ref().map(etcd_tls));
     sources.extend(mode.etcd.user.clone().map(etcd_user));
     let settings = Volume {

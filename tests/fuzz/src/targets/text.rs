@@ -13,6 +13,7 @@ use api::{duration::Duration, quantity};
 use archive::log::{PieceName, RunId, UsersChanged};
 use archive::{digest::Digest, key::Key, layout::BackupId, location::Location, timeline::Moment};
 use credentials::AwsFile;
+use encryption::Keys;
 use jiff::{SignedDuration, Timestamp};
 use schedule::{Cron, Due, Last, Schedule};
 
@@ -23,6 +24,7 @@ pub(super) fn run(input: &[u8]) {
     let Some((kind, bytes)) = input.split_first() else { return };
     match (kind, str::from_utf8(bytes)) {
         (b'c', _) => aws_file(bytes),
+        (b'k', _) => key_file(bytes),
         (b'w', _) => value(&credentials::decode(bytes)),
         (b'u', Ok(text)) => store_url(text),
         (b'p', Ok(text)) => url_with_password(text),
@@ -63,6 +65,15 @@ fn aws_file(bytes: &[u8]) {
         }
         drop(file.check_keys_of(section));
     }
+}
+
+/// The same bytes are also read as an age file, which cannot be authentic without our key.
+fn key_file(bytes: &[u8]) {
+    if let Ok(keys) = Keys::parse("file", bytes) {
+        assert!(keys.current().is_some());
+    }
+    let keys = Keys::parse("file", Keys::generate().as_bytes()).unwrap();
+    assert!(keys.decrypt("path", bytes).is_err());
 }
 
 fn value(text: &str) {

@@ -203,7 +203,8 @@ async fn the_requests_of_a_round_do_not_grow_with_the_locked_pieces() {
         }
         // 150 pieces are locked by now. A round reads its own 15, and at most half an hour of earlier ones.
         assert!(requests.iter().all(|count| *count < 80), "{name}: {requests:?}");
-        assert!(requests[9] <= requests[5] + 5, "{name}: {requests:?}");
+        // The round after a merge also reads the merged piece, once.
+        assert!(requests[9] <= requests[5] + 6, "{name}: {requests:?}");
         let (runs, end) = (world.runs().await, world.end.revision);
         assert!(path(&runs, 0, end).unwrap().len() <= 10, "{name}: not merged");
         assert_eq!(read(&*world.vault, 0, end).await, (1..=end).collect::<Vec<_>>());

@@ -124,3 +124,26 @@ pub(crate) const MAX_BACKUPS: [Rule; 1] = [Rule {
     rule: "self >= 0",
     message: "maxBackups must not be negative: set the number to keep, such as 5, or 0 to keep all",
 }];
+
+pub(crate) const ENCRYPTION: [Rule; 1] = [Rule {
+    rule: "has(self.keySecret) || has(self.escrow) && self.escrow.size() > 0",
+    message: "encryption needs a key that also exists outside Kubernetes: run age-keygen, keep its file safe, and set \
+              escrow: [PUBLIC_KEY]; or set keySecret to a Secret with your own key",
+}];
+
+pub(crate) const ESCROW: [Rule; 1] = [Rule {
+    rule: "self.all(key, key.size() == 62 && key.startsWith('age1'))",
+    message: "escrow must list public keys as age-keygen prints them: age1 and 58 more characters. Never put a secret \
+              key here; post-quantum keys are not supported",
+}];
+
+pub(crate) const COPY: [Rule; 2] = [
+    Rule {
+        rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1",
+        message: "copy must name the second store: set exactly one of s3, gcs and azure, such as s3: {bucket: NAME}",
+    },
+    Rule {
+        rule: "!has(self.s3) || has(self.s3.bucket) || has(self.s3.s3Bucket)",
+        message: "copy.s3 needs a bucket: add bucket: NAME",
+    },
+];

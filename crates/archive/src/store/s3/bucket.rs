@@ -24,7 +24,7 @@ use crate::{
     error::{Error, Result},
     key::Key,
     store::{
-        Store, Timeouts,
+        Environment, Store, Timeouts,
         limits::{retry_throttled, with_timeout},
     },
 };
@@ -46,8 +46,17 @@ pub struct S3 {
 impl S3 {
     /// Reads the same variables and files as the tools of AWS. If they are wrong, every later call fails.
     pub async fn open(settings: &Settings, timeouts: Timeouts) -> Self {
+        Self::open_in(settings, &Environment::default(), timeouts).await
+    }
+
+    pub(crate) async fn open_in(
+        settings: &Settings,
+        env: &Environment,
+        timeouts: Timeouts,
+    ) -> Self {
         let what = || format!("opening the bucket {}", settings.bucket);
-        let opened = with_timeout(timeouts.call, what, Box::pin(connect(settings, timeouts))).await;
+        let opened =
+            with_timeout(timeouts.call, what, Box::pin(connect(settings, env, timeouts))).await;
         let (client, endpoint) = match opened {
             Ok((client, endpoint)) => (Ok(client), endpoint),
             Err(error) => (Err(error), Endpoint::default()),

@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
-    store::{Timeouts, ca_bundle::CaBundle, environment::Profile},
+    store::{Environment, Timeouts, ca_bundle::CaBundle, environment::Profile},
 };
 
 const CONNECT: Duration = Duration::from_secs(5);
@@ -42,10 +42,14 @@ const ATTEMPTS_WITH_A_BODY: u32 = 8;
 /// minutes" (AWS, `CompleteMultipartUpload`).
 const COMPLETION_FACTOR: u32 = 10;
 
-pub(super) async fn connect(settings: &Settings, timeouts: Timeouts) -> Result<(Client, Endpoint)> {
+pub(super) async fn connect(
+    settings: &Settings,
+    env: &Environment,
+    timeouts: Timeouts,
+) -> Result<(Client, Endpoint)> {
     check_sdk_variables()?;
-    let keys = credentials_provider::from_env().map_err(unusable)?;
-    let (profile, ca_bundle) = read_profile(keys.is_some()).await?;
+    let keys = credentials_provider::from_env(env).map_err(unusable)?;
+    let (profile, ca_bundle) = read_profile(env.clone(), keys.is_some()).await?;
     let region = endpoint::region(settings, &profile)?;
     let shared = aws_config::defaults(BehaviorVersion::latest())
         .region(Region::new(region.clone().unwrap_or_else(|| DEFAULT_REGION.to_owned())))
@@ -60,7 +64,7 @@ pub(super) async fn connect(settings: &Settings, timeouts: Timeouts) -> Result<(
         .await;
     let endpoint = match &settings.endpoint {
         Some(endpoint) => Some(endpoint.clone()),
-        None => endpoint::configured_endpoint(&shared)?,
+        None => endpoint::configured_endpoint(&shared, &profile)?,
     };
     let http = match ca_bundle {
         Ok(ca_bundle) => ca_bundle.as_ref().map(http_client),
@@ -126,9 +130,12 @@ fn unusable(error: Unusable) -> Error {
 
 /// Reads the profile and the CA bundle that the profile or a variable names. If the variables contain keys, the
 /// file `credentials` may be unusable.
-async fn read_profile(has_keys: bool) -> Result<(Profile, Result<Option<CaBundle>>)> {
+async fn read_profile(
+    env: Environment,
+    has_keys: bool,
+) -> Result<(Profile, Result<Option<CaBundle>>)> {
     let read = spawn_blocking(move || {
-        let profile = Profile::read(has_keys)?;
+        let profile = Profile::read(&env, has_keys)?;
         let ca_bundle = profile.ca_bundle();
         Ok((profile, ca_bundle))
     });

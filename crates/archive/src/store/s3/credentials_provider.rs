@@ -15,7 +15,7 @@ use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
 use aws_sdk_s3::config::{Credentials, ProvideCredentials, SharedCredentialsProvider};
 use credentials::Unusable;
 
-use crate::store::environment::{CREDENTIALS_FILE, PROFILE, Profile, line, word};
+use crate::store::environment::{CREDENTIALS_FILE, Environment, PROFILE, Profile};
 
 /// Settings of a profile that provide credentials.
 const SOURCES: [&str; 5] = [
@@ -34,20 +34,20 @@ const ROLE: &str = "AWS_ROLE_ARN";
 /// Variables of containers in ECS and EKS.
 const CONTAINER: [&str; 2] =
     ["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI"];
-const ADVICE: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE";
 
 /// The keys in the environment. Fails if only one of the two is set.
-pub(super) fn from_env() -> Result<Option<Credentials>, Unusable> {
+pub(super) fn from_env(env: &Environment) -> Result<Option<Credentials>, Unusable> {
     let half = |there: &str, missing: &str| {
+        let (there, missing) = (env.name(there), env.name(missing));
         Err(Unusable::new(format!("{there} is set but {missing} is not; set both")))
     };
-    let key = word(KEY)?;
+    let key = env.word(KEY)?;
     // The SDK also accepts an older name for the secret.
-    let older = if key.is_some() { line("SECRET_ACCESS_KEY")? } else { None };
-    match (key, line(SECRET)?.or(older)) {
+    let older = if key.is_some() { env.line("SECRET_ACCESS_KEY")? } else { None };
+    match (key, env.line(SECRET)?.or(older)) {
         (None, None) => Ok(None),
         (Some(key), Some(secret)) => {
-            let token = word("AWS_SESSION_TOKEN")?;
+            let token = env.word("AWS_SESSION_TOKEN")?;
             Ok(Some(Credentials::new(key, secret, token, None, "environment")))
         }
         (Some(_), None) => half(KEY, SECRET),
@@ -72,6 +72,7 @@ pub(super) fn from_other_sources(
     profile: &Profile,
     config: &ProviderConfig,
 ) -> Result<CredentialsSource, Unusable> {
+    let env = &profile.env;
     for source in SOURCES {
         if profile.get(source)?.is_some() {
             profile.check_keys()?;
@@ -92,10 +93,10 @@ pub(super) fn from_other_sources(
     }
     profile.check_settings()?;
     check_named_sources(profile)?;
-    if let Some(token) = line(TOKEN_FILE)? {
+    if let Some(token) = env.line(TOKEN_FILE)? {
         let needs = || Unusable::new(format!("{TOKEN_FILE} is set but {ROLE} is not; set both"));
-        let role_arn = word(ROLE)?.ok_or_else(needs)?;
-        let session = word("AWS_ROLE_SESSION_NAME")?;
+        let role_arn = env.word(ROLE)?.ok_or_else(needs)?;
+        let session = env.word("AWS_ROLE_SESSION_NAME")?;
         let session_name =
             session.unwrap_or_else(|| format!("etcd-backup-{:016x}", fastrand::u64(..)));
         let role =
@@ -104,13 +105,19 @@ pub(super) fn from_other_sources(
         return Ok(CredentialsSource::of(provider.static_configuration(role).build()));
     }
     for name in CONTAINER {
-        if word(name)?.is_some() {
+        if env.word(name)?.is_some() {
             let provider = EcsCredentialsProvider::builder().configure(config).build();
             return Ok(CredentialsSource::of(provider));
         }
     }
-    if word("AWS_EC2_METADATA_DISABLED")?.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        return Err(Unusable::new(format!("none are configured: {ADVICE}")));
+    if env
+        .word("AWS_EC2_METADATA_DISABLED")?
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    {
+        let [key, secret, profile] = [KEY, SECRET, PROFILE].map(|name| env.name(name));
+        return Err(Unusable::new(format!(
+            "none are configured: set {key} and {secret}, or {profile}"
+        )));
     }
     let provider = ImdsCredentialsProvider::builder().configure(config).build();
     let region = ImdsRegionProvider::builder().configure(config).build();
@@ -119,9 +126,9 @@ pub(super) fn from_other_sources(
 
 /// Fails if a variable names a file or a profile without credentials.
 fn check_named_sources(profile: &Profile) -> Result<(), Unusable> {
-    let name = &profile.name;
+    let Profile { env, name, .. } = profile;
     // `/dev/null` means no file.
-    if let Some(file) = line(CREDENTIALS_FILE)?.filter(|file| file != "/dev/null") {
+    if let Some(file) = env.line(CREDENTIALS_FILE)?.filter(|file| file != "/dev/null") {
         let there: Vec<_> = profile.credentials.sections().collect();
         let there = match &there[..] {
             [] => "it is missing or empty".to_owned(),
@@ -132,7 +139,7 @@ fn check_named_sources(profile: &Profile) -> Result<(), Unusable> {
             "{file}, which {CREDENTIALS_FILE} points to, {problem}"
         )));
     }
-    if line(PROFILE)?.is_some() && !profile.exists() {
+    if env.line(PROFILE)?.is_some() && !profile.exists() {
         let problem = "which is not in any file in ~/.aws";
         return Err(Unusable::new(format!("{PROFILE} names the profile {name}, {problem}")));
     }

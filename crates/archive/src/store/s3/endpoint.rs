@@ -9,7 +9,7 @@ use url::Url;
 use super::settings::Settings;
 use crate::{
     error::{Error, Result},
-    store::environment::{Profile, word},
+    store::environment::Profile,
 };
 
 /// The region for stores without regions.
@@ -44,7 +44,7 @@ impl Endpoint {
 pub(super) fn region(settings: &Settings, profile: &Profile) -> Result<Option<String>> {
     let find = || {
         for name in ["AWS_REGION", "AWS_DEFAULT_REGION"] {
-            if let Some(region) = word(name)? {
+            if let Some(region) = profile.env.word(name)? {
                 return Ok(Some(region));
             }
         }
@@ -64,22 +64,27 @@ pub(super) fn region_in(answer: &HttpResponse) -> Option<&str> {
 }
 
 /// The endpoint from `AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL` or a profile.
-pub(super) fn configured_endpoint(shared: &SdkConfig) -> Result<Option<String>> {
+pub(super) fn configured_endpoint(shared: &SdkConfig, profile: &Profile) -> Result<Option<String>> {
+    let (env, bad) = (&profile.env, |error: Unusable| Error::BadInput(error.to_string()));
     let load = |variable: &'static str| {
         let key = ServiceConfigKey::builder().service_id("S3").env(variable);
         shared.service_config()?.load_config(key.profile("endpoint_url").build().ok()?)
     };
     let is_set = |url: &String| !url.trim().is_empty();
     let url = match load("AWS_ENDPOINT_URL").or_else(|| shared.endpoint_url().map(str::to_owned)) {
+        // The SDK knows only the usual variables.
+        _ if !env.prefix.is_empty() => {
+            let own = env.word("AWS_ENDPOINT_URL_S3").map_err(bad)?;
+            own.or(env.word("AWS_ENDPOINT_URL").map_err(bad)?).or_else(|| load("="))
+        }
         // The SDK stops at an empty variable. Without the later sources, requests would go to Amazon.
         Some(empty) if !is_set(&empty) => {
-            let bad = |error: Unusable| Error::BadInput(error.to_string());
             // No variable has `=` in its name, so `load` reads only the profile.
-            word("AWS_ENDPOINT_URL").map_err(bad)?.or_else(|| load("="))
+            env.word("AWS_ENDPOINT_URL").map_err(bad)?.or_else(|| load("="))
         }
         url => url,
     };
-    url.filter(is_set).map(|url| check_url("AWS_ENDPOINT_URL", &url)).transpose()
+    url.filter(is_set).map(|url| check_url(&env.name("AWS_ENDPOINT_URL"), &url)).transpose()
 }
 
 /// Checks the URL of an endpoint; `name` is the option or variable that contains it.

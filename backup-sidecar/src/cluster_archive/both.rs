@@ -1,0 +1,245 @@
+//! Reads the first store and its copy as one.
+//!
+//! The first store may hold newer data than the copy, so nothing is answered while it fails. A bucket that no longer
+//! exists holds nothing, and counts as empty. The copy is needed only for what the first store cannot supply.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use archive::{
+    Error, Result,
+    layout::BackupId,
+    log::{self, Run, Step},
+};
+use archive_reader::{Backup, Catalog, RestorePlan, State, Target};
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::merged::{is_whole, steps, without_false_merges};
+use super::{ClusterArchive, with_timeout};
+
+/// How long a request waits for the copy's list. The operator waits 20 seconds for the whole answer.
+const LIST_TIMEOUT: Duration = Duration::from_secs(8);
+/// After a failure, requests use the last list for this long.
+const PAUSE: Duration = Duration::from_secs(20);
+
+/// The cluster's archive in the second store.
+#[derive(Debug, Default)]
+pub(crate) struct CopyArchive {
+    /// Set once the store is open.
+    pub(crate) archive: OnceLock<Arc<ClusterArchive>>,
+    last: Mutex<LastListing>,
+}
+
+#[derive(Debug, Default)]
+struct LastListing {
+    catalog: Option<Catalog>,
+    failure: Option<(Instant, Error)>,
+}
+
+impl CopyArchive {
+    pub(crate) fn open(&self) -> Result<&Arc<ClusterArchive>> {
+        self.archive
+            .get()
+            .ok_or_else(|| Error::Unavailable("the copy could not be opened yet".into()))
+    }
+
+    /// Lists the backups of all clusters with this name, and remembers the result.
+    pub(crate) async fn refresh(&self, limit: Duration) -> Result<Catalog> {
+        let listed = with_timeout(limit, "listing the copy", self.open()?.catalog()).await;
+        let listed = empty_if_gone(listed);
+        let mut last = self.last();
+        last.failure = listed.as_ref().err().map(|error| (Instant::now(), error.clone()));
+        last.catalog = listed.as_ref().ok().cloned().or(last.catalog.take());
+        listed
+    }
+
+    /// While the copy fails, its last list counts. So a recovery waits for a backup that only the copy has.
+    async fn catalog(&self) -> Result<Catalog> {
+        let recent = self.last().failure.clone().filter(|(time, _)| time.elapsed() < PAUSE);
+        let listed = match recent {
+            Some((_, error)) => Err(error),
+            None => self.refresh(LIST_TIMEOUT).await,
+        };
+        listed.or_else(|error| self.last().catalog.clone().ok_or(error))
+    }
+
+    fn last(&self) -> MutexGuard<'_, LastListing> {
+        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The stores that a request reads.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Stores<'a> {
+    pub(crate) first: &'a Arc<ClusterArchive>,
+    pub(crate) copy: Option<&'a CopyArchive>,
+}
+
+/// Which store supplies a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Holder {
+    First,
+    Copy,
+}
+
+impl<'a> Stores<'a> {
+    /// The backups of all clusters with this name, newest first.
+    pub(crate) async fn catalog(self) -> Result<Catalog> {
+        let Some(copy) = self.copy else { return self.first.catalog().await };
+        let (first, copied) = tokio::join!(self.first.catalog(), copy.catalog());
+        Ok(catalog(merge(empty_if_gone(first)?, copied)?))
+    }
+
+    /// The backups of the cluster with this UID; without a UID, those of this cluster.
+    pub(crate) async fn catalog_of(self, uid: Option<&str>) -> Result<Catalog> {
+        match self.copy {
+            Some(copy) => Ok(catalog(self.rows_of(copy, uid).await?)),
+            None => self.first.catalog_of(uid).await,
+        }
+    }
+
+    async fn rows_of(
+        self,
+        copy: &CopyArchive,
+        uid: Option<&str>,
+    ) -> Result<Vec<(Holder, Arc<Backup>)>> {
+        let archive = self.first.archive_of(uid)?;
+        let (first, mut copied) = tokio::join!(self.first.catalog_of(uid), copy.catalog());
+        if let Ok(copied) = &mut copied {
+            copied.backups.retain(|one| one.archive == archive);
+        }
+        merge(empty_if_gone(first)?, copied)
+    }
+
+    /// The archive from which this backup is read.
+    pub(crate) async fn holder(
+        self,
+        id: BackupId,
+        uid: Option<&str>,
+    ) -> Result<&'a Arc<ClusterArchive>> {
+        let Some(copy) = self.copy else { return Ok(self.first) };
+        match self.rows_of(copy, uid).await?.iter().find(|(_, one)| one.id == id) {
+            Some((Holder::First, _)) => Ok(self.first),
+            Some((Holder::Copy, _)) | None => copy.open(),
+        }
+    }
+
+    /// Resolves a moment in the first store, and in the copy if the first store does not have it exactly.
+    pub(crate) async fn plan(self, target: Target, uid: Option<&str>) -> Result<RestorePlan> {
+        let first = self.first.plan(target, uid).await;
+        let is_lacking = match &first {
+            Ok(plan) => plan.inexact.is_some(),
+            Err(error) => is_absent(error),
+        };
+        let Some(copy) = self.copy.filter(|_| is_lacking) else { return first };
+        match (first, copy.open()?.plan(target, uid).await) {
+            (Ok(first), Ok(copied))
+                if copied.inexact.is_some() && copied.revision <= first.revision =>
+            {
+                Ok(first)
+            }
+            (Ok(first), Err(error)) if is_absent(&error) => Ok(first),
+            (_, copied) => copied,
+        }
+    }
+
+    /// The runs of both stores. A copy that fails is left out, unless it supplies the newest backup.
+    pub(crate) async fn log(self, uid: Option<&str>) -> Result<Vec<Run>> {
+        let Some(copy) = self.copy else { return self.first.log(uid).await };
+        let first = empty_if_gone(self.first.log(uid).await)?;
+        let rows = self.rows_of(copy, uid).await?;
+        let is_needed = rows.first().is_none_or(|(holder, _)| *holder == Holder::Copy);
+        let listing = async { empty_if_gone(copy.open()?.log(uid).await) };
+        let copied = if is_needed {
+            listing.await?
+        } else if copy.last().failure.is_some() {
+            Vec::new()
+        } else {
+            with_timeout(LIST_TIMEOUT, "listing the copy", listing).await.unwrap_or_default()
+        };
+        // The copy's pieces were verified when they were copied.
+        let (mut whole, mut runs) = (copied.iter().flat_map(steps).collect(), Vec::new());
+        let archive = self.first.archive_of(uid)?;
+        for run in merge_runs(first, copied) {
+            runs.push(without_false_merges(&*self.first.store, &archive, run, &mut whole).await?);
+        }
+        Ok(runs)
+    }
+
+    /// A piece from the first store, or from the copy if it is missing or damaged there. `None` without a copy.
+    pub(crate) async fn piece(self, step: Step, uid: Option<&str>) -> Result<Option<Bytes>> {
+        let Some(copy) = self.copy else { return Ok(None) };
+        let archive = self.first.archive_of(uid)?;
+        let first = match log::read_piece(&*self.first.store, &archive, &step).await {
+            Ok(bytes) if is_whole(step, bytes.clone()).await => return Ok(Some(bytes)),
+            Err(error) if !is_absent(&error) && !matches!(error, Error::Damaged { .. }) => {
+                return Err(error);
+            }
+            first => first,
+        };
+        match (first, log::read_piece(&*copy.open()?.store, &archive, &step).await) {
+            (Ok(damaged), Err(error)) if is_absent(&error) => Ok(Some(damaged)),
+            (_, copied) => copied.map(Some),
+        }
+    }
+}
+
+fn is_absent(error: &Error) -> bool {
+    matches!(error, Error::NotFound(_) | Error::NoBucket(_))
+}
+
+pub(crate) fn empty_if_gone<T: Default>(listed: Result<T>) -> Result<T> {
+    match listed {
+        Err(Error::NoBucket(_)) => Ok(T::default()),
+        listed => listed,
+    }
+}
+
+fn catalog(rows: Vec<(Holder, Arc<Backup>)>) -> Catalog {
+    let mut catalog = Catalog::default();
+    catalog.backups = rows.into_iter().map(|(_, one)| one).collect();
+    catalog
+}
+
+/// Each backup once, newest first. Without the copy's list this fails, unless the first store's newest backup is good.
+fn merge(first: Catalog, copied: Result<Catalog>) -> Result<Vec<(Holder, Arc<Backup>)>> {
+    let is_enough = first.backups.first().is_some_and(|newest| newest.is_good());
+    let copied = if is_enough { copied.unwrap_or_default() } else { copied? };
+    let name = |one: &Backup| (one.archive.clone(), one.id);
+    let mut all: BTreeMap<_, _> =
+        first.backups.into_iter().map(|one| (name(&one), (Holder::First, one))).collect();
+    for one in copied.backups {
+        if all.get(&name(&one)).is_none_or(|(_, first)| is_better(&one, first)) {
+            all.insert(name(&one), (Holder::Copy, one));
+        }
+    }
+    // Within one archive the revision decides, and between archives the time.
+    let mut rows: Vec<_> = all.into_values().rev().collect();
+    if rows.first().map(|(_, one)| &one.archive) != rows.last().map(|(_, one)| &one.archive) {
+        rows.sort_by_key(|(_, one)| std::cmp::Reverse(one.id.start()));
+    }
+    Ok(rows)
+}
+
+/// Whether the copy's version of a backup counts. If the manifests differ, somebody has overwritten the first store.
+pub(crate) fn is_better(copied: &Backup, first: &Backup) -> bool {
+    match (copied.state(), first.state()) {
+        (State::Good, State::Good) => copied.stored.manifest_digest != first.stored.manifest_digest,
+        (State::Good, _) | (State::Unread, State::Damaged(_)) => true,
+        _ => false,
+    }
+}
+
+fn merge_runs(first: Vec<Run>, copied: Vec<Run>) -> Vec<Run> {
+    let mut all: BTreeMap<_, _> = first.into_iter().map(|run| (run.id, run)).collect();
+    for Run { id, info, pieces } in copied {
+        let run = all.entry(id).or_insert(Run { id, info: None, pieces: Vec::new() });
+        run.info = info.or(run.info.take());
+        run.pieces.extend(pieces);
+        run.pieces.sort_unstable();
+        run.pieces.dedup_by_key(|piece| piece.name);
+    }
+    all.into_values().collect()
+}

@@ -1,0 +1,194 @@
+//! Copies one backup. The manifest is written last, after the data was read back, so a listed copy is whole.
+
+use std::sync::Arc;
+
+use archive::{
+    Error, Result, catalogue,
+    digest::Digest,
+    download::{self, Origin},
+    key::Key,
+    layout::{ArchivePath, BackupId, ESCROWED_KEYS},
+    manifest::Manifest,
+    store::{Put, Span, Store, Upload},
+    verification::{Depth, Verification},
+};
+use bytes::Bytes;
+use futures::TryStreamExt;
+use jiff::Timestamp;
+use sha2::{Digest as _, Sha256};
+
+use super::side::Side;
+use crate::clock::now;
+
+/// `key.age` has a key file of at most 64 KiB.
+const MAX_ESCROWED_SIZE: u64 = 1 << 20;
+
+/// Returns the problem if the backup cannot be copied. If it is damaged in `from`, it is marked there.
+pub(super) async fn copy(
+    from: &Side,
+    to: &Side,
+    archive: &ArchivePath,
+    id: BackupId,
+) -> Result<Option<String>> {
+    // A folder is named after the start alone, so another ID could claim the data of a backup that is there.
+    if let Some(other) = catalogue::list_in(&to.store, archive, id.start()).await?.first() {
+        return Ok(Some(format!(
+            "its folder in {} holds the backup {}",
+            to.store.name(),
+            other.id
+        )));
+    }
+    let (committed, bytes) = catalogue::read_with_bytes(&from.store, archive, id).await?;
+    let (manifest, lock) = (&committed.manifest, to.lock_until(id.start()));
+    let copying = async {
+        let escrowed = escrowed(from, archive, manifest).await?;
+        data(from, to, archive, manifest, lock).await?;
+        fault::point("copy-after-data");
+        if let Some(escrowed) = escrowed {
+            put(to, &archive.object(id, ESCROWED_KEYS)?, escrowed, lock).await?;
+        }
+        put(to, &archive.manifest(id)?, bytes, lock).await
+    };
+    let copied = Box::pin(copying).await;
+    fault::point("copy-after-manifest");
+    mark_if_damaged(from, archive, id, committed.digest, copied).await
+}
+
+/// Like [`copy`], but only reads.
+pub(super) async fn check(
+    side: &Side,
+    archive: &ArchivePath,
+    id: BackupId,
+) -> Result<Option<String>> {
+    let committed = catalogue::read(&side.store, archive, id).await?;
+    let checking = async {
+        escrowed(side, archive, &committed.manifest).await?;
+        read(side, archive, &committed.manifest, None).await
+    };
+    mark_if_damaged(side, archive, id, committed.digest, checking.await).await
+}
+
+/// The mark keeps the next round from reading the backup again.
+async fn mark_if_damaged(
+    side: &Side,
+    archive: &ArchivePath,
+    id: BackupId,
+    digest: Digest,
+    outcome: Result<()>,
+) -> Result<Option<String>> {
+    let problem = match outcome {
+        Err(error @ Error::Damaged { .. }) => error.to_string(),
+        other => return other.map(|()| None),
+    };
+    let time = now();
+    let record = Verification::new(id, digest, Depth::Stored, [time, time], Some(problem.clone()));
+    let key = archive.verification(id, time, false)?;
+    if let Err(error) = side.store.put_if_absent(&key, record.to_bytes()?, None).await {
+        tracing::warn!(backup = %id, "cannot mark the backup as damaged: {error}");
+    }
+    Ok(Some(problem))
+}
+
+/// The bytes of `key.age`, if the manifest names that object.
+async fn escrowed(
+    side: &Side,
+    archive: &ArchivePath,
+    manifest: &Manifest,
+) -> Result<Option<Bytes>> {
+    let Some(escrowed) = manifest.encryption().and_then(|it| it.escrow) else { return Ok(None) };
+    let key = archive.object(manifest.id, ESCROWED_KEYS)?;
+    let bytes = match side.store.get(&key, Span::ALL).await {
+        // Unless the whole backup is gone.
+        Err(Error::NotFound(_)) => {
+            side.store.head(&archive.manifest(manifest.id)?).await?;
+            return Err(Error::damaged(key, "it is missing"));
+        }
+        reading => reading?.bytes(MAX_ESCROWED_SIZE).await?,
+    };
+    if Digest::of(&bytes) != escrowed.sha256 {
+        return Err(Error::damaged(key, "its SHA-256 does not match the manifest"));
+    }
+    Ok(Some(bytes))
+}
+
+/// Fails with [`Error::Damaged`] only for damage in `from`.
+async fn data(
+    from: &Side,
+    to: &Side,
+    archive: &ArchivePath,
+    manifest: &Manifest,
+    lock: Option<Timestamp>,
+) -> Result<()> {
+    let key = archive.object(manifest.id, &manifest.stored.object)?;
+    // A round that was interrupted may have left the data.
+    match to.store.head(&key).await {
+        Err(Error::NotFound(_)) => {}
+        Err(error) => return Err(in_target(error)),
+        Ok(_) => match read(to, archive, manifest, None).await {
+            Err(Error::Damaged { .. }) => to.store.delete(&key).await.map_err(in_target)?,
+            read => return read.map_err(in_target),
+        },
+    }
+    let mut upload = to.store.begin_upload(&key, lock).await.map_err(in_target)?;
+    if let Err(error) = read(from, archive, manifest, Some(&mut upload)).await {
+        if let Err(left) = upload.abort().await {
+            tracing::warn!(%left, "cannot remove the failed upload now; it will be removed after a day");
+        }
+        return Err(error);
+    }
+    upload.finish().await.map_err(in_target)?;
+    fault::point("copy-before-read-back");
+    read(to, archive, manifest, None).await.map_err(in_target)
+}
+
+/// Reads the stored bytes into `upload`, and compares them with the manifest. Resumes after a broken connection.
+async fn read(
+    side: &Side,
+    archive: &ArchivePath,
+    manifest: &Manifest,
+    mut upload: Option<&mut Box<dyn Upload>>,
+) -> Result<()> {
+    let origin: Arc<dyn Origin> =
+        download::object(Arc::new(side.store.clone()), archive, manifest)?;
+    let what = format!("backup {} in {}", manifest.id, side.store.name());
+    let (mut stored, mut sha256) =
+        (download::stored(&what, origin, manifest.stored.size), Sha256::new());
+    while let Some(bytes) = stored.try_next().await? {
+        sha256.update(&bytes);
+        if let Some(upload) = &mut upload {
+            upload.write(bytes).await.map_err(in_target)?;
+            fault::point("mid-copy");
+        }
+    }
+    if Digest::from(sha256) != manifest.stored.sha256 {
+        return Err(Error::damaged(what, "the SHA-256 of its data does not match its manifest"));
+    }
+    Ok(())
+}
+
+/// Writes a small object under its stored name, and reads it back. Replaces what an interrupted round has left, and
+/// removes bytes that arrived changed.
+pub(super) async fn put(to: &Side, key: &Key, bytes: Bytes, lock: Option<Timestamp>) -> Result<()> {
+    let store = to.store.inner();
+    let writing = async {
+        let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
+        let is_created = store.put_if_absent(key, bytes.clone(), lock).await? == Put::Created;
+        let there = store.get(key, Span::ALL).await?;
+        if is_created && there.size() == size && there.bytes(size).await? == bytes {
+            return Ok(());
+        }
+        store.delete(key).await?;
+        Err(Error::damaged(key, "other bytes were read back than were written"))
+    };
+    writing.await.map_err(in_target)
+}
+
+/// An error of the target must not be taken for a damaged, deleted or locked source.
+fn in_target(error: Error) -> Error {
+    match error {
+        Error::Damaged { .. } | Error::NotFound(_) | Error::Locked(_) => {
+            Error::Other { what: "writing the copy".to_owned(), detail: error.to_string() }
+        }
+        error => error,
+    }
+}

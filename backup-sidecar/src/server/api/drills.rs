@@ -1,0 +1,86 @@
+//! What restore drills need: the keys of the running etcd, and a place for their results.
+
+use api::drill::Verdict;
+use archive::layout::BackupId;
+use axum::body::Body;
+use axum::extract::{Path, RawQuery, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use etcd::Window;
+
+use super::{answers::json, failure::Failure, parameters::Parameters, requests, state::Api};
+use crate::backup::{pipeline::RateLimiter, verification};
+use crate::clock::now;
+use crate::members::choice::{self, Purpose};
+use crate::scheduler::{Command, Refusal};
+
+/// The fingerprints of some keys of the running etcd.
+pub(super) async fn live(
+    State(api): State<Api>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Failure> {
+    let (live, parameters) =
+        (api.live.as_ref().ok_or(Refusal::ReadOnly)?, Parameters::of(query.as_deref()));
+    let revision = parameters.number("revision")?.and_then(|number| i64::try_from(number).ok());
+    let revision = revision.ok_or_else(|| Failure::bad("revision is missing or too large"))?;
+    let from = from_hex(parameters.text("from").unwrap_or_default());
+    let from =
+        from.ok_or_else(|| Failure::bad("invalid from; use the key's bytes in hexadecimal"))?;
+    let _permit = api.permit()?;
+    let cluster = live.cluster_info.read().await.etcd_cluster_id;
+    let all = live.members.find(cluster, Window::Small).await;
+    let all = all.map_err(|problem| Failure::later(problem.reason, problem))?;
+    let follower = choice::choose(&all, Purpose::Regular, None);
+    let follower = follower.map_err(|error| Failure::later(error.reason(), error))?;
+    let leader = choice::by_preference(follower, &all).pop();
+    let member = if parameters.flag("leader")? { leader.unwrap_or(follower) } else { follower };
+    let read = member.client.fingerprints(&from, revision).await;
+    let read = read.map_err(|error| Failure::later(error.reason(), error))?;
+    RateLimiter::new(live.rate).wait(read.bytes).await;
+    json(StatusCode::OK, &read)
+}
+
+/// Records what a drill has found out about a backup.
+pub(super) async fn record(
+    State(api): State<Api>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<StatusCode, Failure> {
+    api.check_may_write()?;
+    let (id, parameters): (BackupId, _) = (id.parse()?, Parameters::of(query.as_deref()));
+    let (archive, commands) = (api.stores(&parameters)?.first.clone(), api.commands.clone());
+    // The scheduler also lists the backups each hour.
+    let list_again = move || drop(commands.try_send(Command::BackupsChanged));
+    match requests::read(&api, body, r#"{"verdict": "proven"}"#).await? {
+        Verdict::Proven => archive.record_drill(id, None, now()).await?,
+        Verdict::Damaged => {
+            let permit = api.permit()?;
+            drop(tokio::spawn(async move {
+                let found =
+                    verification::run(archive.store(), archive.path(), id, None, &|_, _| {}).await;
+                tracing::warn!(backup = %id, ?found, "verified a backup in which a drill has found damage");
+                list_again();
+                drop(permit);
+            }));
+            return Ok(StatusCode::ACCEPTED);
+        }
+        Verdict::Disproven { problem } => {
+            let copy = api.shared.copy.as_ref().map(|copy| copy.open()).transpose()?;
+            for archive in copy.into_iter().chain([api.archive()?]) {
+                match archive.record_drill(id, Some(problem.clone()), now()).await {
+                    Ok(()) | Err(archive::Error::NotFound(_)) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
+        }
+        _ => return Err(Failure::bad("this sidecar does not know that verdict")),
+    }
+    list_again();
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn from_hex(text: &str) -> Option<Vec<u8>> {
+    let pairs = (0..text.len()).step_by(2).map(|at| text.get(at..at + 2));
+    pairs.map(|pair| u8::from_str_radix(pair?, 16).ok()).collect()
+}

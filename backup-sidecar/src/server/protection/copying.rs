@@ -1,0 +1,180 @@
+//! Runs the rounds of the copy, and reports how far it is.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use archive::{Error, Result, retention, store::Keyed};
+use jiff::{SignedDuration, Timestamp};
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::{Registry, Unit};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+
+use crate::change_log::Locks;
+use crate::clock::{Clock, now};
+use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
+use crate::copy::{Copier, Side, Summary};
+use crate::retention::{delete_discontinued_log, delete_unencrypted_log};
+use crate::scheduler::{Command, Open, SharedState};
+
+/// A round that takes longer shows up as a lag.
+const SLOW: Duration = Duration::from_mins(1);
+const LIST_TIMEOUT: Duration = Duration::from_mins(2);
+const CLEANUP_INTERVAL: Duration = Duration::from_hours(1);
+
+pub(super) struct CopySettings {
+    pub(super) archive: Arc<CopyArchive>,
+    pub(super) open: Open,
+    pub(super) url: String,
+    /// For how long the first store and the copy lock objects.
+    pub(super) locks: [Option<SignedDuration>; 2],
+    pub(super) retention: retention::Policy,
+    pub(super) keep_log: Option<SignedDuration>,
+}
+
+pub(super) struct Copying {
+    settings: CopySettings,
+    shared: SharedState,
+    commands: mpsc::Sender<Command>,
+    lag: Gauge<f64, AtomicU64>,
+    copier: Option<Copier>,
+    /// The start of the last complete round, or of this process.
+    complete_until: Timestamp,
+    next_cleanup: Instant,
+    skipped: Vec<String>,
+}
+
+impl Copying {
+    pub(super) fn new(
+        settings: CopySettings,
+        shared: SharedState,
+        commands: mpsc::Sender<Command>,
+        registry: Option<&mut Registry>,
+    ) -> Self {
+        let lag = Gauge::default();
+        if let Some(registry) = registry {
+            let help = "For how long the copy has not been up to date; 0 while it is keeping up";
+            registry.register_with_unit("copy_lag", help, Unit::Seconds, lag.clone());
+        }
+        let (complete_until, next_cleanup) = (now(), Instant::now());
+        Self {
+            settings,
+            shared,
+            commands,
+            lag,
+            copier: None,
+            complete_until,
+            next_cleanup,
+            skipped: Vec::new(),
+        }
+    }
+
+    /// The cluster's archive in the second store.
+    pub(super) async fn open(&self, first: &ClusterArchive) -> Result<Arc<ClusterArchive>> {
+        let CopySettings { archive, open, url, .. } = &self.settings;
+        if let Some(opened) = archive.archive.get() {
+            return Ok(opened.clone());
+        }
+        let store = Keyed::new(open().await?, first.store().keys());
+        let opened = ClusterArchive::new(store, first.path().clone(), url, Clock::system());
+        Ok(archive.archive.get_or_init(|| Arc::new(opened)).clone())
+    }
+
+    pub(super) async fn round(&mut self, first: &ClusterArchive) {
+        let (started, since, shared, lag) =
+            (now(), self.complete_until, self.shared.clone(), self.lag.clone());
+        let behind = |problem: Option<String>| {
+            lag.set(now().duration_since(since).as_secs_f64());
+            shared.status.update_protection(|report| {
+                let copy = report.copy.get_or_insert_default();
+                (copy.behind_since, copy.problem) = (Some(since), problem.or(copy.problem.take()));
+            });
+        };
+        let slow = async {
+            loop {
+                sleep(SLOW).await;
+                behind(None);
+            }
+        };
+        let outcome = tokio::select! {
+            outcome = Box::pin(self.copy(first)) => outcome,
+            never = slow => never,
+        };
+        let listed = self.settings.archive.refresh(LIST_TIMEOUT).await.ok().map(|catalog| {
+            let own =
+                catalog.backups.iter().filter(|one| one.archive == *first.path() && one.is_good());
+            own.map(|one| one.id.to_string()).collect()
+        });
+        shared.status.update_protection(|report| {
+            let copy = report.copy.get_or_insert_default();
+            copy.backups = listed.or(copy.backups.take());
+            if outcome.is_ok() {
+                (copy.behind_since, copy.problem) = (None, None);
+            }
+        });
+        match outcome {
+            Ok(()) => {
+                self.complete_until = started;
+                lag.set(0.0);
+            }
+            Err(error) => {
+                tracing::warn!(reason = error.reason(), "the copy is not up to date: {error}");
+                behind(Some(error.to_string()));
+            }
+        }
+    }
+
+    async fn copy(&mut self, first: &ClusterArchive) -> Result<()> {
+        let (copy, mut done) = (self.open(first).await?, Summary::default());
+        let CopySettings { locks: [own_lock, lock], retention, keep_log, .. } = self.settings;
+        let side = |archive: &ClusterArchive, lock| Side {
+            store: archive.keyed().clone(),
+            reader: archive.reader_of(archive.path().uid()),
+            lock,
+        };
+        let copier = self.copier.get_or_insert_with(|| Copier {
+            from: side(first, own_lock),
+            to: side(&copy, lock),
+            archive: first.path().clone(),
+            retention: Some(retention),
+            keep_log,
+            locks: Locks::default(),
+        });
+        let outcome = Box::pin(copier.round(&mut done)).await;
+        let Summary { backups, pieces, repaired, deleted, skipped, .. } = done;
+        if backups + repaired > 0 || deleted > 0 {
+            tracing::info!(backups, pieces, repaired, deleted, "the copy was updated");
+        }
+        let new = skipped
+            .iter()
+            .filter(|why| !self.skipped.contains(why))
+            .inspect(|why| tracing::warn!("{why}"));
+        if new.count() > 0 || repaired > 0 {
+            // The scheduler also lists the backups each hour.
+            drop(self.commands.try_send(Command::BackupsChanged));
+        }
+        self.skipped = skipped;
+        outcome?;
+        if let Err(error) = self.clean_up(&copy).await {
+            tracing::warn!(
+                reason = error.reason(),
+                "cannot remove leftovers from the copy: {error}"
+            );
+        }
+        Ok(())
+    }
+
+    async fn clean_up(&mut self, copy: &ClusterArchive) -> Result<(), Error> {
+        if Instant::now() < self.next_cleanup {
+            return Ok(());
+        }
+        self.next_cleanup = Instant::now() + CLEANUP_INTERVAL;
+        let catalog = copy.catalog_of(None).await?;
+        if self.settings.keep_log.is_none() {
+            delete_discontinued_log(copy.keyed(), copy.path(), &catalog, now()).await?;
+        }
+        delete_unencrypted_log(copy.keyed(), copy.path(), &catalog, now()).await?;
+        copy.remove_abandoned(now()).await.map(drop)
+    }
+}

@@ -1,0 +1,112 @@
+//! Finds out which keys the stored data needs, and whether somebody without a key has written backups.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use api::condition::reason;
+use api::sidecar::ApiError;
+use api::v1beta1::KeyStatus;
+use archive::{Error, Result, authenticity::NOT_AUTHENTIC, layout::BackupId, log::RunId};
+use archive_reader::{Catalog, Reader};
+use encryption::{KeyId, Keys};
+
+use crate::cluster_archive::{ClusterArchive, both::empty_if_gone};
+
+pub(super) struct KeySurvey {
+    keys: Keys,
+    /// For the first store and the copy. They have no keys, and so also read the manifests whose key is missing.
+    readers: [Option<Reader>; 2],
+}
+
+/// What needs one key.
+#[derive(Default)]
+struct Needs {
+    backups: BTreeSet<BackupId>,
+    runs: BTreeSet<RunId>,
+}
+
+impl KeySurvey {
+    pub(super) fn new(keys: Keys) -> Self {
+        Self { keys, readers: [None, None] }
+    }
+
+    /// `None` without keys, or if a store cannot be listed: a key must not look unused then. `copy` is the second store
+    /// if there is one, and its archive once it is open.
+    #[expect(clippy::option_option, reason = "a store that is not open differs from none")]
+    pub(super) async fn run(
+        &mut self,
+        first: &Arc<ClusterArchive>,
+        copy: Option<Option<&Arc<ClusterArchive>>>,
+    ) -> Option<(Vec<KeyStatus>, Option<ApiError>)> {
+        if self.keys.is_empty() || copy.is_some_and(|opened| opened.is_none()) {
+            return None;
+        }
+        let (mut needs, mut problem) = (BTreeMap::new(), None);
+        for (archive, reader) in
+            [Some(first), copy.flatten()].into_iter().flatten().zip(&mut self.readers)
+        {
+            let new = || Reader::of_archive(archive.keyed().inner().clone(), archive.path());
+            let found = survey(archive, reader.get_or_insert_with(new), &mut needs).await;
+            problem = problem.or(empty_if_gone(found).ok()?);
+        }
+        let missing: Vec<_> = needs.keys().copied().filter(|id| !self.keys.contains(*id)).collect();
+        let problem = missing
+            .first()
+            .map(|id| ApiError {
+                reason: reason::KEY_MISSING.to_owned(),
+                message: Error::key_missing("stored data", *id).to_string(),
+            })
+            .or(problem);
+        let present = self.keys.ids().zip((1..).map(Some));
+        let row = |(id, position): (KeyId, Option<i32>)| {
+            let (needs, count) =
+                (needs.remove(&id).unwrap_or_default(), |n| i64::try_from(n).unwrap_or(i64::MAX));
+            let mut row = KeyStatus::default();
+            (row.id, row.position) = (id.to_string(), position);
+            (row.backups, row.log_runs) = (count(needs.backups.len()), count(needs.runs.len()));
+            row
+        };
+        // A store that is flooded with invented key IDs must not make the status grow.
+        Some((
+            present.chain(missing.into_iter().take(8).map(|id| (id, None))).map(row).collect(),
+            problem,
+        ))
+    }
+}
+
+async fn survey(
+    archive: &ClusterArchive,
+    unchecked: &Reader,
+    needs: &mut BTreeMap<KeyId, Needs>,
+) -> Result<Option<ApiError>> {
+    let (all, checked) = (unchecked.catalog().await?, archive.catalog_of(None).await?);
+    for one in &all.backups {
+        if let Some(encryption) = &one.encryption {
+            needs.entry(encryption.key).or_default().backups.insert(one.id);
+        }
+    }
+    for run in archive.log(None).await? {
+        if let Some(key) = archive.keyed().key_of_run(archive.path(), run.id) {
+            needs.entry(key).or_default().runs.insert(run.id);
+        }
+    }
+    Ok(forgery(&all, &checked).map(|problem| ApiError {
+        reason: reason::NOT_AUTHENTIC.to_owned(),
+        message: format!(
+            "{problem}; find out who can write to {}, then delete that backup",
+            archive.store().name()
+        ),
+    }))
+}
+
+/// A backup with a wrong MAC, or an unencrypted one that is newer than all encrypted ones.
+fn forgery(unchecked: &Catalog, checked: &Catalog) -> Option<String> {
+    let mut flaws = checked.backups.iter().filter_map(|one| one.stored.damaged.clone());
+    flaws.find(|flaw| flaw.contains(NOT_AUTHENTIC)).or_else(|| {
+        let newest = checked.backups.iter().find(|one| one.is_good())?.id;
+        let mut plain =
+            unchecked.backups.iter().filter(|one| one.has_manifest() && one.encryption.is_none());
+        let id = plain.find(|one| one.id > newest)?.id;
+        Some(format!("backup {id} is not encrypted, and is newer than all encrypted ones"))
+    })
+}

@@ -1,0 +1,113 @@
+//! A sidecar with keys and a second store.
+
+use api::sidecar::{ProtectionReport, SidecarStatus};
+use axum::http::Method;
+use serde_json::json;
+use testbed::{cluster::Cluster, programs::Version, s3::Server, until};
+
+use crate::{
+    harness::{Archive, add_key, flip},
+    sidecar::Site,
+};
+
+fn report(status: &SidecarStatus) -> ProtectionReport {
+    status.protection.clone().unwrap_or_default()
+}
+
+fn copied(status: &SidecarStatus) -> usize {
+    report(status).copy.and_then(|copy| copy.backups).unwrap_or_default().len()
+}
+
+#[tokio::test]
+async fn what_the_first_store_lacks_comes_from_the_copy() {
+    let cluster = Cluster::start(Version::V3_6, 1).await;
+    let (first, far) = (Archive::in_a_folder(), Archive::in_a_folder());
+    let site = Site::of(&cluster, &first, 3600, 5);
+    let _running = site.start(&first, &["--copy-to", far.url()]).await;
+    site.wait("the backup is copied", |status| copied(status) == 1).await;
+    let (id, database) = (site.backups().await.remove(0).id, site.get("/v1/backup").await.body);
+
+    // The sidecar has the manifest in its cache.
+    let (file, path) = (first.file("manifest-"), format!("/v1/backups/{id}/manifest"));
+    let manifest = std::fs::read(&file).unwrap();
+    std::fs::write(&file, "ransom").unwrap();
+    assert_eq!(site.get(&path).await.body, manifest);
+    std::fs::write(&file, manifest).unwrap();
+
+    // A drill's word alone marks nothing.
+    let blame = async || {
+        let path = format!("/v1/backups/{id}/drill?store=first");
+        assert_eq!(site.ask(Method::PUT, &path, r#"{"verdict": "damaged"}"#).await.status, 202);
+    };
+    let has = |name: &str| {
+        first.files().iter().any(|it| it.to_str().unwrap().contains(name)).then_some(())
+    };
+    blame().await;
+    until("the sidecar has read the backup", async || has("/verified-")).await;
+    assert_eq!(has("/damaged-"), None);
+
+    flip(&first.file("data.db.gz"), 300);
+    blame().await;
+    until("the sidecar has confirmed the damage", async || has("/damaged-")).await;
+    assert_eq!(site.backups().await[0].damaged, None);
+    assert_eq!(site.get("/v1/backup").await.body, database);
+
+    std::fs::remove_dir_all(first.scratch("v1")).unwrap();
+    assert_eq!(site.backups().await.last().unwrap().id, id);
+    assert_eq!(site.get(&format!("/v1/backups/{id}/manifest")).await.status, 200);
+    assert_eq!(site.get(&format!("/v1/backups/{id}/manifest?store=first")).await.status, 404);
+}
+
+#[tokio::test]
+async fn a_silent_copy_delays_nothing_and_a_silent_first_store_is_waited_for() {
+    let (cluster, mut server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
+    let (bucket, folder) = (Archive::on(&server, "plums").await, Archive::in_a_folder());
+    let (near, far) = (Site::of(&cluster, &folder, 3600, 5), Site::of(&cluster, &bucket, 3600, 5));
+    let running = far.start(&bucket, &["--copy-to", folder.url()]).await;
+    far.wait("the backup is copied", |status| copied(status) == 1).await;
+    server.kill();
+
+    // The bucket may hold newer data than the folder.
+    assert!(far.get("/v1/backups").await.status >= 500);
+    assert_eq!(far.get("/v1/backups?store=copy").await.status, 200);
+    running.kill().await;
+
+    let _running = near.start(&bucket, &["--copy-to", bucket.url()]).await;
+    cluster.client(0).await.put(b"/fig", b"ripe").await.unwrap();
+    assert_eq!(near.get("/v1/backupnow").await.status, 200);
+    assert_eq!(near.backups().await.len(), 2);
+    let has_problem = |it: &SidecarStatus| report(it).copy.is_some_and(|it| it.problem.is_some());
+    let status = near.wait("the copy is reported", has_problem).await;
+    assert!(report(&status).copy.unwrap().behind_since.is_some() && status.failing.is_none());
+}
+
+#[tokio::test]
+async fn a_new_key_gets_a_backup_at_once_and_a_missing_one_is_reported() {
+    let (cluster, archive) = (Cluster::start(Version::V3_6, 1).await, Archive::in_a_folder());
+    let (site, file) = (Site::of(&cluster, &archive, 3600, 5), archive.scratch("key.txt"));
+    site.change(
+        "policy",
+        json!({"backupIntervalInSecond": 3600, "maxBackups": 5, "encryption": {"keySecret": "k"}}),
+    );
+    let run_until = async |expected: &[(Option<i32>, i64)]| {
+        let running = site.start(&archive, &["--key-file", file.to_str().unwrap()]).await;
+        let is_so = |it: &SidecarStatus| {
+            report(it)
+                .keys
+                .iter()
+                .map(|key| (key.position, key.backups))
+                .eq(expected.iter().copied())
+        };
+        let status = site.wait("the keys are listed", is_so).await;
+        running.stop().await;
+        report(&status).problem
+    };
+    add_key(&file);
+    let old = std::fs::read_to_string(&file).unwrap();
+    assert_eq!(run_until(&[(Some(1), 1)]).await, None);
+    add_key(&file);
+    assert_eq!(run_until(&[(Some(1), 1), (Some(2), 1)]).await, None);
+
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace(&old, "")).unwrap();
+    assert_eq!(run_until(&[(Some(1), 1), (None, 1)]).await.unwrap().reason, "KeyMissing");
+}

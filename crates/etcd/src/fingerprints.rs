@@ -1,0 +1,87 @@
+//! Hashes of single keys, with which two etcd clusters are compared without moving their values.
+//!
+//! etcd's `HashKV` cannot compare a restored cluster with its source: it covers the history since the last compaction,
+//! which differs, and it blocks the member's writes.
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use sha2::{Digest, Sha256};
+
+use crate::{Error, KeyValue, MemberClient};
+
+/// One call reads about this many bytes, or this many keys.
+const MAX_BYTES: usize = 4 << 20;
+const MAX_KEYS: usize = 20_000;
+
+/// Stands for a key with all that etcd stores about it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Fingerprint {
+    /// The key's name.
+    #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
+    pub key: Vec<u8>,
+    /// The revision that last changed it.
+    pub mod_revision: i64,
+    /// The SHA-256 of its create revision, version, lease and value.
+    #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
+    pub hash: Vec<u8>,
+}
+
+impl From<KeyValue> for Fingerprint {
+    fn from(one: KeyValue) -> Self {
+        let numbers = [one.create_revision, one.version, one.lease].map(i64::to_be_bytes);
+        let hash = Sha256::new().chain_update(numbers.as_flattened()).chain_update(&one.value);
+        Self { key: one.key, mod_revision: one.mod_revision, hash: hash.finalize().to_vec() }
+    }
+}
+
+/// The fingerprints of consecutive keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Fingerprints {
+    /// The ID of the etcd cluster, in hexadecimal.
+    pub cluster_id: String,
+    /// True if etcd has compacted the requested revision, so that these are the present keys.
+    pub is_present: bool,
+    /// In the order of their names.
+    pub keys: Vec<Fingerprint>,
+    /// Whether more keys may follow.
+    pub more: bool,
+    /// The bytes of the keys and values that were read.
+    pub bytes: usize,
+}
+
+impl MemberClient {
+    /// Reads the first keys from `from` on at a revision, or in the present if that revision is compacted.
+    pub async fn fingerprints(&self, from: &[u8], revision: i64) -> Result<Fingerprints, Error> {
+        let cluster_id = format!("{:016x}", self.status().await?.cluster_id.0);
+        let (read, is_present) = match self.read_fingerprints(from, revision).await {
+            Err(Error::Compacted) => (self.read_fingerprints(from, 0).await?, true),
+            read => (read?, false),
+        };
+        Ok(Fingerprints { cluster_id, is_present, ..read })
+    }
+
+    async fn read_fingerprints(&self, from: &[u8], revision: i64) -> Result<Fingerprints, Error> {
+        let (mut pages, mut read) =
+            (self.pages(b"", revision).starting_at(from), Fingerprints::default());
+        while !read.more
+            && let Some(page) = pages.next().await?
+        {
+            read.bytes += page.iter().map(|one| one.key.len() + one.value.len()).sum::<usize>();
+            read.keys.extend(page.into_iter().map(Fingerprint::from));
+            read.more = read.bytes >= MAX_BYTES || read.keys.len() >= MAX_KEYS;
+        }
+        Ok(read)
+    }
+}
+
+fn to_base64<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&BASE64_STANDARD.encode(bytes))
+}
+
+fn from_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+    BASE64_STANDARD.decode(String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+}

@@ -1,0 +1,35 @@
+# The recommended setup for real data: TLS, volumes, a change log, and backups that are encrypted, copied to a second
+# store and proven by a daily drill. Before you apply it:
+#   1. Run `age-keygen -o escrow.txt`, keep that file outside Kubernetes, and put its public key under escrow.
+#   2. Create the bucket, and fill in its name and credentials. Add endpoint for a store other than Amazon's.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: far-credentials
+stringData:
+  AWS_ACCESS_KEY_ID: FILL-IN
+  AWS_SECRET_ACCESS_KEY: FILL-IN
+---
+apiVersion: etcd.coreos.com/v1beta1
+kind: Cluster
+metadata:
+  name: production
+spec:
+  size: 3
+  TLS:
+    auto: {}
+  storage:
+    volumeClaimTemplate:
+      spec:
+        resources: {requests: {storage: 8Gi}}
+  backup:
+    pv: {volumeSizeInMB: 16384}
+    maxBackups: 10
+    changeLog: {}
+    encryption:
+      # Not a valid key: no backup is taken until you replace it.
+      escrow: [age1REPLACE-WITH-THE-PUBLIC-KEY-THAT-AGE-KEYGEN-HAS-PRINTED---]
+    copy:
+      s3: {bucket: etcd-backups, credentialsSecret: far-credentials}
+      retention: {keepLast: 10, keepDaily: 30}
+    drill: {rto: 2m}

@@ -1,0 +1,229 @@
+//! Creates the pods of restore drills, records their results, and deletes them.
+//!
+//! A pod is deleted only after the status has its result, and everything before that can be repeated. So the operator
+//! may be killed at any point.
+
+pub mod turns;
+
+use std::time::Duration;
+
+use api::drill::{DrillReport, FIRST};
+use api::sidecar::BackupOrder;
+use api::v1beta1::DrillStatus;
+use api::{annotations, labels, objects};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use planner::Phase;
+
+use crate::apply::create_pod::create;
+use crate::apply::sidecar::BackupContext;
+use crate::clock::now;
+use crate::error::Error;
+use crate::k8s::objects::Objects;
+use crate::k8s::{is_unacceptable, message};
+use crate::observe::{drill, state::ClusterState};
+use crate::resources::compute::MEMBER;
+use crate::resources::drill::{DrillRun, pod, with_disk_space};
+use crate::sidecar::state::{BackupState, DesiredBackup};
+use crate::spec::backup::ValidatedBackup;
+use crate::spec::drill::{Drills, validate};
+use crate::status::drills::{DrillState, Ended, due, record};
+use turns::Turns;
+
+/// Runs the drills of one cluster.
+pub struct DrillRunner<'a> {
+    /// The cluster and its sidecar.
+    pub at: &'a BackupContext<'a>,
+    /// What was observed of the cluster.
+    pub current: &'a ClusterState,
+    /// What is known of its backups.
+    pub backups: &'a BackupState,
+    /// The queue of all clusters.
+    pub turns: &'a Turns,
+    /// The image with `etcd-restore-init`.
+    pub init_image: &'a str,
+}
+
+impl DrillRunner<'_> {
+    /// Takes the next step of the drills. A failure does not end the reconcile: the next one retries, and the condition
+    /// reports drills that stay overdue.
+    pub async fn apply(&self, phase: Phase) -> DrillState {
+        let wanted = validate(&self.current.cluster);
+        let mut rows =
+            self.current.cluster.status.as_ref().map(|it| it.drills.clone()).unwrap_or_default();
+        let drills = wanted.as_ref().and_then(|wanted| wanted.as_ref().ok());
+        rows.retain(|row| {
+            wanted.is_some() && drills.is_none_or(|it| it.stores.contains(&row.store.as_str()))
+        });
+        let there = self.at.cached(&self.at.caches.pods, &objects::drill(&self.current.name.name));
+        let done = match (there, drills.filter(|_| phase == Phase::Running)) {
+            (Some(pod), _) if pod.metadata.deletion_timestamp.is_some() => Ok(()),
+            (Some(pod), Some(drills)) => Box::pin(self.finish(&pod, drills, &mut rows)).await,
+            // The pod must not hold quota that a member needs.
+            (Some(pod), None) => self.delete(&pod).await,
+            (None, Some(drills)) => Box::pin(self.start(drills, &mut rows)).await,
+            (None, None) => Ok(()),
+        };
+        match done {
+            Ok(()) | Err(Error::Conflict { .. }) => {}
+            Err(error) => {
+                let name = &self.current.name;
+                tracing::warn!(
+                    namespace = name.namespace,
+                    name = name.name,
+                    error = error.message(),
+                    "the drill is delayed"
+                );
+            }
+        }
+        DrillState { wanted, rows }
+    }
+
+    async fn finish(
+        &self,
+        pod: &Pod,
+        drills: &Drills,
+        rows: &mut Vec<DrillStatus>,
+    ) -> Result<(), Error> {
+        let (store, time) =
+            (pod.annotations().get(annotations::DRILL_STORE), pod.creation_timestamp());
+        let Some((store, time)) = store.filter(|it| drills.stores.contains(&it.as_str())).zip(time)
+        else {
+            return self.delete(pod).await;
+        };
+        if rows.iter().any(|row| row.store == *store && row.time.as_ref() == Some(&time)) {
+            return self.delete(pod).await;
+        }
+        let Some(report) = drill::report(pod, now()) else { return Ok(()) };
+        let request = pod.annotations().get(annotations::DRILL).cloned();
+        self.record(Ended { store: store.clone(), time: time.0, request, report }, rows).await
+    }
+
+    async fn record(&self, ended: Ended, rows: &mut Vec<DrillStatus>) -> Result<(), Error> {
+        let (row, verdicts) = record(rows.iter().find(|row| row.store == ended.store), ended);
+        for (id, verdict) in verdicts {
+            let Some(sidecar) = self.at.sidecar().await? else { return Ok(()) };
+            let recorded =
+                sidecar.as_ref().clone().in_store(&row.store).record_drill(&id, &verdict).await;
+            recorded.map_err(|source| Error::Sidecar { what: "recording a drill", source })?;
+        }
+        fault::point("after-drill-verdict");
+        rows.retain(|other| other.store != row.store);
+        rows.insert(if row.store == FIRST { 0 } else { rows.len() }, row);
+        Ok(())
+    }
+
+    async fn start(&self, drills: &Drills, rows: &mut Vec<DrillStatus>) -> Result<(), Error> {
+        let DesiredBackup::Valid(backup) = &self.backups.wanted else { return Ok(()) };
+        self.order_backups(rows).await?;
+        let due_in = |store: &&'static str| {
+            let row = rows.iter().find(|row| row.store == *store);
+            Some((due(drills, row, self.newest(store)?)?, *store))
+        };
+        let next = drills.stores.iter().filter_map(due_in).min_by_key(|(due, _)| *due);
+        let Some((due, store)) = next.filter(|(due, _)| *due <= now()) else { return Ok(()) };
+        let pods = self.at.caches.pods.state_filter(drill::is_running);
+        let running =
+            pods.iter().filter_map(|pod| pod.labels().get(labels::CLUSTER_UID).cloned()).collect();
+        if !self.turns.take(&self.at.cluster.uid, due, running, now()) {
+            return Ok(());
+        }
+        let run =
+            DrillRun { store, request: drills.request.as_deref(), init_image: self.init_image };
+        fault::point("before-drill");
+        let Some(report) = Box::pin(self.create(backup, &run)).await? else { return Ok(()) };
+        self.record(
+            Ended { store: store.to_owned(), time: now(), request: drills.request.clone(), report },
+            rows,
+        )
+        .await
+    }
+
+    /// Orders the fresh backup that a failed drill waits for. The same ID gives the same backup.
+    async fn order_backups(&self, rows: &[DrillStatus]) -> Result<(), Error> {
+        let failed = rows.iter().filter_map(|row| row.retry_after.as_deref()).max();
+        let Some(failed) = failed.filter(|failed| self.newest(FIRST) <= Some(failed)) else {
+            return Ok(());
+        };
+        let Some(sidecar) = self.at.sidecar().await? else { return Ok(()) };
+        let order = BackupOrder { reason: "on-demand".into(), ..BackupOrder::default() };
+        let ordered = sidecar.order(&format!("drill-{failed}"), &order, Duration::ZERO).await;
+        ordered.map(drop).map_err(|source| Error::Sidecar {
+            what: "ordering a backup after a failed drill",
+            source,
+        })
+    }
+
+    /// The newest backup in a store. `None` while the sidecar cannot serve a drill, also because it is being replaced.
+    fn newest(&self, store: &str) -> Option<&str> {
+        let status = self
+            .backups
+            .seen
+            .status
+            .as_deref()
+            .filter(|_| self.backups.seen.unreachable.is_none())?;
+        let sidecar = self.at.cached(
+            &self.at.caches.deployments,
+            &objects::backup_sidecar(&self.current.name.name),
+        )?;
+        let rollout = sidecar
+            .status
+            .as_ref()
+            .filter(|it| it.observed_generation == sidecar.metadata.generation)?;
+        if [rollout.replicas, rollout.updated_replicas, rollout.available_replicas] != [Some(1); 3]
+        {
+            return None;
+        }
+        // After a recovery, the newest backup is still that of the lost etcd for a moment.
+        let cluster_id = self.current.cluster.status.as_ref()?.cluster_id.as_deref();
+        let id = match store {
+            FIRST => &status.recent_backup.as_ref()?.id,
+            _ => status.protection.as_ref()?.copy.as_ref()?.backups.as_ref()?.first()?,
+        };
+        let stored = self.backups.seen.backups.as_ref()?.backups.iter().find(|it| it.id == *id)?;
+        let number = crate::record::restore::number;
+        (stored.etcd_cluster_id.as_deref().and_then(number) == cluster_id.and_then(number))
+            .then_some(id)
+    }
+
+    /// Returns a report if Kubernetes refuses the pod.
+    async fn create(
+        &self,
+        backup: &ValidatedBackup,
+        run: &DrillRun<'_>,
+    ) -> Result<Option<DrillReport>, Error> {
+        let members = self.current.cluster.status.iter().flat_map(|it| &it.member_statuses);
+        let database =
+            members.filter_map(|it| it.db_size_bytes).max().unwrap_or_default().unsigned_abs();
+        let (pods, pod) = (self.pods(), pod(self.at.cluster, backup, run));
+        let created = match create(
+            &pods,
+            &with_disk_space(MEMBER.add_to(&pod), backup, database),
+            MEMBER,
+            false,
+        )
+        .await
+        {
+            // A LimitRange may refuse our amounts.
+            Err(error) if is_unacceptable(&error) => create(&pods, &pod, MEMBER, false).await,
+            created => created,
+        };
+        fault::point("after-drill");
+        match created {
+            Err(error) if is_unacceptable(&error) => Ok(Some(drill::undecided(format!(
+                "Kubernetes refuses the drill's pod: {}",
+                message(&error)
+            )))),
+            created => created.map(|()| None),
+        }
+    }
+
+    async fn delete(&self, pod: &Pod) -> Result<(), Error> {
+        fault::point("before-end-drill");
+        self.pods().delete(pod, "deleting the pod of a drill").await
+    }
+
+    fn pods(&self) -> Objects<Pod> {
+        Objects::new(self.at.client, &self.current.name.namespace)
+    }
+}

@@ -1,0 +1,103 @@
+//! Limits how many drills of all clusters run at once. The one that is overdue longest goes first.
+//!
+//! The pods are the record, so the limit also holds after a restart of the operator.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Mutex, PoisonError};
+
+use jiff::{SignedDuration, Timestamp};
+
+/// A cluster at rest asks every 15 seconds. One that has not asked for this long does not wait any more.
+const PATIENCE: SignedDuration = SignedDuration::from_secs(45);
+/// By then the cache has the pod of a drill that got its turn.
+const CACHE_LAG: SignedDuration = SignedDuration::from_secs(10);
+
+/// The queue of all clusters.
+#[derive(Debug)]
+pub struct Turns {
+    limit: usize,
+    queue: Mutex<Queue>,
+}
+
+/// By the UID of the cluster.
+#[derive(Debug, Default)]
+struct Queue {
+    /// Since when the drill is due, and when the cluster has last asked.
+    waiting: HashMap<String, (Timestamp, Timestamp)>,
+    granted: HashMap<String, Timestamp>,
+}
+
+impl Turns {
+    /// A queue for this many drills at once.
+    pub fn new(limit: usize) -> Self {
+        Self { limit, queue: Mutex::default() }
+    }
+
+    /// Whether this cluster's drill may start now. `running` are the clusters whose drill has a pod.
+    pub fn take(
+        &self,
+        uid: &str,
+        due: Timestamp,
+        mut running: HashSet<String>,
+        now: Timestamp,
+    ) -> bool {
+        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
+        queue.waiting.retain(|_, (_, asked)| now.duration_since(*asked) < PATIENCE);
+        queue.granted.retain(|_, granted| now.duration_since(*granted) < CACHE_LAG);
+        running.extend(queue.granted.keys().cloned());
+        running.remove(uid);
+        let ahead = queue
+            .waiting
+            .iter()
+            .filter(|(other, (since, _))| *other != uid && (*since, other.as_str()) < (due, uid));
+        let is_free = running.len() + ahead.count() < self.limit;
+        if is_free {
+            queue.waiting.remove(uid);
+            queue.granted.insert(uid.to_owned(), now);
+        } else {
+            queue.waiting.insert(uid.to_owned(), (due, now));
+        }
+        is_free
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Every tenth pod stays pending until it gives up. The cache lags by three seconds, and the operator restarts
+    /// regularly.
+    #[test]
+    fn three_hundred_clusters_take_turns_and_none_starves() {
+        let at = |second: i64| Timestamp::from_second(second).unwrap();
+        let (mut turns, mut pods) = (Turns::new(2), HashMap::<i64, std::ops::Range<i64>>::new());
+        let mut order = Vec::new();
+        for second in 1000..6000 {
+            let is_settled = pods.values().all(|pod| pod.start + 3 <= second);
+            if second % 1000 == 0 && is_settled {
+                turns = Turns::new(2);
+            }
+            for cluster in (0..300).filter(|cluster| (cluster * 7 + second) % 15 == 0) {
+                if pods.contains_key(&cluster) {
+                    continue;
+                }
+                let cached =
+                    pods.iter().filter(|(_, pod)| pod.start + 3 <= second && second < pod.end);
+                if turns.take(
+                    &cluster.to_string(),
+                    at(cluster),
+                    cached.map(|(it, _)| it.to_string()).collect(),
+                    at(second),
+                ) {
+                    pods.insert(cluster, second..second + if cluster % 10 == 0 { 60 } else { 5 });
+                    order.push(cluster);
+                }
+            }
+            assert!(pods.values().filter(|pod| pod.contains(&second)).count() <= 2, "at {second}");
+        }
+        assert_eq!(order.len(), 300);
+        // After a restart the first ones to ask may jump the queue.
+        let late = order.iter().zip(0..).filter(|(cluster, place)| *place > **cluster + 20);
+        assert_eq!(late.count(), 0, "{order:?}");
+    }
+}

@@ -1,0 +1,73 @@
+//! Reads the result of a restore drill from its pod.
+
+use api::drill::DrillReport;
+use api::labels;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodStatus};
+use kube::ResourceExt;
+
+use crate::k8s::containers::DRILL_CONTAINER;
+
+/// A pod that has not started by then gives up its turn.
+const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+const QUOTED: usize = 500;
+
+/// Whether this is the pod of a drill that has not ended.
+pub fn is_running(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    pod.labels().get(labels::COMPONENT).is_some_and(|it| it == labels::COMPONENT_DRILL)
+        && !matches!(phase, Some("Succeeded" | "Failed"))
+}
+
+/// The result; `None` while the drill runs. A pod that ends without a report decides nothing.
+pub fn report(pod: &Pod, now: Timestamp) -> Option<DrillReport> {
+    let status = pod.status.clone().unwrap_or_default();
+    let drill = containers(&status).find(|container| container.name == DRILL_CONTAINER);
+    let state = drill.and_then(|drill| drill.state.clone()).unwrap_or_default();
+    if let Some(ended) = &state.terminated
+        && let Ok(report) = serde_json::from_str(ended.message.as_deref().unwrap_or_default())
+    {
+        return Some(report);
+    }
+    let created = pod.creation_timestamp().map_or(now, |time| time.0);
+    let what = match status.phase.as_deref() {
+        Some("Succeeded" | "Failed") => "ended without a result",
+        Some("Running") => return None,
+        _ if now.duration_since(created) > START_TIMEOUT => "did not start within five minutes",
+        _ => return None,
+    };
+    let why: String = cause(&status)
+        .unwrap_or_else(|| "no reason is known".into())
+        .chars()
+        .take(QUOTED)
+        .collect();
+    Some(undecided(format!("pod {} {what}: {why}", pod.name_any())))
+}
+
+/// The report of a drill that has failed for its own reasons.
+pub fn undecided(message: String) -> DrillReport {
+    let mut report = DrillReport::default();
+    report.message = message;
+    report
+}
+
+fn containers(status: &PodStatus) -> impl Iterator<Item = &ContainerStatus> {
+    status.init_container_statuses.iter().chain(&status.container_statuses).flatten()
+}
+
+fn cause(status: &PodStatus) -> Option<String> {
+    let unscheduled = status
+        .conditions
+        .iter()
+        .flatten()
+        .find(|it| it.type_ == "PodScheduled" && it.status != "True");
+    let of_container = || {
+        containers(status).filter_map(|it| it.state.as_ref()).find_map(|state| {
+            let failed = state.terminated.as_ref().filter(|it| it.exit_code != 0);
+            let waiting = state.waiting.as_ref().map(|it| [&it.reason, &it.message]);
+            let words = failed.map(|it| [&it.reason, &it.message]).or(waiting)?;
+            Some(words.into_iter().flatten().map(|it| it.trim()).collect::<Vec<_>>().join(": "))
+        })
+    };
+    status.message.clone().or_else(|| unscheduled?.message.clone()).or_else(of_container)
+}

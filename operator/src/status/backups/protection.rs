@@ -1,0 +1,89 @@
+//! The encryption keys and the second store, in the status and in the condition `BackupHealthy`. Pure.
+
+use api::condition::reason;
+use api::sidecar::SidecarStatus;
+use api::v1beta1::{BackupServiceStatus, ClusterStatus, CopyStatus, KeyStatus};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::k8s::events::ClusterEvent;
+use crate::k8s::seconds;
+use crate::spec::backup::ValidatedBackup;
+use crate::status::backups::health::{BackupCondition, unhealthy};
+
+/// The copy may be behind for this long.
+const ALLOWED_LAG: SignedDuration = SignedDuration::from_mins(15);
+
+/// The keys in the report. A sidecar that has just started has not surveyed them yet.
+pub(super) fn keys(status: &SidecarStatus, before: Option<&BackupServiceStatus>) -> Vec<KeyStatus> {
+    let reported = status.protection.as_ref().map(|it| &it.keys).filter(|keys| !keys.is_empty());
+    reported.or(before.map(|before| &before.keys)).cloned().unwrap_or_default()
+}
+
+/// The copy in the report. A restart of the sidecar does not end a lag: only a complete round does.
+pub(super) fn copy(
+    status: &SidecarStatus,
+    before: Option<&BackupServiceStatus>,
+) -> Option<CopyStatus> {
+    let report = status.protection.as_ref()?.copy.as_ref()?;
+    let mut copy = before.and_then(|before| before.copy.clone()).unwrap_or_default();
+    if let Some(ids) = &report.backups {
+        (copy.backups, copy.recent_backup) =
+            (i64::try_from(ids.len()).unwrap_or(i64::MAX), ids.first().cloned());
+    }
+    copy.behind_since = match report.behind_since {
+        Some(since) => copy.behind_since.or(Some(seconds(since))),
+        None => copy.behind_since.filter(|_| report.backups.is_none()),
+    };
+    Some(copy)
+}
+
+/// Removes the keys if the policy has no encryption any more.
+pub(super) fn only_wanted(
+    backup: &ValidatedBackup,
+    mut status: BackupServiceStatus,
+) -> BackupServiceStatus {
+    status.keys.retain(|_| backup.key.is_some());
+    status
+}
+
+/// The condition for a missing key, a forged backup, or a copy that is too far behind.
+pub(super) fn problem(
+    status: &SidecarStatus,
+    known: &BackupServiceStatus,
+    now: Timestamp,
+) -> Option<BackupCondition> {
+    let report = status.protection.as_ref()?;
+    if let Some(problem) = &report.problem {
+        let word = if problem.reason == reason::KEY_MISSING {
+            reason::KEY_MISSING
+        } else {
+            reason::NOT_AUTHENTIC
+        };
+        return Some(unhealthy(word, problem.message.clone()));
+    }
+    let since = known.copy.as_ref()?.behind_since.as_ref()?.0;
+    let why = report
+        .copy
+        .as_ref()?
+        .problem
+        .as_deref()
+        .unwrap_or("copying is slower than the backups are written");
+    (now.duration_since(since) > ALLOWED_LAG).then(|| {
+        unhealthy(
+            reason::COPY_BEHIND,
+            format!("what was stored since {since} may be missing in the copy: {why}"),
+        )
+    })
+}
+
+/// The Event for a key that begins to encrypt.
+pub fn key_event(before: &ClusterStatus, after: &ClusterStatus) -> Option<ClusterEvent> {
+    let current = |status: &ClusterStatus| {
+        let keys = status.backup_service_status.iter().flat_map(|it| &it.keys);
+        keys.max_by_key(|key| key.position).map(|key| key.id.clone())
+    };
+    let id = current(after).filter(|id| Some(id) != current(before).as_ref())?;
+    let note =
+        format!("new backups are encrypted with key {id}; keep this ID with your offline key");
+    Some(ClusterEvent { warning: false, reason: "BackupKeyCreated", note, pod: None })
+}

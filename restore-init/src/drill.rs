@@ -1,0 +1,272 @@
+//! Proves that a backup can be restored, by restoring it.
+//!
+//! ```text
+//! restore, as a recovery does ─> start etcd ─> write ─> compare the keys with the running etcd
+//! └──────────────── the restore time ──────────────┘
+//! ```
+//!
+//! If that fails and a change log was used, the backup is tried alone, so that a good backup is not blamed for its log.
+
+pub(crate) mod args;
+mod certificates;
+mod compare;
+mod failure;
+mod live;
+mod server;
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use api::drill::{Blame, COPY, DrillReport, DrillResult};
+use archive::manifest::Manifest;
+use archive_reader::RestorePlan;
+use etcd::MemberClient;
+
+use crate::data_dir::{etcdutl, member::MemberArgs};
+use crate::output::{self, print};
+use crate::problem::RestoreError;
+use crate::restore::{self, args::RunArgs, config::Config, config::From, source};
+use crate::stop_signals::StopSignals;
+use args::DrillArgs;
+use compare::{Reference, Restored};
+use failure::Failure;
+use live::Live;
+use server::{Ports, Server};
+
+/// The kubelet keeps 4096 bytes of a termination message.
+const MAX_MESSAGE: usize = 900;
+/// A log has a gap for a moment while its pieces are written or copied in parallel.
+const PAUSES_FOR_GAP: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
+
+/// Returns the report and the exit code.
+pub(crate) async fn run(args: DrillArgs) -> (DrillReport, u8) {
+    let mut report = DrillReport::default();
+    let drilling = async {
+        let mut signals = StopSignals::new()?;
+        tokio::select! {
+            _ = signals.next() => Err(Failure::Undecided("the drill was stopped by a signal".into())),
+            ended = Box::pin(drill(&args, &mut report)) => ended,
+        }
+    };
+    let (ended, mut exit) = (drilling.await, None);
+    output::set_quiet(false);
+    let rto = args.rto.filter(|rto| report.seconds > Some(rto.as_secs_f64()));
+    let (result, message) = match (ended, rto) {
+        (Ok(summary), None) => (DrillResult::Proven, summary),
+        (Ok(summary), Some(rto)) => {
+            (DrillResult::TooSlow, format!("the restore took longer than {rto:#}: {summary}"))
+        }
+        (Err(Failure::Disproven(blame, why)), _) => {
+            report.blame = Some(blame);
+            (DrillResult::Disproven, why)
+        }
+        (Err(Failure::Undecided(why)), _) => (DrillResult::Undecided, why),
+        (Err(Failure::Usage(why)), _) => {
+            exit = Some(api::restore::EXIT_USAGE);
+            (DrillResult::Undecided, why)
+        }
+    };
+    (report.result, report.message) = (result, message.chars().take(MAX_MESSAGE).collect());
+    (report, exit.unwrap_or(result.exit_code()))
+}
+
+/// Returns a summary.
+async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Failure> {
+    let config = config(args, Path::new("unused"), "unused")?;
+    let etcd = args
+        .etcd
+        .clone()
+        .unwrap_or_else(|| etcdutl::locate(config.etcdutl.as_deref()).with_file_name("etcd"));
+    if !etcd.is_file() {
+        return Err(Failure::Usage(format!(
+            "{} does not exist; pass etcd with --etcd",
+            etcd.display()
+        )));
+    }
+    let sidecar = match &config.from {
+        From::Sidecar { url, tls_dir, .. } => Some(source::sidecar(url, tls_dir)?),
+        From::Store { .. } => None,
+    };
+    // The copy lags behind by design.
+    let stored = match sidecar.as_ref().filter(|_| args.common.only.as_deref() != Some(COPY)) {
+        Some(sidecar) => sidecar.flushed_revision().await.ok().flatten(),
+        None => None,
+    };
+    let live = Live::of_members(&args.live)?.or(sidecar.map(Live::Sidecar));
+    let plan = Box::pin(plan(&config, stored)).await?;
+    report.backup = Some(plan.manifest.id.to_string());
+    if let Some(why) = plan.inexact {
+        return Err(Failure::Disproven(Blame::Log, why));
+    }
+    let trial = Trial { args, etcd: &etcd, live: live.as_ref(), plan: &plan };
+    let why = match Box::pin(trial.run(true, report)).await {
+        Err(Failure::Disproven(Blame::Backup, why))
+            if report.revision > Some(plan.manifest.revision) =>
+        {
+            why
+        }
+        ended => return ended,
+    };
+    print("trying the backup without its change log");
+    let (first, last) = (plan.manifest.revision + 1, report.revision.unwrap_or_default());
+    Err(match Box::pin(trial.run(false, &mut DrillReport::default())).await {
+        Err(Failure::Disproven(blame, why)) => Failure::Disproven(blame, why),
+        Ok(_) => Failure::Disproven(
+            Blame::Log,
+            format!(
+                "{why}; the backup alone is good, so the change log of revisions {first} to {last} is at fault"
+            ),
+        ),
+        Err(_) => Failure::Disproven(Blame::Log, why),
+    })
+}
+
+/// Chooses the backup. The plan is inexact if the log has a gap, or ends before the revision `stored`.
+async fn plan(config: &Config, stored: Option<u64>) -> Result<RestorePlan, Failure> {
+    let (reader, mut pauses) = (source::open(config).await?, PAUSES_FOR_GAP.into_iter());
+    loop {
+        let mut plan = reader.plan(config.target).await.map_err(RestoreError::from)?;
+        if let Some(stored) = stored.filter(|stored| plan.revision < *stored) {
+            let end = plan.revision;
+            let why = format!(
+                "the change log ends at revision {end}, but the sidecar has stored revision {stored}"
+            );
+            plan.inexact.get_or_insert(why);
+        }
+        match pauses.next().filter(|_| plan.inexact.is_some()) {
+            Some(pause) => tokio::time::sleep(pause).await,
+            None => return Ok(plan),
+        }
+    }
+}
+
+/// The same flags as the operator passes for a recovery.
+fn config(args: &DrillArgs, data_dir: &Path, peer_url: &str) -> Result<Config, RestoreError> {
+    let (name, urls) = (Some(server::MEMBER.to_owned()), Some(peer_url.to_owned()));
+    let run = RunArgs {
+        common: args.common.clone(),
+        to: Some(archive::layout::LATEST.to_owned()),
+        allow_inexact: true,
+        data_dir: data_dir.to_owned(),
+        member: MemberArgs { name, initial_advertise_peer_urls: urls, ..MemberArgs::default() },
+        bump_revision: 1_000_000_000,
+        keep_revisions: false,
+        without_passwords: false,
+        restore_id: None,
+        termination_log: args.termination_log.clone(),
+        json: false,
+    };
+    Ok(Config { pins: false, ..Config::try_from(run)? })
+}
+
+struct Trial<'a> {
+    args: &'a DrillArgs,
+    etcd: &'a Path,
+    live: Option<&'a Live>,
+    plan: &'a RestorePlan,
+}
+
+impl Trial<'_> {
+    async fn run(&self, with_log: bool, report: &mut DrillReport) -> Result<String, Failure> {
+        let within = self.args.work_dir.clone().unwrap_or_else(std::env::temp_dir);
+        let folder = tempfile::Builder::new().prefix("etcd-drill-").tempdir_in(within);
+        let folder = folder
+            .map_err(Failure::undecided("cannot create a temporary folder; check --work-dir"))?;
+        let ports = Ports::reserve().map_err(Failure::undecided("cannot reserve two ports"))?;
+        let mut config = config(self.args, &folder.path().join("data"), &ports.peer_url)?;
+        let start = Instant::now();
+        let (revision, first) = Box::pin(self.restore(&mut config, with_log, report)).await?;
+        let quota = self.args.common.quota_backend_bytes;
+        let server = Server::start(self.etcd, folder.path(), &config.data_dir, ports, quota);
+        let mut server = server.map_err(Failure::undecided("cannot start etcd"))?;
+        let checking = async {
+            let client = server.write().await?;
+            let seconds = (start.elapsed().as_secs_f64() * 1e3).round() / 1e3;
+            report.seconds = Some(seconds);
+            let status = client
+                .status()
+                .await
+                .map_err(Failure::undecided("cannot read the restored etcd"))?;
+            let written = format!("etcd {} accepted a write after {seconds:.1} s", status.version);
+            print(&written);
+            check_authentication(&client, &self.plan.manifest).await?;
+            let compared = Box::pin(self.compare(&client, revision, first, report)).await?;
+            print(&compared);
+            Ok(format!("{written}; {compared}"))
+        };
+        let checked = Box::pin(checking).await;
+        // An exit explains the error of a call.
+        let checked = if checked.is_ok() { checked } else { server.check_running().and(checked) };
+        server.stop().await;
+        checked
+    }
+
+    /// Returns the last restored revision, and the revision that the restored etcd has for it.
+    async fn restore(
+        &self,
+        config: &mut Config,
+        with_log: bool,
+        report: &mut DrillReport,
+    ) -> Result<(u64, u64), Failure> {
+        let Manifest { id, cluster, .. } = &self.plan.manifest;
+        (config.target.backup, config.manifest_digest) =
+            (Some(*id), config.manifest_digest.or(Some(self.plan.digest)));
+        (config.uid, config.target.moment) =
+            (Some(cluster.uid.clone()), config.target.moment.filter(|_| with_log));
+        config.without_passwords = !with_log;
+        let mut restored = restore::Report::default();
+        output::set_quiet(true);
+        let ended = Box::pin(restore::restore(config, &mut restored)).await;
+        output::set_quiet(false);
+        let restored = restored.known();
+        report.revision = restored.revision;
+        ended?;
+        if let Some(why) = &restored.log_refused {
+            return Err(Failure::Disproven(Blame::Log, why.clone()));
+        }
+        let revision = restored.revision.unwrap_or_default();
+        let log = if revision > id.revision() { " and its change log" } else { "" };
+        print(format_args!("restored backup {id}{log} up to revision {revision}"));
+        Ok((revision, restored.bumped_revision.unwrap_or(revision)))
+    }
+
+    async fn compare(
+        &self,
+        client: &MemberClient,
+        revision: u64,
+        first: u64,
+        report: &mut DrillReport,
+    ) -> Result<String, Failure> {
+        let cluster_id = String::from(self.plan.manifest.cluster.etcd_cluster_id);
+        let reference = self.live.map(|live| Reference { live, revision, cluster_id });
+        let restored = Restored::new(client.pages(b"", i64::try_from(first).unwrap_or(i64::MAX)));
+        let compare::Counts { keys, compared } =
+            Box::pin(restored.compare(reference.as_ref())).await?;
+        (report.keys, report.compared) = (Some(keys), reference.map(|_| compared));
+        Ok(match report.compared {
+            None => format!(
+                "{keys} keys were restored but not compared; pass --endpoints to compare them"
+            ),
+            Some(_) if compared == keys => format!("{keys} of {keys} keys match the running etcd"),
+            Some(_) => format!(
+                "{compared} of {keys} keys match the running etcd; the others have changed since, and it has compacted \
+                 revision {revision}"
+            ),
+        })
+    }
+}
+
+/// Users and roles have no revision at which they could be compared.
+async fn check_authentication(client: &MemberClient, manifest: &Manifest) -> Result<(), Failure> {
+    let state =
+        client.auth_state().await.map_err(Failure::undecided("cannot read the restored etcd"))?;
+    if state.is_enabled == manifest.auth_enabled {
+        return Ok(());
+    }
+    let [is, was] =
+        [state.is_enabled, manifest.auth_enabled].map(|is_on| if is_on { "on" } else { "off" });
+    Err(Failure::Disproven(
+        Blame::Backup,
+        format!("authentication is {is} in the restored etcd, but was {was}"),
+    ))
+}

@@ -1,0 +1,84 @@
+//! The command line of `drill`.
+
+use std::path::PathBuf;
+
+use archive_reader::input;
+use jiff::SignedDuration;
+
+use crate::restore::args::CommonArgs;
+
+pub(crate) const DRILL_EXIT_CODES: &str = "\
+Exit codes:
+  0    proven: the data was restored, etcd works with it, and no key differs
+  1    undecided: the drill failed for its own reasons, such as a full disk, a missing key or an
+       unreachable store. This says nothing about the backup
+  2    the command line cannot be used
+  3    disproven: the backup or its change log is damaged, etcd does not work with it, or a key differs
+  4    too slow: proven, but in more time than --rto
+
+The termination log, if the file exists, gets one line of JSON, and so does standard output with --json:
+result, message, blame, backup, revision, seconds, keys, compared.";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct DrillArgs {
+    #[command(flatten)]
+    pub common: CommonArgs,
+
+    /// The longest acceptable time from the start of the restore to etcd's first write, such as 2m
+    #[arg(long, value_name = "TIME", value_parser = input::duration)]
+    pub rto: Option<SignedDuration>,
+
+    /// The folder for the temporary data, which needs twice the size of the database. Default: TMPDIR
+    #[arg(long, value_name = "DIR")]
+    pub work_dir: Option<PathBuf>,
+
+    /// The etcd to start. Default: the one beside etcdutl
+    #[arg(long, value_name = "FILE")]
+    pub etcd: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub live: LiveArgs,
+
+    /// The file for the container's termination message; only written if it exists
+    #[arg(long, value_name = "FILE", default_value = "/dev/termination-log")]
+    pub termination_log: PathBuf,
+
+    /// Print the termination message on standard output
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// The running etcd. The flags have the same names as in etcdctl.
+#[derive(Debug, clap::Args)]
+pub(crate) struct LiveArgs {
+    /// Client URLs of the running etcd to compare with, separated by commas. The first one that answers is read, and
+    /// another one confirms a difference. Default: the etcd of a sidecar; with a store, nothing is compared
+    #[arg(long, value_name = "URLS", value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
+    pub endpoints: Vec<String>,
+
+    /// CA certificates of the members (PEM)
+    #[arg(long, value_name = "FILE", env = "ETCDCTL_CACERT")]
+    pub cacert: Option<PathBuf>,
+
+    /// The client certificate (PEM), if etcd requires one
+    #[arg(long, value_name = "FILE", env = "ETCDCTL_CERT", requires_all = ["key", "cacert"])]
+    pub cert: Option<PathBuf>,
+
+    /// The key of the client certificate (PEM)
+    #[arg(long, value_name = "FILE", env = "ETCDCTL_KEY", requires = "cert")]
+    pub key: Option<PathBuf>,
+
+    /// An etcd user that may read all keys, as NAME or NAME:PASSWORD
+    #[arg(long, value_name = "NAME", env = "ETCDCTL_USER", hide_env_values = true)]
+    pub user: Option<String>,
+
+    /// That user's password. Prefer the variable, because other users can see flags
+    #[arg(
+        long,
+        value_name = "PASSWORD",
+        env = "ETCDCTL_PASSWORD",
+        hide_env_values = true,
+        requires = "user"
+    )]
+    pub password: Option<String>,
+}
