@@ -1,8 +1,8 @@
 //! `cargo xtask bench log`: measures how soon a change is in a bucket, what that costs etcd's writers, and how fast a
 //! change log is restored, beside an etcd that takes the same writes.
 
-mod follow;
-mod load;
+pub(super) mod follow;
+pub(super) mod load;
 mod measure;
 
 use ::tests::progress::Progress;

@@ -14,6 +14,7 @@ mod log;
 mod members;
 mod moving;
 mod operator;
+mod protection;
 mod restore;
 mod upgrade;
 
@@ -45,6 +46,8 @@ pub(crate) enum Bench {
     Keys(keys::Options),
     /// What a restore costs, beside `etcdutl snapshot restore` alone, and how long a cluster does not serve
     Restore(restore::Options),
+    /// What encryption costs, `copy` beside rclone, and a sidecar with keys, a copy and a drill
+    Protection(protection::Options),
 }
 
 #[derive(clap::Args)]
@@ -78,6 +81,9 @@ impl Bench {
             }
             Self::Restore(options) => {
                 return Box::pin(restore::run(&options)).await.map(|()| ExitCode::SUCCESS);
+            }
+            Self::Protection(options) => {
+                return Box::pin(protection::run(&options)).await.map(|()| ExitCode::SUCCESS);
             }
             Self::Operator(options) => options,
         };

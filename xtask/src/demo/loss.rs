@@ -1,4 +1,4 @@
-//! The last part: the data of a majority is lost, twice, and the operator restores it.
+//! The data of a majority is lost, twice, and the operator restores it.
 
 use std::time::{Duration, Instant};
 
@@ -20,11 +20,17 @@ const MAX_LOSS: Duration = Duration::from_secs(5);
 const SERVED: u32 = 20;
 
 /// What to compare with after a loss.
-struct Lost {
+pub(super) struct Lost {
     /// The time of the kill.
     at: Instant,
     /// The number of recoveries before.
     recoveries: i32,
+}
+
+impl Lost {
+    pub(super) fn now(cluster: &Cluster) -> Self {
+        Self { at: Instant::now(), recoveries: recoveries(cluster) }
+    }
 }
 
 /// `written` is the number of keys from an earlier writer.
@@ -58,7 +64,7 @@ async fn kill_all(
     let cluster = demo.cluster().await?;
     let names = member_names(&cluster);
     let before = all_keys(&demo.address()).await?;
-    let lost = Lost { at: Instant::now(), recoveries: recoveries(&cluster) };
+    let lost = Lost::now(&cluster);
     demo.kill(&names).await?;
     writer.halt().await?;
     Ok((format!("{} are gone", names.join(", ")), (lost, before, writer)))
@@ -73,7 +79,10 @@ async fn back_from_backup(demo: &DemoCluster<'_>, lost: &Lost) -> Result<(String
 }
 
 /// Waits until the recovery is finished, and shows the status meanwhile.
-async fn recovered(demo: &DemoCluster<'_>, lost: &Lost) -> Result<(String, LastRestoreStatus)> {
+pub(super) async fn recovered(
+    demo: &DemoCluster<'_>,
+    lost: &Lost,
+) -> Result<(String, LastRestoreStatus)> {
     let is_new = |now: &Cluster| recoveries(now) > lost.recoveries;
     demo.until(CLUSTER, is_new).await?;
     demo.show().await?;
@@ -140,7 +149,7 @@ async fn kill_all_but_one(
     let survivor = leader(&cluster)?;
     let mut names = member_names(&cluster);
     names.retain(|name| *name != survivor);
-    let lost = Lost { at: Instant::now(), recoveries: recoveries(&cluster) };
+    let lost = Lost::now(&cluster);
     demo.kill(&names).await?;
     let sentence = format!("{} are gone; {survivor}, which led, is left", names.join(" and "));
     Ok((sentence, (lost, before)))

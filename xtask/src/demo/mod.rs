@@ -15,6 +15,7 @@ mod local;
 mod loss;
 mod mistake;
 mod report;
+mod second_store;
 mod setup;
 mod stored_backups;
 
@@ -38,11 +39,13 @@ What it shows, on a real Kubernetes, while a client writes all the time:
      version, lease. What is missing of the last seconds is counted.
   4. Two of three are killed with their data. What the survivor holds is stored first; the
      cluster comes back with the last acknowledged write.
+  5. Backups are encrypted and copied to a second bucket, and a drill restores from each.
+     Then the first bucket and all members are destroyed, and the copy brings every key back.
 It ends with a table of what was done, how long each step took and what came out, and removes
 what it made. The exit code is 0 only if every step came out as it should.
 
 Examples:
-  On this machine: builds what is missing, and takes about 3 minutes after that
+  On this machine: builds what is missing, and takes about 4 minutes after that
     cargo xtask demo
   The same, and leaves it all up for you to look at
     cargo xtask demo --keep

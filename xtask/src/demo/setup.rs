@@ -1,9 +1,10 @@
 //! Installs what the demo needs, runs its parts, and removes everything.
 //!
 //! ```text
-//! lifecycle   a cluster loses a member, grows while the operator is killed, and shrinks
-//! mistake     keys are deleted, and a new cluster has them again
-//! loss        all members are killed with their data; then all but one
+//! lifecycle     a cluster loses a member, grows while the operator is killed, and shrinks
+//! mistake       keys are deleted, and a new cluster has them again
+//! loss          all members are killed with their data; then all but one
+//! second_store  drills, and a recovery after the first bucket and all members are gone
 //! ```
 //!
 //! Meanwhile a client writes and the cluster is backed up.
@@ -17,7 +18,7 @@ use kube::Client;
 
 use super::demo_cluster::{DemoCluster, INTERVAL};
 use super::report::Report;
-use super::{lifecycle, loss, mistake};
+use super::{lifecycle, loss, mistake, second_store};
 use crate::cluster::{Namespace, Operator, S3Server, manifests};
 use crate::interrupt::unless_interrupted;
 
@@ -111,13 +112,14 @@ impl<'a> Setup<'a> {
         let policy = store.as_ref().map(S3Server::policy);
         let demo = DemoCluster::open(self, namespace, policy).await?;
         let written = Box::pin(lifecycle::run(&demo, report)).await?;
-        if store.is_none() {
+        let Some(store) = store else {
             let what = "backups, all members lost, one survivor, a restore under another name";
             report.left_out(what, "as --no-backups asks");
             return Ok(());
-        }
+        };
         let written = Box::pin(mistake::run(&demo, report, written)).await?;
-        Box::pin(loss::run(&demo, report, written)).await
+        Box::pin(loss::run(&demo, report, written)).await?;
+        Box::pin(second_store::run(&demo, store, report)).await
     }
 
     /// Runs a step, and adds its result to the report.

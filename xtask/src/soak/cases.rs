@@ -31,7 +31,7 @@ pub(super) struct Case {
     pub(super) run: for<'a> fn(&'a Environment<'a>) -> LocalBoxFuture<'a, Result<Outcome>>,
 }
 
-pub(super) const CASES: [Case; 19] = [
+pub(super) const CASES: [Case; 20] = [
     Case {
         name: "all-lost",
         what: "three members and all their data are gone: the newest backup is restored",
@@ -106,6 +106,22 @@ pub(super) const CASES: [Case; 19] = [
         expected: Duration::from_secs(90),
         kills: log_kills,
         run: |env| Box::pin(steps::logged(env, 1)),
+    },
+    Case {
+        name: "protected",
+        what: "encryption, drills and a repair by the copy; then all members and the first store are gone",
+        expected: Duration::from_mins(3),
+        kills: || {
+            let restore_init = of(Program::RestoreInit, &["downloading", MID_BUILD]);
+            [
+                vec![Kill::None],
+                of(Program::Operator, &DRILL),
+                of(Program::Sidecar, &SECOND_STORE),
+                restore_init,
+            ]
+            .concat()
+        },
+        run: |env| Box::pin(steps::protected(env)),
     },
     Case {
         name: "other-name",
@@ -206,6 +222,17 @@ const SAVE: [&str; 3] = ["record-saving", "order-snapshot", "delete-pod"];
 /// The sidecar's fault points while it stores a survivor's data. (`after-parts` needs a larger backup.)
 const STORE: [&str; 5] =
     ["after-attempt", "mid-upload", "before-data", "after-data", "after-manifest"];
+/// The operator's fault points around a drill.
+const DRILL: [&str; 4] = ["before-drill", "after-drill", "after-drill-verdict", "before-end-drill"];
+/// The sidecar's fault points while it copies and repairs.
+const SECOND_STORE: [&str; 6] = [
+    "mid-copy",
+    "copy-before-read-back",
+    "copy-after-data",
+    "copy-after-manifest",
+    "copy-after-piece",
+    "mid-repair",
+];
 /// The fault point of restore-init that only a restore with a change log passes.
 const MID_BUILD: &str = "mid-build";
 /// The operator's steps of an upgrade.

@@ -7,10 +7,12 @@ use ::tests::keys::{same, unchanged, until_revision};
 use ::tests::scenario::data::{
     all_keys, backup_now, delete_and_wait, is_logged, lose, restore_server_is_gone,
 };
-use ::tests::scenario::{TestCluster, fingerprints};
+use ::tests::scenario::protected::{Protection, drill};
+use ::tests::scenario::{Poll, TestCluster, fingerprints, until};
 use ::tests::writer::{Writer, read_back};
 use anyhow::{Context, Result, ensure};
 use api::v1beta1::{ClusterStatus, LastRestoreStatus, RestoreCause};
+use fault::Program;
 use serde_json::{Value, json};
 
 use super::cases::Outcome;
@@ -76,6 +78,47 @@ pub(super) async fn logged(env: &Environment<'_>, left: usize) -> Result<Outcome
     ensure!(missing <= allowed, "{missing:?} of writes are missing");
     unchanged(&before, &all_keys(&cluster).await?)?;
     Ok((cluster, 3))
+}
+
+/// Both stores pass a drill, the copy repairs the first store, and then it alone brings back every key.
+pub(super) async fn protected(env: &Environment<'_>) -> Result<Outcome> {
+    let (sandbox, protection) = (env.sandbox, Protection::start(env.sandbox, env.store).await?);
+    // A killed drill decides nothing, so restore-init is killed only in the recovery.
+    let is_late = matches!(env.kill, Kill::At(Program::RestoreInit, _));
+    if !is_late {
+        env.arm_kill();
+    }
+    let cluster = env.filled_with(1, json!({"size": 1, "backup": protection.fields()?})).await?;
+    cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
+    protection.put_and_copy(sandbox, &cluster, "first").await?;
+    if *env.kill == Kill::At(Program::Sidecar, "mid-repair".into()) {
+        Box::pin(repaired(env, &cluster)).await?;
+    }
+    if let Kill::At(Program::Sidecar, _) = env.kill {
+        tokio::time::timeout(TIMEOUT, env.killed.wait()).await.context("nothing was killed")?;
+    }
+    protection.put_and_copy(sandbox, &cluster, "last").await?;
+    drill(sandbox, &cluster, "now", 2).await?;
+    let before = all_keys(&cluster).await?;
+    if is_late {
+        env.arm_kill();
+    }
+    protection.lose_all_but_the_copy(sandbox, &cluster).await?;
+    recovered(env, &cluster, 1).await?;
+    same(&before, &all_keys(&cluster).await?)?;
+    Ok((cluster, 1))
+}
+
+/// Damages the backups in the first store, and lets a drill find that.
+async fn repaired(env: &Environment<'_>, cluster: &TestCluster) -> Result<()> {
+    drill(env.sandbox, cluster, "good", 2).await?;
+    env.store.flip_bits(env.sandbox, cluster, |_| true).await?;
+    ensure!(drill(env.sandbox, cluster, "bad", 2).await.is_err(), "the damage was not found");
+    until("the drill after the failed one", TIMEOUT, async || {
+        let rows = cluster.status().await?.drills;
+        Ok(Poll::ready_if(rows.iter().all(|row| row.failure.is_none()), || format!("{rows:?}")))
+    })
+    .await
 }
 
 /// Nothing happens but a backup before the kill and one after it. No member's pod may change.

@@ -1,4 +1,4 @@
-//! A running `etcd-backup-sidecar follow`, and when it has stored each piece, as its debug log says.
+//! A running `etcd-backup-sidecar follow` or `serve`, and when it has stored each piece, as its debug log says.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -12,12 +12,14 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
+use super::load::Put;
+
 const LIMIT: Duration = Duration::from_mins(2);
 
 /// When the store had everything up to a revision.
 type Stored = BTreeMap<u64, Instant>;
 
-pub(super) struct Follow {
+pub(in crate::bench) struct Follow {
     child: Child,
     id: u32,
     stored: watch::Receiver<Stored>,
@@ -26,7 +28,7 @@ pub(super) struct Follow {
 
 impl Follow {
     /// Returns when the first piece is stored.
-    pub(super) async fn start(mut follow: Command) -> Result<Self> {
+    pub(in crate::bench) async fn start(mut follow: Command) -> Result<Self> {
         follow.args([
             "--log",
             "warn,etcd_backup_sidecar::change_log::ship=debug",
@@ -42,22 +44,31 @@ impl Follow {
     }
 
     /// Waits until this revision is in the store, and returns since when it is.
-    pub(super) async fn stored(&mut self, revision: u64) -> Result<Instant> {
+    pub(in crate::bench) async fn stored(&mut self, revision: u64) -> Result<Instant> {
         let since = |stored: &Stored| stored.range(revision..).next().map(|(_, time)| *time);
         let stored = timeout(LIMIT, self.stored.wait_for(|stored| since(stored).is_some())).await;
         let time = stored.ok().and_then(Result::ok).and_then(|stored| since(&stored));
         time.with_context(|| format!("revision {revision} does not come into the store"))
     }
 
-    pub(super) fn peak_mib(&self) -> Result<f64> {
+    /// The time from the acknowledgement of each put until it is in the store.
+    pub(in crate::bench) async fn ages(&mut self, puts: &[Put]) -> Result<Vec<Duration>> {
+        let mut ages = Vec::new();
+        for put in puts {
+            ages.push(self.stored(put.revision).await? - put.acknowledged);
+        }
+        Ok(ages)
+    }
+
+    pub(in crate::bench) fn peak_mib(&self) -> Result<f64> {
         memory(self.id, "VmHWM:").context("`follow` has ended")
     }
 
-    pub(super) fn signal(&self, name: &str) {
+    pub(in crate::bench) fn signal(&self, name: &str) {
         send_signal(self.id, name);
     }
 
-    pub(super) async fn stop(mut self) -> Result<()> {
+    pub(in crate::bench) async fn stop(mut self) -> Result<()> {
         self.signal("TERM");
         timeout(LIMIT, self.child.wait()).await.context("`follow` does not end")??;
         Ok(self.reading.await?)

@@ -34,14 +34,14 @@ const REQUEST: &[u8] =
     b"\x83\x86\x04\x14/etcdserverpb.KV/Put\x01\x04etcd\x0f\x10\x10application/grpc";
 
 /// An acknowledged put.
-pub(super) struct Put {
-    pub(super) revision: u64,
-    pub(super) sent: Instant,
-    pub(super) acknowledged: Instant,
+pub(in crate::bench) struct Put {
+    pub(in crate::bench) revision: u64,
+    pub(in crate::bench) sent: Instant,
+    pub(in crate::bench) acknowledged: Instant,
 }
 
 /// A connection to one member.
-pub(super) struct Load {
+pub(in crate::bench) struct Load {
     socket: TcpStream,
     input: Vec<u8>,
     output: Vec<u8>,
@@ -54,7 +54,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub(super) async fn connect(url: &str) -> Result<Self> {
+    pub(in crate::bench) async fn connect(url: &str) -> Result<Self> {
         let socket =
             timeout(LIMIT, TcpStream::connect(url.trim_start_matches("http://"))).await??;
         socket.set_nodelay(true)?;
@@ -74,7 +74,7 @@ impl Load {
     }
 
     /// Sends `rate` puts a second while `goes_on` is true for their number, and waits for all answers.
-    pub(super) async fn run(
+    pub(in crate::bench) async fn run(
         &mut self,
         rate: u32,
         goes_on: impl Fn(u32) -> bool,
@@ -165,6 +165,17 @@ impl Load {
 fn revision(answer: &[u8]) -> Option<u64> {
     let number = answer.get(7..)?.split_inclusive(|byte| *byte < 0x80).nth(5)?;
     Some(number.iter().rev().fold(0, |sum, byte| sum << 7 | u64::from(byte & 0x7f)))
+}
+
+/// The 99th percentile, in milliseconds.
+pub(in crate::bench) fn latency(puts: &[Put]) -> f64 {
+    p99(puts.iter().map(|put| put.acknowledged - put.sent).collect()) * 1000.0
+}
+
+/// In seconds.
+pub(in crate::bench) fn p99(mut times: Vec<Duration>) -> f64 {
+    times.sort_unstable();
+    times.get(times.len().saturating_sub(1) * 99 / 100).map_or(f64::NAN, Duration::as_secs_f64)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Options;
 use super::follow::Follow;
-use super::load::{Load, Put};
+use super::load::{Load, Put, latency, p99};
 use crate::bench::backup::{Programs, cost};
 use crate::servers;
 
@@ -93,7 +93,7 @@ pub(super) async fn run(
     let left = u32::try_from(last.saturating_sub(reached))?.max(TURN);
     let puts = bench.load.run(FAST, |count| count < left);
     let puts = progress.step("put the rest of the log", minute, puts).await?;
-    bench.measured.fast = logged(&puts, ages(&mut follow, &puts).await?);
+    bench.measured.fast = logged(&puts, follow.ages(&puts).await?);
     follow.stop().await?;
 
     let start = Instant::now();
@@ -170,7 +170,7 @@ impl<'a> Bench<'a> {
         for _ in 0..TURNS {
             let mut follow = Follow::start(self.sidecar("follow")).await?;
             let puts = self.turn().await?;
-            all_ages.extend(ages(&mut follow, &puts).await?);
+            all_ages.extend(follow.ages(&puts).await?);
             with.extend(puts);
             follow.stop().await?;
             without.extend(self.turn().await?);
@@ -198,7 +198,7 @@ impl<'a> Bench<'a> {
             anyhow::Ok(())
         };
         let ((), puts) = tokio::try_join!(backup, self.load.run(rate, |_| is_running.get()))?;
-        Ok(logged(&puts, ages(follow, &puts).await?))
+        Ok(logged(&puts, follow.ages(&puts).await?))
     }
 
     /// Stops the sidecar, and then the store for `many` puts. Waits until the last revision is stored, and returns it.
@@ -243,14 +243,6 @@ impl<'a> Bench<'a> {
     }
 }
 
-async fn ages(follow: &mut Follow, puts: &[Put]) -> Result<Vec<Duration>> {
-    let mut ages = Vec::new();
-    for put in puts {
-        ages.push(follow.stored(put.revision).await? - put.acknowledged);
-    }
-    Ok(ages)
-}
-
 fn logged(puts: &[Put], ages: Vec<Duration>) -> Logged {
     let time = puts.first().zip(puts.last()).map(|(first, last)| last.acknowledged - first.sent);
     let count = u32::try_from(puts.len()).map_or(f64::NAN, f64::from);
@@ -263,14 +255,4 @@ fn logged(puts: &[Put], ages: Vec<Duration>) -> Logged {
 
 fn last(puts: &[Put]) -> u64 {
     puts.iter().map(|put| put.revision).max().unwrap_or_default()
-}
-
-fn latency(puts: &[Put]) -> f64 {
-    p99(puts.iter().map(|put| put.acknowledged - put.sent).collect()) * 1000.0
-}
-
-/// In seconds.
-fn p99(mut times: Vec<Duration>) -> f64 {
-    times.sort_unstable();
-    times.get(times.len().saturating_sub(1) * 99 / 100).map_or(f64::NAN, Duration::as_secs_f64)
 }

@@ -1,7 +1,7 @@
 //! Measures a recovery on the local Kubernetes: from the loss of a majority to the first acknowledged write,
 //! with a database of some size in a bucket.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, bail, ensure};
@@ -9,6 +9,7 @@ use api::v1beta1::Cluster;
 use api::{objects, ports};
 use etcd::{Endpoint, MemberClient, Timeouts};
 use k8s_openapi::api::core::v1::{Pod, Service};
+use kube::api::LogParams;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
@@ -100,23 +101,49 @@ async fn measure(
             namespace.delete().await?;
             took.push(one?);
         }
-        figures.push(Figure::new(loss.in_words(), "s", Some(30.0), took));
+        let each = |of: fn(&Times) -> f64| took.iter().map(of).collect();
+        figures.push(Figure::new(loss.in_words(), "s", Some(30.0), each(|it| it.first_put)));
+        if matches!(loss, Loss::All) {
+            let drill = Figure::new(
+                "the restore time that a drill published",
+                "s",
+                None,
+                each(|it| it.drill),
+            );
+            figures.push(
+                drill.beside(
+                    "the recovery, from its restore to the first put",
+                    each(|it| it.restore),
+                ),
+            );
+        }
     }
     Ok(figures)
 }
 
-/// Seconds from the loss to the first put.
+/// In seconds.
+struct Times {
+    /// From the loss to the first put.
+    first_put: f64,
+    /// From the start of the restore's container to the first put.
+    restore: f64,
+    /// What a drill has published before the loss.
+    drill: f64,
+}
+
 async fn one(
     namespace: &Namespace,
     store: &S3Server,
     loss: Loss,
     megabytes: u64,
     progress: &Progress,
-) -> Result<f64> {
+) -> Result<Times> {
     let preparing = Box::pin(prepare(namespace, store, megabytes));
     let expected = Duration::from_secs(15 + megabytes / 10);
     let ready = progress.step("a cluster with a backup", expected, preparing).await?;
     let leader = leader(&ready)?;
+    let drill = ready.status.iter().flat_map(|it| &it.drills).find_map(|row| row.restore_seconds);
+    let drill = drill.context("no drill has succeeded")?;
     let there = namespace.member_pods(CLUSTER).await?;
     let victims: Vec<String> = there
         .iter()
@@ -134,7 +161,12 @@ async fn one(
     let before = ready.status.and_then(|status| status.cluster_id).context("no cluster ID")?;
     let came_back = async {
         first_put(namespace, &before).await?;
-        Ok(start.elapsed().as_secs_f64())
+        let (first_put, now) = (
+            start.elapsed().as_secs_f64(),
+            jiff::Timestamp::try_from(UNIX_EPOCH + UNIX_EPOCH.elapsed()?)?,
+        );
+        let restore = now.duration_since(restore_start(namespace).await?).as_secs_f64();
+        Ok(Times { first_put, restore, drill })
     };
     let following = namespace.until(CLUSTER, LIMIT, on_message, |_| false);
     let waiting = async {
@@ -146,7 +178,23 @@ async fn one(
     progress.step(loss.in_words(), Duration::from_secs(20), Box::pin(waiting)).await
 }
 
-/// Creates a cluster with `megabytes` of data, and a backup of it.
+/// The time of the first line that the restore has printed. The pod's status has only whole seconds.
+async fn restore_start(namespace: &Namespace) -> Result<jiff::Timestamp> {
+    let first = namespace.member_pods(CLUSTER).await?.into_iter().find(|pod| {
+        pod.spec
+            .iter()
+            .flat_map(|spec| spec.init_containers.iter().flatten())
+            .any(|it| it.name == "restore")
+    });
+    let (pods, name): (Api<Pod>, _) =
+        (namespace.all(), first.context("no member was restored")?.name_any());
+    let params =
+        LogParams { container: Some("restore".into()), timestamps: true, ..LogParams::default() };
+    let log = within("reading the log of the restore", pods.logs(&name, &params)).await?;
+    Ok(log.split(' ').next().unwrap_or_default().parse()?)
+}
+
+/// Creates a cluster with `megabytes` of data, and a backup of it that has passed a drill.
 async fn prepare(namespace: &Namespace, store: &S3Server, megabytes: u64) -> Result<Cluster> {
     let mut policy = store.policy();
     if let Some(policy) = policy.as_object_mut() {
@@ -166,7 +214,12 @@ async fn prepare(namespace: &Namespace, store: &S3Server, megabytes: u64) -> Res
         anyhow::Ok(())
     };
     tokio::time::timeout(LIMIT, stored).await.context("the backup was not stored in time")??;
-    namespace.until(CLUSTER, LIMIT, |_| {}, is_cluster_ready).await
+    if let Some(policy) = policy.as_object_mut() {
+        policy.insert("drill".into(), json!({}));
+    }
+    namespace.apply_spec(CLUSTER, &json!({"size": SIZE, "backup": policy})).await?;
+    let has_drilled = |now: &Cluster| now.status.as_ref().is_some_and(|it| !it.drills.is_empty());
+    namespace.until(CLUSTER, LIMIT, |_| {}, |now| is_cluster_ready(now) && has_drilled(now)).await
 }
 
 async fn is_stored(namespace: &Namespace) -> Result<bool> {
