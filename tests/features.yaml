@@ -174,6 +174,7 @@
     manual recovery: recovery::a_manual_recovery_waits_for_approval
     damaged backups: recovery::damaged_backups_are_refused_until_one_is_sound_and_with_none_nothing_starts_empty
     restore into a new cluster: restore::a_cluster_is_restored_from_a_bucket_alone_in_another_namespace
+    restore from a snapshot file: restore::file::an_imported_snapshot_becomes_a_cluster
     point-in-time recovery: moments::the_revision_and_the_second_before_a_mistake_come_back
     restore under the same name, and put-back: recreate::clients_keep_working_and_a_time_finds_the_cluster_that_existed_then
     hibernation without volumes: causes::a_hibernated_cluster_without_volumes_says_what_it_cannot_do

@@ -9,12 +9,14 @@
 //! shows. What a crash leaves in the store is removed after a day.
 
 pub(crate) mod compare;
+pub(crate) mod import;
 pub(crate) mod job;
 mod manifest;
 mod owner;
 pub(crate) mod pipeline;
 mod read_back;
 mod runner;
+mod upload;
 pub(crate) mod verification;
 
 pub(crate) use owner::Owner;

@@ -34,6 +34,7 @@ use crate::clock::now;
 use crate::cluster_archive::both::is_better;
 use crate::retention::bases;
 
+pub(crate) use backup::escrowed;
 pub(crate) use side::Side;
 
 /// Copies one archive.

@@ -85,7 +85,7 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
     }
     let sidecar = match &config.from {
         From::Sidecar { url, tls_dir, .. } => Some(source::sidecar(url, tls_dir)?),
-        From::Store { .. } => None,
+        From::Store { .. } | From::File(_) => None,
     };
     // The copy lags behind by design.
     let stored = match sidecar.as_ref().filter(|_| args.common.only.as_deref() != Some(COPY)) {
@@ -95,6 +95,11 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
     let live = Live::of_members(&args.live)?.or(sidecar.map(Live::Sidecar));
     let plan = Box::pin(plan(&config, stored)).await?;
     report.backup = Some(plan.manifest.id.to_string());
+    if live.is_some() && plan.manifest.file().is_some() {
+        let why = "a snapshot file does not record its cluster, so it cannot be compared; omit --endpoints";
+        return Err(Failure::Usage(why.to_owned()));
+    }
+    plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     if let Some(why) = plan.inexact {
         return Err(Failure::Disproven(Blame::Log, why));
     }
@@ -105,7 +110,7 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
         {
             why
         }
-        ended => return ended,
+        ended => return ended.map(|summary| [&[summary], &*plan.warnings].concat().join("; ")),
     };
     print("trying the backup without its change log");
     let (first, last) = (plan.manifest.revision + 1, report.revision.unwrap_or_default());

@@ -31,18 +31,38 @@ pub(crate) async fn refuse_unencrypted(
     store: &dyn Store,
     archive: &ArchivePath,
 ) -> Result<(), BackupError> {
-    if !store.keys().is_empty() {
-        return Ok(());
-    }
     let backups = catalogue::list_of_name(store, archive.namespace(), archive.cluster()).await?;
     let Some(newest) = catalogue::newest(&backups).filter(|it| it.is_encrypted()) else {
         return Ok(());
     };
+    if !store.keys().is_empty() {
+        warn_of_other_keys(store, newest).await;
+        return Ok(());
+    }
     let message = format!(
         "the newest backup, {}, is encrypted; pass --key-file, or --no-encryption to stop encrypting",
         newest.id
     );
     Err(BackupError::permanent("KeyMissing", message))
+}
+
+/// Both cases may be intended, but are more often a wrong file or a forgotten flag.
+async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
+    match catalogue::read(store, &newest.archive, newest.id).await {
+        Err(error) if error.reason() == "KeyMissing" => tracing::warn!(
+            "the key file cannot decrypt the newest backup, {}; if it is the wrong file, a restore will need both",
+            newest.id
+        ),
+        Ok(committed)
+            if store.keys().escrow().is_empty()
+                && committed.manifest.encryption().is_some_and(|it| it.escrow.is_some()) =>
+        {
+            tracing::warn!(
+                "the newest backup has an escrow key, but new ones will have none; pass --escrow"
+            );
+        }
+        _ => {}
+    }
 }
 
 /// Whether the newest backup has everything that the members have applied, by revision and raft index. Two clusters may

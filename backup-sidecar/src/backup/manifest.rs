@@ -5,10 +5,9 @@ use std::time::Duration;
 use archive::{
     Error,
     attempt::Attempt,
-    digest::Digest,
-    layout::{ArchivePath, DATA},
+    layout::ArchivePath,
     log::{self, Place},
-    manifest::{Cluster, Counts, EtcdId, FORMAT, Manifest, Member, Raw, Source, Stored},
+    manifest::{EtcdId, Manifest, Source},
     store::Store,
 };
 use jiff::Timestamp;
@@ -38,42 +37,20 @@ pub(super) struct Parts<'a> {
 pub(super) fn build(parts: Parts<'_>) -> Manifest {
     let Parts { attempt, archive, source, streamed, job, finished, lock_until, keys_hash, spec } =
         parts;
-    let Streamed { checked, stored_size, stored_sha256 } = streamed;
-    let contents = checked.contents;
-    Manifest {
-        format: FORMAT,
-        id: attempt.id(contents.revision),
-        cluster: cluster(archive, source),
-        source: member(source, &contents),
-        revision: contents.revision,
-        compact_revision: contents.compact_revision,
-        raft_applied_index: contents.raft_applied_index,
-        started: attempt.start(),
+    let (checked, start) = (streamed.checked.clone(), attempt.start());
+    let (cluster, source) = (EtcdId(source.status.cluster_id.0), member(source, &checked.contents));
+    let mut manifest = Manifest {
         // If two backups begin in the same second, the folder of the second one is named after the next second.
-        finished: finished.max(attempt.start()),
-        raw: Raw { size: checked.size, sha256: Digest::from(checked.sha256), unknown: Map::new() },
-        stored: Stored {
-            object: DATA.to_owned(),
-            size: stored_size,
-            sha256: stored_sha256,
-            encodings: archive::encoding::Encoding::default().names(),
-            unknown: Map::new(),
-        },
-        counts: Counts {
-            buckets: contents.buckets,
-            live_keys: contents.live_keys,
-            unknown: Map::new(),
-        },
-        members: contents.members.into_iter().map(listed).collect(),
+        finished: finished.max(start),
         reason: job.reason,
         request: job.request.clone(),
         keys_hash,
-        auth_enabled: contents.auth_enabled,
         locked_until: lock_until,
-        log: None,
         spec,
-        unknown: Map::new(),
-    }
+        ..archive_reader::describe(checked, archive, cluster, source, start)
+    };
+    streamed.record(&mut manifest);
+    manifest
 }
 
 /// The position of the backup in the change log. The backup is valid without a position.
@@ -90,16 +67,6 @@ pub(super) async fn place(
     })
 }
 
-fn cluster(archive: &ArchivePath, source: &ReachableMember) -> Cluster {
-    Cluster {
-        namespace: archive.namespace().to_owned(),
-        name: archive.cluster().to_owned(),
-        uid: archive.uid().to_owned(),
-        etcd_cluster_id: EtcdId(source.status.cluster_id.0),
-        unknown: Map::new(),
-    }
-}
-
 fn member(source: &ReachableMember, contents: &Contents) -> Source {
     Source {
         member: source.name(),
@@ -107,17 +74,6 @@ fn member(source: &ReachableMember, contents: &Contents) -> Source {
         etcd_version: source.status.version.clone(),
         cluster_version: contents.cluster_version.clone(),
         storage_version: contents.storage_version.clone(),
-        unknown: Map::new(),
-    }
-}
-
-fn listed(member: snapshot::Member) -> Member {
-    Member {
-        id: EtcdId(member.id),
-        name: member.name,
-        peer_urls: member.peer_urls,
-        client_urls: member.client_urls,
-        is_learner: member.is_learner,
         unknown: Map::new(),
     }
 }

@@ -10,14 +10,17 @@
 //! Every channel is bounded, so the slowest stage or the rate limit determines the speed. Waiting for etcd and waiting
 //! for the store have timeouts; the whole has none.
 
+use std::pin::pin;
+
 use archive::{
     digest::Digest,
     encoding::Encoding,
+    manifest::Manifest,
     store::{PART, Parts, Upload},
 };
 use bytes::Bytes;
 use encryption::Encryptor;
-use etcd::SnapshotStream;
+use futures::{Stream, TryStreamExt};
 use snapshot::Checked;
 use tokio::sync::mpsc;
 
@@ -40,6 +43,15 @@ pub(crate) struct Streamed {
     pub checked: Checked,
     pub stored_size: u64,
     pub stored_sha256: Digest,
+}
+
+impl Streamed {
+    /// Describes the stored object in the manifest.
+    pub(super) fn record(&self, manifest: &mut Manifest) {
+        let stored = &mut manifest.stored;
+        (stored.size, stored.sha256) = (self.stored_size, self.stored_sha256);
+        stored.encodings = Encoding::default().names();
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -85,7 +97,7 @@ impl StreamError {
 
 /// Streams the whole snapshot into the upload. The caller finishes or aborts the upload.
 pub(crate) async fn stream(
-    snapshot: SnapshotStream,
+    snapshot: impl Stream<Item = Result<Bytes, StreamError>>,
     encryptor: Option<Encryptor>,
     upload: &mut Box<dyn Upload>,
     progress: &Progress,
@@ -127,20 +139,20 @@ impl<E: Into<StreamError>> From<E> for Stop {
 
 /// Reads from etcd, feeds the check and compresses.
 async fn feed(
-    mut snapshot: SnapshotStream,
+    snapshot: impl Stream<Item = Result<Bytes, StreamError>>,
     check: Check,
     members: mpsc::Sender<Bytes>,
     progress: &Progress,
     mut limiter: RateLimiter,
 ) -> Result<(), Stop> {
-    let encoding = Encoding::default();
+    let (mut snapshot, encoding) = (pin!(snapshot), Encoding::default());
     let (mut gzip, mut blocks) = (encoding.encoder(), Parts::default());
     let mut take = async |block: Bytes| {
         check.raw(block.clone()).await.map_err(|()| Stop::NextStageEnded)?;
         send_all(gzip.push(block).await?, &members).await
     };
     // etcd sends 32 KiB at a time. Larger blocks wake the other threads less often.
-    while let Some(mut bytes) = snapshot.next().await? {
+    while let Some(mut bytes) = snapshot.try_next().await? {
         let length = bytes.len();
         progress.add_received(u64::try_from(length).unwrap_or(u64::MAX));
         while !bytes.is_empty() {

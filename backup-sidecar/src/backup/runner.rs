@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use super::owner::Owner;
-use super::pipeline::{self, Rate, StreamError, Streamed};
+use super::pipeline::{Rate, StreamError, Streamed};
 use super::{compare, manifest, read_back};
 use crate::clock::now;
 use crate::error::BackupError;
@@ -253,32 +253,13 @@ impl EtcdBackup {
         progress: &Progress,
         rate: Option<Rate>,
     ) -> Result<Streamed, StreamError> {
-        let encryptor = attempt.encryptor()?;
         let snapshot = source.client.snapshot(IDLE_TIMEOUT).await?;
         progress.expect_bytes(snapshot.total_bytes());
-        let mut upload = attempt.upload(lock_until).await?;
-        progress.watch(upload.moved());
-        let streamed = tokio::select! {
-            streamed = pipeline::stream(snapshot, encryptor, &mut upload, progress, rate) => streamed,
-            () = self.stop.cancelled() => Err(StreamError::Stopped),
-        };
-        match streamed {
-            Ok(streamed) => {
-                fault::point("before-data");
-                if !attempt.is_ours().await? {
-                    return Err(attempt.taken().into());
-                }
-                progress.next_stage();
-                upload.finish().await?;
-                Ok(streamed)
-            }
-            Err(error) => {
-                if let Err(left) = upload.abort().await {
-                    tracing::warn!(%left, "cannot remove the failed upload now; it will be removed after a day");
-                }
-                Err(error)
-            }
-        }
+        let snapshot = futures::stream::try_unfold(snapshot, |mut snapshot| async {
+            Ok(snapshot.next().await?.map(|bytes| (bytes, snapshot)))
+        });
+        Box::pin(super::upload::run(attempt, snapshot, lock_until, progress, rate, &self.stop))
+            .await
     }
 }
 

@@ -13,7 +13,7 @@ use archive::{
     catalogue::{self, Listed},
     layout::{ArchivePath, BackupId},
     log,
-    manifest::Reason,
+    manifest::{Encryption, Reason},
     prune,
     store::Store,
 };
@@ -27,8 +27,8 @@ use super::{
     snapshots::order_id,
     state::{Stage, State},
 };
-use crate::backup::EtcdBackup;
 use crate::backup::job::{BackupJob, BackupRunner};
+use crate::backup::{EtcdBackup, compare};
 use crate::clock::now;
 use crate::error::BackupError;
 
@@ -113,6 +113,10 @@ impl Backups {
 
     async fn renew(&self, turn: &Mutex<()>) -> Infallible {
         let pause = interval(self.keep).unsigned_abs().clamp(SHORTEST_CHECK, LONGEST_CHECK);
+        while let Err(problem) = self.take_for_new_keys(turn).await {
+            tracing::warn!("no backup has the current key and escrow keys yet: {problem}");
+            sleep(PAUSE).await;
+        }
         let mut foreign = BTreeSet::new();
         loop {
             sleep(pause).await;
@@ -121,6 +125,23 @@ impl Backups {
                 tracing::warn!("cannot shorten the change log: {problem}");
             }
         }
+    }
+
+    /// Only a backup puts a key into escrow, and the log is written with the newest key from its start.
+    async fn take_for_new_keys(&self, turn: &Mutex<()>) -> Result<(), BackupError> {
+        let keys = self.store.keys();
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let _turn = turn.lock().await;
+        // Without a readable backup, the log orders one.
+        let newest = compare::newest(&*self.store, &self.archive).await?;
+        let Some(used) = newest.and_then(|manifest| manifest.encryption()) else { return Ok(()) };
+        let is_same = Some(used.key) == keys.current() && keys.escrow().is_empty();
+        if is_same || Encryption::is_current(Some(&used), &keys) {
+            return Ok(());
+        }
+        self.take(order_id("keys")).await
     }
 
     async fn renew_once(&self, foreign: &mut BTreeSet<BackupId>) -> Result<(), BackupError> {

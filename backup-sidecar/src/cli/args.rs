@@ -7,6 +7,9 @@ use super::user::UserArgs;
 const STORE: &str = "Location of the backups: s3://BUCKET/PREFIX?endpoint=URL, a folder, gs://BUCKET/PREFIX or \
                      az://ACCOUNT/CONTAINER/PREFIX. Credentials come from the environment, never from this URL";
 
+pub(crate) const FILE: &str = "The output of `etcdctl snapshot save` or a copy of member/snap/db, either plain or in gzip \
+                               or zip; - for standard input";
+
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct StoreArgs {
     #[arg(long, value_name = "URL", env = "ETCD_BACKUP_STORE", value_parser = credentials::argument, help = STORE)]
@@ -18,6 +21,32 @@ pub(crate) struct StoreArgs {
     /// Print JSON
     #[arg(long)]
     pub json: bool,
+}
+
+/// A store or a snapshot file, for commands that only read.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct SourceArgs {
+    #[arg(long, value_name = "URL", env = "ETCD_BACKUP_STORE", value_parser = credentials::argument, help = STORE,
+          required_unless_present = "file")]
+    pub store: Option<String>,
+
+    #[arg(long, value_name = "FILE", help = format!("Read this file instead of a store. {FILE}"))]
+    pub file: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub key: KeyArgs,
+
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+impl SourceArgs {
+    /// Ignores the file.
+    pub fn of_store(&self) -> StoreArgs {
+        let store = self.store.clone().unwrap_or_default();
+        StoreArgs { store, key: self.key.clone(), json: self.json }
+    }
 }
 
 #[derive(Debug, Clone, Default, clap::Args)]

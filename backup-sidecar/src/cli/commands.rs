@@ -7,6 +7,7 @@ mod fetch;
 mod follow;
 mod get;
 mod history;
+mod import;
 mod keys;
 mod list;
 mod moment;
@@ -80,6 +81,8 @@ pub(crate) enum Command {
     Serve(serve::ServeArgs),
     /// Take one backup now and print its ID
     Once(once::OnceArgs),
+    /// Check a snapshot file, store it as a backup, and print its ID
+    Import(import::ImportArgs),
     /// List the time ranges that change logs cover, then the backups, newest first
     List(list::ListArgs),
     /// Show the details of one backup, or the changes around a revision or a time
@@ -128,6 +131,10 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
     match command {
         Command::Serve(args) => serve::run(args).await,
         Command::Once(args) => once::run(args).await,
+        Command::Import(args) => {
+            let state = "the partial upload is not listed, and `prune` will remove it after a day";
+            until_interrupted(Box::pin(import::run(args)), state).await
+        }
         Command::List(args) => list::run(args).await,
         Command::Show(args) => until_interrupted(show::run(args), unchanged).await,
         Command::Verify(args) => {

@@ -41,7 +41,7 @@ pub(super) async fn copy(
     let (committed, bytes) = catalogue::read_with_bytes(&from.store, archive, id).await?;
     let (manifest, lock) = (&committed.manifest, to.lock_until(id.start()));
     let copying = async {
-        let escrowed = escrowed(from, archive, manifest).await?;
+        let escrowed = escrowed(&from.store, archive, manifest).await?;
         data(from, to, archive, manifest, lock).await?;
         fault::point("copy-after-data");
         if let Some(escrowed) = escrowed {
@@ -62,7 +62,7 @@ pub(super) async fn check(
 ) -> Result<Option<String>> {
     let committed = catalogue::read(&side.store, archive, id).await?;
     let checking = async {
-        escrowed(side, archive, &committed.manifest).await?;
+        escrowed(&side.store, archive, &committed.manifest).await?;
         read(side, archive, &committed.manifest, None).await
     };
     mark_if_damaged(side, archive, id, committed.digest, checking.await).await
@@ -90,17 +90,17 @@ async fn mark_if_damaged(
 }
 
 /// The bytes of `key.age`, if the manifest names that object.
-async fn escrowed(
-    side: &Side,
+pub(crate) async fn escrowed(
+    store: &dyn Store,
     archive: &ArchivePath,
     manifest: &Manifest,
 ) -> Result<Option<Bytes>> {
     let Some(escrowed) = manifest.encryption().and_then(|it| it.escrow) else { return Ok(None) };
     let key = archive.object(manifest.id, ESCROWED_KEYS)?;
-    let bytes = match side.store.get(&key, Span::ALL).await {
+    let bytes = match store.get(&key, Span::ALL).await {
         // Unless the whole backup is gone.
         Err(Error::NotFound(_)) => {
-            side.store.head(&archive.manifest(manifest.id)?).await?;
+            store.head(&archive.manifest(manifest.id)?).await?;
             return Err(Error::damaged(key, "it is missing"));
         }
         reading => reading?.bytes(MAX_ESCROWED_SIZE).await?,

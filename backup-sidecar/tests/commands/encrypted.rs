@@ -139,6 +139,30 @@ async fn a_rotation_loses_nothing_and_a_missing_key_is_no_damage() {
 }
 
 #[tokio::test]
+async fn follow_puts_a_new_key_into_escrow_and_a_loss_of_escrow_is_reported() {
+    let (log, key_file, _) = Followed::encrypted(V).await;
+    let (archive, escrow) = (&log.archive, add_key(&log.archive.scratch("escrow.txt")));
+    for backups in [1, 2] {
+        let child = log.command().args(["--escrow", &escrow]).spawn().unwrap();
+        let has_backup = async || (archive.ids().await.len() >= backups).then_some(());
+        testbed::until("a backup has the newest key", has_backup).await;
+        stop(child).await;
+        add_key(&key_file);
+    }
+    std::fs::write(&named(archive, "/key.age")[0], "ransom").unwrap();
+    let run = archive.run(&["verify", "--all"]).await;
+    assert!(run.code == Some(1) && run.stdout.contains("not with an escrow key"), "{run:?}");
+
+    let other = archive.scratch("other.txt");
+    add_key(&other);
+    for (file, words) in [(&key_file, "pass --escrow"), (&other, "cannot decrypt the newest")] {
+        let mut once = archive.once(&log.cluster, &["--key-file", file.to_str().unwrap()]);
+        let run = crate::harness::Run::of(once.spawn().unwrap()).await;
+        assert!(run.stderr.contains(words), "{run:?}");
+    }
+}
+
+#[tokio::test]
 async fn an_unencrypted_backup_is_neither_written_by_accident_nor_restored_with_a_key() {
     let (mut log, key_file, _) = Followed::encrypted(V).await;
     log.archive.take(&log.cluster, &[]).await;

@@ -17,6 +17,7 @@ mod encrypted;
 mod errors;
 mod exact;
 mod faults;
+mod files;
 mod followed;
 mod harness;
 mod interrupted;

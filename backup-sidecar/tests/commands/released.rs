@@ -76,7 +76,7 @@ async fn they_refuse_an_encrypted_archive_and_prune_nothing_that_its_log_needs()
     let ((last, staying), archive) = (write(&log).await, &log.archive);
     let file = archive.scratch("old.db");
     let mut fetch =
-        archive.command_of(&released(SIDECAR), &["fetch", "-o", file.to_str().unwrap()]);
+        archive.command_of(&released(SIDECAR), &["fetch", "latest", "-o", file.to_str().unwrap()]);
     let run = Run::of(fetch.spawn().unwrap()).await;
     assert!(run.code == Some(1) && run.stderr.contains("format 2"), "{run:?}");
     old(archive, SIDECAR, &["prune", "--keep-last=1"]).await;

@@ -1,4 +1,4 @@
-//! Answers every question about stored backups and change logs, from a store or from a sidecar.
+//! Answers every question about stored backups and change logs, from a store, a sidecar or a snapshot file.
 //!
 //! ```text
 //! ArchiveSource ─> Reader ─> Catalog                          which backups exist
@@ -15,6 +15,7 @@ mod backup;
 mod catalog;
 mod check;
 mod database;
+mod describe;
 mod error;
 mod inexact;
 pub mod input;
@@ -32,12 +33,14 @@ mod views;
 pub use backup::{Backup, State, object_url, reason_name};
 pub use catalog::Catalog;
 pub use database::{destination::Destination, file::DatabaseFile, stall::StallTimeout};
+pub use describe::describe;
 pub use error::{Error, Result};
 pub use key::{KeyName, Selection, parse_key, printable, show_key};
 pub use log_listing::LogListing;
 pub use plan::{RestorePlan, Target};
 pub use reader::Reader;
 pub use sort::{Entries, Sorted, Sorter};
+pub use source::file::FileSource;
 pub use source::sidecar::SidecarSource;
 pub use source::store::{Scope, StoreSource};
 pub use source::{ArchiveSource, Row};

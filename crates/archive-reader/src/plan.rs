@@ -113,6 +113,11 @@ impl fmt::Display for RestorePlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let id = self.manifest.id;
         write!(f, "revision {} ", self.revision)?;
+        if let Some(file) = self.manifest.file() {
+            write!(f, "of the file {:?}", file.name)?;
+            let is_stored = !self.manifest.stored.encodings.is_empty();
+            return if is_stored { write!(f, ", imported as backup {id}") } else { Ok(()) };
+        }
         match self.time {
             Some(time) => write!(f, "as of {}", seconds(time))?,
             None if self.pieces.is_empty() => write!(f, "from some time before {}", id.start())?,

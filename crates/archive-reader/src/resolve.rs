@@ -48,6 +48,7 @@ impl Reader {
                 self.follow(target, moment.unwrap_or(Moment::Latest), &candidates).await?
             }
         };
+        note_file(&mut plan);
         let others = candidates.rows.iter().filter(|row| *row.archive() != plan.archive);
         let newest = |row: &Row| (row.archive().uid().to_owned(), (row.id(), row.stored_size()));
         // Oldest first, so that the newest of each UID stays.
@@ -239,6 +240,18 @@ fn with_users(timeline: &Timeline, choice: &Choice<'_>, moment: Moment) -> Vec<S
         steps.retain(|step| step.piece.last == choice.revision || is_soon(step.piece.time));
     }
     steps
+}
+
+/// A backup of a file is dated by the import or by the file's modification, and the data may be much older.
+fn note_file(plan: &mut RestorePlan) {
+    let Some(file) = plan.manifest.file() else { return };
+    plan.time = None;
+    plan.warnings.extend(file.caveat());
+    if let Some(Moment::Time(wanted)) = plan.target.moment {
+        let wanted = seconds(wanted);
+        plan.inexact =
+            Some(format!("a snapshot file records no times, so the state at {wanted} is unknown"));
+    }
 }
 
 /// A damaged backup that is newer than the chosen one makes the plan inexact, unless the change log has all of it.

@@ -1,5 +1,6 @@
 //! Where stored bytes come from.
 
+pub(crate) mod file;
 pub(crate) mod sidecar;
 pub(crate) mod store;
 

@@ -35,7 +35,7 @@ mod check;
 mod decrypt;
 mod resume;
 
-use check::Expected;
+use check::{Decoding, Expected};
 use decrypt::Decryption;
 
 pub use resume::{persist, retry};
@@ -53,6 +53,11 @@ pub trait Origin: Send + Sync + 'static {
     /// The keys for an encrypted backup.
     fn keys(&self) -> Keys {
         Keys::default()
+    }
+
+    /// Whether the bytes are the database itself. A manifest cannot say that, because stored data is always encoded.
+    fn is_raw(&self) -> bool {
+        false
     }
 }
 
@@ -84,10 +89,14 @@ impl Download {
 
     fn begin(origin: Arc<dyn Origin>, manifest: &Manifest, is_proven: bool) -> Result<Self> {
         let what = format!("backup {}", manifest.id);
-        let encoding = Encoding::of(&what, &manifest.stored.encodings)?;
-        let decryption =
-            encoding.is_encrypted.then(|| Decryption::of(&what, origin.keys(), manifest));
-        let expected = Expected::of(manifest, decryption.transpose()?, is_proven);
+        let decoding = if origin.is_raw() {
+            Decoding::None
+        } else if Encoding::of(&what, &manifest.stored.encodings)?.is_encrypted {
+            Decoding::Encrypted(Decryption::of(&what, origin.keys(), manifest)?)
+        } else {
+            Decoding::Gzip
+        };
+        let expected = Expected::of(manifest, decoding, is_proven);
         let received = Arc::new(AtomicU64::new(0));
         let (send_stored, stored) = mpsc::channel(MAX_WAITING);
         let (send_raw, raw) = mpsc::channel(MAX_WAITING);

@@ -30,6 +30,8 @@ pub const GZIP: &str = "gzip";
 pub const AGE: &str = "age";
 /// The field of [`Manifest::encryption`]. It lives in [`Manifest::unknown`], so that the struct keeps its fields.
 pub(crate) const ENCRYPTION: &str = "encryption";
+/// The field of [`Manifest::file`], also in [`Manifest::unknown`].
+const FILE: &str = "file";
 
 /// Everything known about one backup.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -114,6 +116,35 @@ impl Encryption {
         let recipients = escrowed.iter().flat_map(|it| it.recipients.iter().cloned());
         of_backup.map(|it| it.key) == keys.current()
             && recipients.eq(keys.escrow().iter().map(encryption::Escrow::hash))
+    }
+}
+
+/// The snapshot file that a backup was made from. The time of its data is unknown, and its etcd cluster ID is 0.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ImportedFile {
+    /// The file's name, without its folder.
+    pub name: String,
+    /// Whether the file ended with the SHA-256 that etcd appends to a snapshot.
+    pub has_checksum: bool,
+}
+
+impl ImportedFile {
+    /// A description with these values.
+    pub fn new(name: &str, has_checksum: bool) -> Self {
+        Self { name: name.to_owned(), has_checksum }
+    }
+
+    /// What users must know before they rely on the data.
+    pub fn caveat(&self) -> Option<String> {
+        (!self.has_checksum).then(|| {
+            format!(
+                "{:?} has no checksum, like any copy of member/snap/db: damage inside a value cannot be detected, and \
+                 changes that were only in the member's WAL are missing",
+                self.name
+            )
+        })
     }
 }
 
@@ -270,6 +301,19 @@ impl Manifest {
     pub fn encryption(&self) -> Option<Encryption> {
         let field = self.unknown.get(ENCRYPTION).filter(|_| self.format == ENCRYPTED_FORMAT)?;
         Encryption::deserialize(field).ok()
+    }
+
+    /// `None` if the backup was taken from a running etcd.
+    pub fn file(&self) -> Option<ImportedFile> {
+        ImportedFile::deserialize(self.unknown.get(FILE)?).ok()
+    }
+
+    /// Records that the backup is made from a file.
+    #[must_use]
+    pub fn with_file(mut self, file: &ImportedFile) -> Self {
+        let value = serde_json::json!({"name": file.name, "hasChecksum": file.has_checksum});
+        self.unknown.insert(FILE.to_owned(), value);
+        self
     }
 
     /// The manifest's bytes, ending in a line feed.

@@ -135,8 +135,7 @@ impl Checker {
         let [first, second] = self.metas.as_slice() else {
             return Err(Error::TooShort { size: self.size });
         };
-        let is_same = Meta { transaction: first.transaction.wrapping_sub(1), ..*first } == *second;
-        if is_same {
+        if first.before() == *second {
             Ok(*first)
         } else {
             Err(Error::Meta { page: 1, flaw: MetaFlaw::Contradiction })

@@ -84,6 +84,11 @@ impl Meta {
         [header, bytes].concat()
     }
 
+    /// The second meta page of a stream that begins with this one.
+    pub(crate) fn before(self) -> Self {
+        Self { transaction: self.transaction.wrapping_sub(1), ..self }
+    }
+
     /// The size of the database without the trailing digest.
     pub(crate) fn size(&self) -> u64 {
         u64::from(self.pages) * u64::from(self.page_size)

@@ -28,6 +28,7 @@ Examples:
   etcd-restore-init run --from /mnt/backups --cluster orders --at 812345 --data-dir new
   etcd-restore-init run --from /mnt/backups --cluster orders --at '10m ago' --data-dir new
   etcd-restore-init run --from /mnt/backups --cluster orders --backup 000000000001e240-20261122T164906Z --data-dir new
+  etcd-restore-init run --from snapshot.db --data-dir new
 ";
 
 /// Templates and env files leave variables empty, which means unset.
@@ -89,7 +90,7 @@ pub(crate) struct RunArgs {
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct CommonArgs {
     /// Where the backup is: `s3://BUCKET/PREFIX?endpoint=…&region=…`, a folder, `gs://…`, `az://…`,
-    /// or a backup sidecar, `https://HOST:19999`. Credentials come from the environment and the
+    /// a backup sidecar, `https://HOST:19999`, or a snapshot file. Credentials come from the environment and the
     /// usual files, never from the URL
     #[arg(long, value_parser = credentials::argument, value_name = "URL")]
     pub from: String,

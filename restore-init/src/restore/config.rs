@@ -1,6 +1,7 @@
 //! The checked command line of `run`.
 
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use archive::{
     digest::Digest,
@@ -43,6 +44,8 @@ pub(crate) struct Config {
 pub(crate) enum From {
     /// A store, with the name of the cluster that was backed up.
     Store { location: StoreUrl, namespace: String, cluster: String },
+    /// A snapshot file.
+    File(PathBuf),
     /// A backup sidecar, by mutual TLS. `only` selects one of its two stores.
     Sidecar { url: Url, tls_dir: PathBuf, only: Option<String> },
 }
@@ -70,8 +73,15 @@ impl TryFrom<RunArgs> for Config {
             .as_ref()
             .map(|to| to.parse().map_or_else(|_| to.clone(), |it: Moment| it.to_string()));
         let manifest_digest = args.common.manifest_digest.as_deref().map(str::parse).transpose();
+        let from = from(&args.common)?;
+        // Another file at the same path is another restore.
+        let file = if let From::File(path) = &from { path.metadata().ok() } else { None };
+        let source = match file {
+            Some(file) => format!("{} ({}.{})", args.common.from, file.mtime(), file.mtime_nsec()),
+            None => args.common.from.clone(),
+        };
         Ok(Self {
-            from: from(&args.common)?,
+            from,
             target,
             manifest_digest: manifest_digest.map_err(usage)?,
             data_dir: std::path::absolute(&args.data_dir).map_err(usage)?.components().collect(),
@@ -81,8 +91,8 @@ impl TryFrom<RunArgs> for Config {
             without_passwords: args.without_passwords,
             etcdutl: args.common.etcdutl,
             restore_id: args.restore_id.unwrap_or_else(|| match at {
-                None => format!("{} of {}", args.common.backup, args.common.from),
-                Some(to) => format!("{} of {} at {to}", args.common.backup, args.common.from),
+                None => format!("{} of {source}", args.common.backup),
+                Some(to) => format!("{} of {source} at {to}", args.common.backup),
             }),
             uid: args.common.uid,
             key_file: args.common.key_file,
@@ -101,6 +111,11 @@ fn from(args: &CommonArgs) -> Result<From, RestoreError> {
     }
     if args.only.is_some() {
         return Err(usage("--only applies to a sidecar; pass the store that you want as --from"));
+    }
+    // Never with --cluster: somebody who can write to a store could replace its folder with a file, which has no MAC.
+    let path = Path::new(&args.from);
+    if args.cluster.is_none() && !path.is_dir() && (path.exists() || !args.from.contains(':')) {
+        return Ok(From::File(path.to_owned()));
     }
     let location = input::store(&args.from).map_err(usage)?;
     let missing = "a store can hold the backups of many clusters; pass --cluster, and also --namespace if it ran in \

@@ -29,7 +29,7 @@ pub(crate) struct Report {
 impl Report {
     /// Adds the facts about the backup, and logs them.
     pub(crate) fn planned(&mut self, plan: &RestorePlan, bump: Bump) -> Result<(), RestoreError> {
-        let Manifest { id, cluster, source, started, raw, stored, .. } = &plan.manifest;
+        let Manifest { id, cluster, .. } = &plan.manifest;
         self.known.backup = Some(id.to_string());
         self.known.cluster_uid = Some(cluster.uid.clone());
         self.known.manifest_digest = Some(plan.digest.to_string());
@@ -37,22 +37,9 @@ impl Report {
         self.bump = bump.by;
         self.remarks.extend(bump.remark.map(str::to_owned));
         plan.warnings.iter().for_each(|warning| eprintln!("{warning}"));
-        let how = match plan.target.backup {
-            Some(_) => "as requested",
-            None if plan.target.is_latest() => "the newest",
-            None => "the closest to that moment",
-        };
-        let key = plan.manifest.encryption().map(|it| format!(", encrypted with key {}", it.key));
-        let [raw, stored] = [raw.size, stored.size].map(|bytes| bytes.div_ceil(1_000_000));
-        print(format_args!(
-            "restoring backup {id} ({how}) of {}/{} (UID {}), taken at {started} from etcd {}: {raw} MB, {stored} MB \
-             compressed{}",
-            cluster.namespace,
-            cluster.name,
-            cluster.uid,
-            source.etcd_version,
-            key.unwrap_or_default(),
-        ));
+        if plan.manifest.file().is_none() {
+            announce(plan);
+        }
         self.shortened(plan)
     }
 
@@ -113,6 +100,26 @@ impl Report {
             Err(problem) => Outcome { exit: exit_code(&problem), report: failure(known, &problem) },
         }
     }
+}
+
+fn announce(plan: &RestorePlan) {
+    let Manifest { id, cluster, source, started, raw, stored, .. } = &plan.manifest;
+    let how = match plan.target.backup {
+        Some(_) => "as requested",
+        None if plan.target.is_latest() => "the newest",
+        None => "the closest to that moment",
+    };
+    let key = plan.manifest.encryption().map(|it| format!(", encrypted with key {}", it.key));
+    let [raw, stored] = [raw.size, stored.size].map(|bytes| bytes.div_ceil(1_000_000));
+    print(format_args!(
+        "restoring backup {id} ({how}) of {}/{} (UID {}), taken at {started} from etcd {}: {raw} MB, {stored} MB \
+         compressed{}",
+        cluster.namespace,
+        cluster.name,
+        cluster.uid,
+        source.etcd_version,
+        key.unwrap_or_default(),
+    ));
 }
 
 /// The first revision of the restored data. The highest revision in etcd is 2⁶³ - 1.

@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use archive::store::Keyed;
-use archive_reader::{Reader, RestorePlan, Scope, SidecarSource, StoreSource, input};
+use archive_reader::{FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, input};
 use encryption::Keys;
 use sidecar_client::{SidecarClient, SidecarError};
 use url::Url;
@@ -34,6 +34,7 @@ pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {
             let scope = Scope::new(Some(namespace), Some(cluster), uid);
             Ok(Reader::new(StoreSource::new(Arc::new(store), &location.to_string(), scope)))
         }
+        From::File(path) => Ok(Reader::new(FileSource::open(path).await?)),
         From::Sidecar { url, tls_dir, only } => {
             let mut client = sidecar(url, tls_dir)?;
             if let Some(store) = only {

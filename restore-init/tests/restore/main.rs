@@ -14,6 +14,7 @@ mod backup;
 mod clients;
 mod drills;
 mod etcdutls;
+mod files;
 mod installed;
 mod killed;
 mod logged;

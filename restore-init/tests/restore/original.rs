@@ -64,6 +64,12 @@ impl Original {
         etcdctl(self.version, self.place(), args)
     }
 
+    /// Kills etcd, and returns its `member/snap/db`.
+    pub(crate) fn own_file(mut self) -> Vec<u8> {
+        self.cluster.members[0].kill();
+        std::fs::read(self.cluster.members[0].data_dir().join("member/snap/db")).unwrap()
+    }
+
     /// The bytes that `etcdctl snapshot save` writes.
     pub(crate) fn snapshot(&self) -> Vec<u8> {
         let folder = tempfile::tempdir().unwrap();

@@ -1,6 +1,7 @@
 //! A new cluster starts from a backup of another one, selected by the name of a cluster or a Backup, by a
 //! location, and by a revision or a time. The source's backups are not changed.
 
+mod file;
 mod refused;
 
 use std::collections::BTreeSet;

@@ -90,12 +90,13 @@ pub(super) async fn run(options: &Options) -> Result<()> {
 impl Bench {
     async fn pairs(&self, run: u8) -> Result<Pairs> {
         let (own, plain) = (format!("encrypted-{run}"), format!("plain-{run}"));
-        // The order alternates, because the second backup finds the store busy with the first.
+        // The order alternates, because the store is still busy with the step before.
         let mut order = [&own, &plain];
         order.rotate_left(usize::from(run % 2));
         let mut backup = [self.backup(order[0]).await?, self.backup(order[1]).await?];
         backup.rotate_left(usize::from(run % 2));
-        let restore = [self.restore(&own).await?, self.restore(&plain).await?];
+        let mut restore = [self.restore(order[0]).await?, self.restore(order[1]).await?];
+        restore.rotate_left(usize::from(run % 2));
         let stored = [self.stored(&own).await?, self.stored(&plain).await?];
         let mut copy = self.ours(&self.programs.sidecar, &own).await?;
         copy.args([
@@ -162,7 +163,7 @@ impl Bench {
             &run_command(show.args(["show", "latest", "--json"]), LIMIT).await?,
         )?;
         manifest
-            .pointer("/stored/size")
+            .pointer("/manifest/stored/size")
             .and_then(serde_json::Value::as_f64)
             .context("the manifest has no size")
     }

@@ -133,8 +133,10 @@ fn print(done: &Summary, is_json: bool) -> anyhow::Result<()> {
         return output::json(done);
     }
     let Summary { backups, bytes, pieces, repaired, deleted, .. } = done;
+    let [backups, pieces] = [(backups, "backup"), (pieces, "piece")]
+        .map(|(count, noun)| format!("{count} {noun}{}", if *count == 1 { "" } else { "s" }));
     output::line(format!(
-        "copied and read back {backups} backups ({}) and {pieces} pieces, repaired {repaired}, deleted {deleted}",
+        "copied and read back {backups} ({}) and {pieces}, repaired {repaired}, deleted {deleted}",
         output::bytes(*bytes)
     ))
 }

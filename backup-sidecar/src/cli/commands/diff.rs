@@ -7,8 +7,8 @@ use archive::layout::LATEST;
 use archive_reader::{Difference, RestorePlan, Target, differences, input};
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::{opened::OpenStore, selection};
-use crate::cli::args::{ScopeArgs, StoreArgs};
+use super::{opened::Opened, selection};
+use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
 
 #[derive(Debug, clap::Args)]
@@ -28,13 +28,13 @@ pub(crate) struct DiffArgs {
     #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
-    pub store: StoreArgs,
+    pub store: SourceArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
 }
 
 pub(super) async fn run(args: DiffArgs) -> anyhow::Result<()> {
-    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let opened = Opened::new(&args.store, &args.scope).await?;
     let mut from = opened.plan(args.choice.lenient(args.from)?).await?;
     let mut to = opened.plan(args.choice.lenient(args.to)?).await?;
     check_order(&from, &to)?;

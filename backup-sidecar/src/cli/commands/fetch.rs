@@ -8,14 +8,14 @@ use archive::timeline::OtherUsers;
 use archive_reader::{Target, input};
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::opened::{OpenStore, private_folder};
-use crate::cli::args::{ScopeArgs, StoreArgs};
+use super::opened::{Opened, private_folder};
+use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FetchArgs {
     /// The backup, as `list` shows it, or `latest`, which includes the change log. Optional with --at
-    #[arg(required_unless_present_any = ["revision", "time"])]
+    #[arg(required_unless_present_any = ["revision", "time", "file"])]
     pub id: Option<String>,
 
     /// The same as --at with a revision
@@ -42,7 +42,7 @@ pub(crate) struct FetchArgs {
     #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
-    pub store: StoreArgs,
+    pub store: SourceArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
 }
@@ -50,7 +50,7 @@ pub(crate) struct FetchArgs {
 pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     refuse_existing(&args)?;
     let at = moment::combined(args.id.as_deref(), args.revision, args.time)?;
-    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let opened = Opened::new(&args.store, &args.scope).await?;
     let mut plan = opened.plan(args.choice.lenient(at)?).await?;
     args.choice.check(&plan)?;
     let unwritten =

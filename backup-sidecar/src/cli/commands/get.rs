@@ -11,8 +11,8 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::json;
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::{keys::Key, opened::OpenStore, selection};
-use crate::cli::args::{ScopeArgs, StoreArgs};
+use super::{keys::Key, opened::Opened, selection};
+use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
 
 #[derive(Debug, clap::Args)]
@@ -30,7 +30,7 @@ pub(crate) struct GetArgs {
     #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
-    pub store: StoreArgs,
+    pub store: SourceArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
 }
@@ -38,7 +38,7 @@ pub(crate) struct GetArgs {
 pub(super) async fn run(args: GetArgs) -> anyhow::Result<()> {
     let raw = args.key.unwrap_or_default().into_encoded_bytes();
     let key = args.key_from.as_deref().map_or_else(|| Ok(parse_key(&raw)), selection::key_from)?;
-    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let opened = Opened::new(&args.store, &args.scope).await?;
     let mut plan = opened.plan(args.choice.lenient(args.at)?).await?;
     let keyspace = opened.keyspace(&mut plan).await?;
     let (shown, bar) =

@@ -9,9 +9,9 @@ use archive_reader::{Change, Event, Target, input};
 use tokio::sync::mpsc;
 
 use super::moment::{ChoiceArgs, announce, blocking};
-use super::opened::{OpenStore, temporary_folder};
+use super::opened::{Opened, temporary_folder};
 use super::selection::SelectionArgs;
-use crate::cli::args::{ScopeArgs, StoreArgs};
+use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
 
 /// Events that wait for the output. A key may have megabytes.
@@ -35,14 +35,14 @@ pub(crate) struct HistoryArgs {
     #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
-    pub store: StoreArgs,
+    pub store: SourceArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
 }
 
 pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
     let (_, selection) = args.selection.read()?;
-    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let opened = Opened::new(&args.store, &args.scope).await?;
     let bound = async |verb, at: Option<Target>| {
         let Some(at) = at else { return anyhow::Ok(None) };
         let plan = opened.plan(args.choice.lenient(at)?).await?;

@@ -8,8 +8,8 @@ use serde::Serialize;
 use snapshot::Record;
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::{opened::OpenStore, selection};
-use crate::cli::args::{ScopeArgs, StoreArgs};
+use super::{opened::Opened, selection};
+use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
 
 #[derive(Debug, clap::Args)]
@@ -24,7 +24,7 @@ pub(crate) struct KeysArgs {
     #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
-    pub store: StoreArgs,
+    pub store: SourceArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
 }
@@ -49,7 +49,7 @@ impl From<&Record> for Key {
 }
 
 pub(super) async fn run(args: KeysArgs) -> anyhow::Result<()> {
-    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let opened = Opened::new(&args.store, &args.scope).await?;
     let mut plan = opened.plan(args.choice.lenient(args.at)?).await?;
     let keyspace = opened.keyspace(&mut plan).await?;
     announce("using", &plan);

@@ -6,7 +6,7 @@ use archive::layout::{BackupId, LATEST};
 use archive::timeline::Moment;
 use archive_reader::{DatabaseFile, Destination, Keyspace, RestorePlan, Target};
 
-use super::opened::{OpenStore, temporary_folder};
+use super::opened::{Opened, temporary_folder};
 use crate::cli::{config, output, progress::Bar};
 use crate::error::Usage;
 
@@ -65,7 +65,7 @@ pub(super) fn combined(
     ChoiceArgs { backup, allow_inexact: false }.strict(at)
 }
 
-impl OpenStore {
+impl Opened {
     pub(super) async fn plan(&self, target: Target) -> anyhow::Result<RestorePlan> {
         self.reader.plan(target).await.map_err(|error| self.explain(error))
     }

@@ -150,7 +150,11 @@ async fn remove_abandoned(opened: &OpenStore, manifest: &Manifest) {
     }
 }
 
-fn print_result(opened: &OpenStore, manifest: &Manifest, is_json: bool) -> anyhow::Result<()> {
+pub(super) fn print_result(
+    opened: &OpenStore,
+    manifest: &Manifest,
+    is_json: bool,
+) -> anyhow::Result<()> {
     if is_json {
         return output::json(manifest);
     }
@@ -159,7 +163,9 @@ fn print_result(opened: &OpenStore, manifest: &Manifest, is_json: bool) -> anyho
     output::remark(format!(
         "stored revision {} of {}: {} as {} at {}{}",
         manifest.revision,
-        manifest.source.member,
+        manifest
+            .file()
+            .map_or_else(|| manifest.source.member.clone(), |it| format!("{:?}", it.name)),
         output::bytes(manifest.raw.size),
         output::bytes(manifest.stored.size),
         archive_reader::object_url(&opened.location.to_string(), &data),

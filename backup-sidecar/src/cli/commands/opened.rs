@@ -1,4 +1,4 @@
-//! Opens the store for reading.
+//! Opens a store or a snapshot file for reading.
 
 use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt;
@@ -11,11 +11,11 @@ use archive::{
     location::StoreUrl,
     store::{Keyed, Store},
 };
-use archive_reader::{Backup, Reader, Scope, StoreSource};
+use archive_reader::{Backup, FileSource, Reader, Scope, StoreSource};
 use tempfile::TempDir;
 
-use crate::cli::args::{ScopeArgs, StoreArgs};
-use crate::cli::{config, output};
+use crate::cli::args::{ScopeArgs, SourceArgs, StoreArgs};
+use crate::cli::{config, output, progress::Bar};
 
 pub(super) struct OpenStore {
     pub location: StoreUrl,
@@ -55,6 +55,33 @@ impl OpenStore {
         })
     }
 
+    pub fn for_reading(&self) -> Opened {
+        Opened {
+            reader: self.reader.clone(),
+            store: Some(self.store.clone()),
+            is_quiet: self.is_quiet,
+        }
+    }
+}
+
+/// What commands that only read need.
+pub(super) struct Opened {
+    pub reader: Reader,
+    /// `None` for a snapshot file.
+    pub store: Option<Arc<dyn Store>>,
+    /// Whether progress bars are left out.
+    pub is_quiet: bool,
+}
+
+impl Opened {
+    pub async fn new(args: &SourceArgs, scope: &ScopeArgs) -> anyhow::Result<Self> {
+        let Some(file) = &args.file else {
+            return Ok(OpenStore::new(&args.of_store(), scope).await?.for_reading());
+        };
+        let reader = Reader::new(open_file(file, args.json).await?);
+        Ok(Self { reader, store: None, is_quiet: args.json })
+    }
+
     /// The backup with this ID, or the newest one for `latest`.
     pub async fn backup(&self, id: &str) -> anyhow::Result<Arc<Backup>> {
         let id = if id == LATEST { None } else { Some(config::id(id)?) };
@@ -68,13 +95,20 @@ impl OpenStore {
     pub fn explain(&self, error: archive_reader::Error) -> anyhow::Error {
         match error {
             archive_reader::Error::Store(error @ archive::Error::NotFound(_)) => {
-                let advice =
-                    format!("looked in {}; run `list` to see what is stored", self.store.name());
+                let advice = format!(
+                    "looked in {}; run `list` to see what is stored",
+                    self.reader.source().name()
+                );
                 anyhow::Error::new(error).context(advice)
             }
             error => error.into(),
         }
     }
+}
+
+pub(super) async fn open_file(path: &Path, is_quiet: bool) -> anyhow::Result<FileSource> {
+    let _bar = Bar::new("checking the file", is_quiet);
+    Ok(FileSource::open(path).await?)
 }
 
 /// A folder in `TMPDIR` for a database or a change log.

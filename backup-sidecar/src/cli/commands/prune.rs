@@ -89,7 +89,7 @@ async fn set_kept(
 ) -> anyhow::Result<()> {
     let keep = args.keep_ids.iter().map(|id| (id, true));
     for (id, is_kept) in keep.chain(args.unkeep_ids.iter().map(|id| (id, false))) {
-        let backup = opened.backup(id).await?;
+        let backup = opened.for_reading().backup(id).await?;
         let (id, archive) = (backup.id, backup.archive.clone());
         if args.dry_run {
             // The store stays unchanged.

@@ -16,16 +16,17 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use api::sidecar::SidecarConfig;
-use archive::timeline::Moment;
+use archive::{manifest::Manifest, timeline::Moment};
 use archive_reader::{RestorePlan, Target, input, show_key};
 use etcd::{MemberClient, Window};
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::{opened::OpenStore, selection::SelectionArgs};
-use crate::cli::args::{EtcdArgs, ScopeArgs, StoreArgs};
+use super::{opened::Opened, selection::SelectionArgs};
+use crate::cli::args::{EtcdArgs, ScopeArgs, SourceArgs};
 use crate::cli::{config::own_cluster, output};
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
+use crate::members::source::ReachableMember;
 
 use difference::{Comparison, Request};
 use preview::{Remembered, Token};
@@ -40,8 +41,8 @@ pub(crate) struct PutBackArgs {
     pub selection: SelectionArgs,
 
     #[arg(long, value_name = "MOMENT", value_parser = input::moment, allow_hyphen_values = true,
-          help = moment::HELP)]
-    pub at: Target,
+          help = moment::HELP, required_unless_present = "file")]
+    pub at: Option<Target>,
 
     /// Only bring back keys that are missing; delete and overwrite nothing
     #[arg(long)]
@@ -65,7 +66,7 @@ pub(crate) struct PutBackArgs {
     #[command(flatten)]
     pub etcd: EtcdArgs,
     #[command(flatten)]
-    pub store: StoreArgs,
+    pub store: SourceArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
 }
@@ -80,13 +81,14 @@ pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     }
     let members = EtcdConnection::try_from(args.etcd.clone())?;
     // Before the download, so that a wrong address fails at once.
-    let (_, url, cluster) = connect(&members).await?;
-    let opened = OpenStore::new(&args.store, &args.scope).await?;
-    let mut plan = opened.plan(args.choice.lenient(args.at)?).await?;
+    let member = connect(&members).await?;
+    let (url, cluster) = (member.url.clone(), member.status.cluster_id.0);
+    let opened = Opened::new(&args.store, &args.scope).await?;
+    let mut plan = opened.plan(args.choice.lenient(args.at.unwrap_or_default())?).await?;
     let is_own = own.is_some_and(|own| {
         (&*own.namespace, &*own.name) == (plan.archive.namespace(), plan.archive.cluster())
     });
-    let mut doubt = if is_own { None } else { stranger(&opened, &plan, &url, cluster).await? };
+    let mut doubt = if is_own { None } else { stranger(&opened, &plan, &member).await? };
     if args.yes {
         allow(&args, &plan, doubt.as_deref())?;
     }
@@ -107,7 +109,7 @@ pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
         token.is_none_or(|token| token == own_token),
         "the changes are no longer those of the preview; run it without --yes to see them"
     );
-    if found.has_other_history && cluster == plan.manifest.cluster.etcd_cluster_id.0 {
+    if found.has_other_history && has_same_id(&plan, &member) {
         doubt = doubt.or(Some(format!(
             "{url} has the backup's cluster ID but different data at the same revisions: it has been restored, or is \
              a different cluster"
@@ -151,33 +153,49 @@ pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A healthy voter, its URL, and its cluster ID.
-async fn connect(members: &EtcdConnection) -> anyhow::Result<(MemberClient, String, u64)> {
+/// A healthy voter.
+async fn connect(members: &EtcdConnection) -> anyhow::Result<ReachableMember> {
     let found = members.find(None, Window::Large).await?;
-    let chosen = choice::choose(&found, Purpose::Regular, None)?;
-    Ok((chosen.client.clone(), chosen.url.clone(), chosen.status.cluster_id.0))
+    Ok(choice::choose(&found, Purpose::Regular, None)?.clone())
 }
 
 async fn reconnect(members: &EtcdConnection, cluster: u64) -> anyhow::Result<MemberClient> {
-    let (client, url, now) = connect(members).await?;
-    ensure!(now == cluster, "{url} now belongs to a different etcd cluster; nothing was written");
+    let ReachableMember { client, url, status, .. } = connect(members).await?;
+    ensure!(
+        status.cluster_id.0 == cluster,
+        "{url} now belongs to a different etcd cluster; nothing was written"
+    );
     Ok(client)
+}
+
+/// A snapshot file does not record the cluster's ID, so the member's ID stands in for it.
+fn has_same_id(plan: &RestorePlan, member: &ReachableMember) -> bool {
+    let Manifest { cluster, members, .. } = &plan.manifest;
+    match plan.manifest.file() {
+        Some(_) => members.iter().any(|it| it.id.0 == member.status.member_id.0),
+        None => cluster.etcd_cluster_id.0 == member.status.cluster_id.0,
+    }
 }
 
 /// Why the etcd may have nothing to do with the backup. A restored cluster has another ID, but its backups are stored
 /// under the same name.
 async fn stranger(
-    opened: &OpenStore,
+    opened: &Opened,
     plan: &RestorePlan,
-    url: &str,
-    cluster: u64,
+    member: &ReachableMember,
 ) -> anyhow::Result<Option<String>> {
-    let [now, then] = [archive::manifest::EtcdId(cluster), plan.manifest.cluster.etcd_cluster_id]
-        .map(String::from);
-    if now == then {
+    if has_same_id(plan, member) {
         return Ok(None);
     }
-    let (archive, store) = (&plan.archive, opened.store.clone());
+    let (url, cluster) = (&member.url, member.status.cluster_id.0);
+    let Some(store) = opened.store.clone().filter(|_| plan.manifest.file().is_none()) else {
+        return Ok(Some(format!(
+            "{url} is not among the members in the file: it has been replaced or restored, or is a different cluster"
+        )));
+    };
+    let [now, then] = [archive::manifest::EtcdId(cluster), plan.manifest.cluster.etcd_cluster_id]
+        .map(String::from);
+    let archive = &plan.archive;
     let name = archive_reader::Scope::new(Some(archive.namespace()), Some(archive.cluster()), None);
     let all = archive_reader::Reader::new(archive_reader::StoreSource::new(store, "", name))
         .catalog()
@@ -200,11 +218,11 @@ fn allow(args: &PutBackArgs, plan: &RestorePlan, doubt: Option<&str>) -> anyhow:
 /// What the command needs besides `--yes`.
 async fn more_flags(
     args: &PutBackArgs,
-    opened: &OpenStore,
+    opened: &Opened,
     plan: &RestorePlan,
     has_doubt: bool,
 ) -> String {
-    let moves = !matches!(args.at.moment, None | Some(Moment::Revision(_)));
+    let moves = !matches!(args.at.and_then(|at| at.moment), None | Some(Moment::Revision(_)));
     let by_revision = Target::new(plan.target.backup, Some(Moment::Revision(plan.revision)));
     let is_ambiguous =
         moves && !opened.reader.plan(by_revision).await.is_ok_and(|it| it.inexact.is_none());

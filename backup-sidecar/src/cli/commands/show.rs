@@ -2,23 +2,30 @@
 
 use anyhow::ensure;
 use archive::{
-    layout::LATEST, log::Place, manifest::Manifest, store::Span, timeline::Moment,
+    layout::LATEST,
+    log::Place,
+    manifest::Manifest,
+    store::{Span, Store},
+    timeline::Moment,
     verification::Verification,
 };
 use archive_reader::{Around, Backup, Target, input, object_url, reason_name};
 
 use super::moment::{self, ChoiceArgs, announce};
-use super::opened::{OpenStore, temporary_folder};
-use crate::cli::args::{ScopeArgs, StoreArgs};
+use super::opened::{Opened, temporary_folder};
+use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::output;
 
 /// The record of a verification has some hundred bytes.
 const MAX_VERIFICATION_SIZE: u64 = 1 << 16;
 
+/// A name and a value.
+type Fact = (&'static str, String);
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct ShowArgs {
     /// The backup, as `list` shows it, or `latest` for the newest
-    #[arg(required_unless_present_any = ["revision", "time"])]
+    #[arg(required_unless_present_any = ["revision", "time", "file"])]
     pub id: Option<String>,
 
     /// The same as --at with a revision
@@ -38,13 +45,13 @@ pub(crate) struct ShowArgs {
     #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
-    pub store: StoreArgs,
+    pub store: SourceArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
 }
 
 pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
-    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    let opened = Opened::new(&args.store, &args.scope).await?;
     if args.revision.is_some() || args.time.is_some() {
         let at = moment::combined(args.id.as_deref(), args.revision, args.time)?;
         return changes(&opened, args.choice.lenient(at)?, &args).await;
@@ -52,9 +59,16 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
     let backup = opened.backup(args.id.as_deref().unwrap_or(LATEST)).await?;
     let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
     let manifest = &committed.manifest;
+    manifest.file().and_then(|file| file.caveat()).iter().for_each(output::warn);
+    let Some(store) = &opened.store else {
+        if args.store.json {
+            return output::json(&serde_json::json!({"manifest": manifest}));
+        }
+        return print(content(manifest), manifest);
+    };
     let data = backup.archive.object(backup.id, &manifest.stored.object)?;
-    let data = object_url(&opened.location.to_string(), &data);
-    let hash = hash(&opened, &backup).await;
+    let data = object_url(opened.reader.source().url(), &data);
+    let hash = hash(&**store, &backup).await;
     if args.store.json {
         return output::json(&serde_json::json!({
             "backup": backup.stored, "manifest": manifest, "hash": hash
@@ -76,6 +90,10 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
         let escrow = it.escrow.map_or(0, |escrow| escrow.recipients.len());
         ("encrypted", format!("with key {}; escrow recipients: {escrow}", it.key))
     }));
+    print(facts, manifest)
+}
+
+fn print(facts: impl IntoIterator<Item = Fact>, manifest: &Manifest) -> anyhow::Result<()> {
     for (what, value) in facts {
         output::line(format!("{what:<16} {value}"))?;
     }
@@ -83,7 +101,7 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
     members(manifest)
 }
 
-async fn changes(opened: &OpenStore, target: Target, args: &ShowArgs) -> anyhow::Result<()> {
+async fn changes(opened: &Opened, target: Target, args: &ShowArgs) -> anyhow::Result<()> {
     let plan = opened.plan(target).await?;
     let all = opened.reader.around(&plan, args.around, temporary_folder()?.path()).await?;
     ensure!(
@@ -127,37 +145,53 @@ fn unhashed() -> String {
 }
 
 /// The hash that `etcdutl snapshot status` prints, if the last verification has computed it.
-async fn hash(opened: &OpenStore, backup: &Backup) -> Option<u32> {
+async fn hash(store: &dyn Store, backup: &Backup) -> Option<u32> {
     let key = backup.archive.verification(backup.id, backup.stored.verified?, true).ok()?;
-    let reading = opened.store.get(&key, Span::ALL).await.ok()?;
+    let reading = store.get(&key, Span::ALL).await.ok()?;
     let bytes = reading.bytes(MAX_VERIFICATION_SIZE).await.ok()?;
     Verification::from_bytes(key.as_str(), &bytes).ok()?.hash
 }
 
-fn facts(manifest: &Manifest) -> Vec<(&'static str, String)> {
-    let Manifest { cluster, source, raw, stored, counts, .. } = manifest;
+/// What the database itself says, and where it is from.
+fn content(manifest: &Manifest) -> Vec<Fact> {
+    let Manifest { source, raw, counts, .. } = manifest;
     let version =
         |version: &Option<String>| version.clone().unwrap_or_else(|| "unknown".to_owned());
     let keys = counts.live_keys.map_or_else(|| "not counted".to_owned(), |keys| keys.to_string());
-    let mut facts = vec![
-        ("id", manifest.id.to_string()),
-        ("cluster", format!("{}/{} (UID {})", cluster.namespace, cluster.name, cluster.uid)),
-        ("etcd cluster", String::from(cluster.etcd_cluster_id)),
-        ("reason", reason_name(manifest.reason).to_owned()),
-        ("started", output::time(manifest.started)),
-        ("finished", output::time(manifest.finished)),
+    let from = match manifest.file() {
+        Some(file) => format!("the file {:?}", file.name),
+        None => format!("{} ({})", source.member, String::from(source.member_id)),
+    };
+    vec![
         ("revisions", format!("{} to {}", manifest.compact_revision.max(1), manifest.revision)),
         ("raft index", manifest.raft_applied_index.to_string()),
         ("live keys", keys),
-        ("taken from", format!("{} ({})", source.member, String::from(source.member_id))),
+        ("taken from", from),
         ("etcd", source.etcd_version.clone()),
         ("cluster version", version(&source.cluster_version)),
         ("storage version", version(&source.storage_version)),
         ("authentication", if manifest.auth_enabled { "on" } else { "off" }.to_owned()),
         ("database", format!("{} bytes, SHA-256 {}", raw.size, raw.sha256)),
-        ("stored", format!("{} bytes, SHA-256 {}", stored.size, stored.sha256)),
-        ("encodings", stored.encodings.join(", ")),
+    ]
+}
+
+fn facts(manifest: &Manifest) -> Vec<Fact> {
+    let Manifest { cluster, stored, .. } = manifest;
+    let etcd_cluster = match manifest.file() {
+        Some(_) => "unknown".to_owned(),
+        None => String::from(cluster.etcd_cluster_id),
+    };
+    let mut facts = vec![
+        ("id", manifest.id.to_string()),
+        ("cluster", format!("{}/{} (UID {})", cluster.namespace, cluster.name, cluster.uid)),
+        ("etcd cluster", etcd_cluster),
+        ("reason", reason_name(manifest.reason).to_owned()),
+        ("started", output::time(manifest.started)),
+        ("finished", output::time(manifest.finished)),
     ];
+    facts.extend(content(manifest));
+    facts.push(("stored", format!("{} bytes, SHA-256 {}", stored.size, stored.sha256)));
+    facts.push(("encodings", stored.encodings.join(", ")));
     let place =
         |it: &Place| format!("run {}, revision {}, chain {}", it.run, it.revision, it.chain);
     facts.extend(manifest.log.as_ref().map(|log| ("change log", place(log))));

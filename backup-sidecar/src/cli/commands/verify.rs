@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, bail, ensure};
 use archive::{layout::ArchivePath, log::damage, timeline::Timeline};
-use archive_reader::{Backup, Catalog, Error, Finding, LogFinding};
+use archive_reader::{Backup, Catalog, Error, Finding, LogFinding, Target};
 use serde::Serialize;
 use serde_json::json;
 
-use super::opened::{OpenStore, temporary_folder};
+use super::opened::{OpenStore, Opened, temporary_folder};
 use crate::backup::verification;
-use crate::cli::args::{ScopeArgs, StoreArgs};
+use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyArgs {
     /// The backup, as `list` shows it, or `latest`
-    #[arg(required_unless_present = "all", conflicts_with = "all")]
+    #[arg(required_unless_present_any = ["all", "file"], conflicts_with_all = ["all", "file"])]
     pub id: Option<String>,
     /// Verify all backups
     #[arg(long)]
@@ -26,10 +26,10 @@ pub(crate) struct VerifyArgs {
     pub hash: bool,
     /// Also rebuild each backup from the one before it and the change log and compare all rows, and rebuild the end of
     /// the log; needs space for two databases in TMPDIR. The change log is read and checked without this flag, too
-    #[arg(long)]
+    #[arg(long, conflicts_with = "file")]
     pub change_log: bool,
     #[command(flatten)]
-    pub store: StoreArgs,
+    pub store: SourceArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
 }
@@ -63,9 +63,12 @@ impl From<anyhow::Error> for LogResult {
 }
 
 pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
-    let opened = OpenStore::new(&args.store, &args.scope).await?;
+    if args.store.file.is_some() {
+        return verify_file(&args).await;
+    }
+    let opened = OpenStore::new(&args.store.of_store(), &args.scope).await?;
     let backups = match &args.id {
-        Some(id) => vec![opened.backup(id).await?],
+        Some(id) => vec![opened.for_reading().backup(id).await?],
         None => opened.reader.catalog().await?.backups,
     };
     if backups.is_empty() {
@@ -80,6 +83,11 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         bad += usize::from(!(is_good || args.all && matches!(finding, Finding::Removed)));
         let (mut line, mut result) = describe(backup, &finding);
         if is_good {
+            if let Err(error) = check_escrow(&opened, backup).await {
+                bad += 1;
+                line = format!("{line}, but not with an escrow key: {error}");
+                result = output::merged(result, json!({"escrowProblem": error.to_string()}));
+            }
             let (before, after) = Box::pin(log_of(&opened, backup, &args, &mut timelines)).await;
             if let Some(before) = &before {
                 line = format!("{line}; {}", before.message);
@@ -120,12 +128,47 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
 }
 
 async fn verify(opened: &OpenStore, backup: &Backup, args: &VerifyArgs) -> anyhow::Result<Finding> {
-    // The temporary file has no name, so the kernel removes it with the process.
-    let spool = args.hash.then(tempfile::tempfile).transpose();
-    let spool = spool.context("cannot create a temporary file; set TMPDIR to a writable folder")?;
+    let spool = spool(args)?;
     let bar = Bar::new(&backup.id.to_string(), opened.is_quiet);
     let on_progress = |received, total| bar.bytes(received, total);
     Ok(verification::run(&opened.store, &backup.archive, backup.id, spool, &on_progress).await)
+}
+
+/// A failure does not mark the backup, because the cluster's key still restores it.
+async fn check_escrow(opened: &OpenStore, backup: &Backup) -> archive::Result<()> {
+    if backup.encryption.as_ref().is_none_or(|it| it.escrow.is_none()) {
+        return Ok(());
+    }
+    let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
+    crate::copy::escrowed(&*opened.store, &backup.archive, &committed.manifest).await.map(drop)
+}
+
+/// Opening the file checks it.
+async fn verify_file(args: &VerifyArgs) -> anyhow::Result<()> {
+    let reader = Opened::new(&args.store, &args.scope).await?.reader;
+    let plan = reader.plan(Target::default()).await?;
+    let hash = match spool(args)? {
+        None => None,
+        spool => match reader.verify(&plan.archive, plan.manifest.id, spool, &|_, _| ()).await.0 {
+            Finding::Good { hash } => hash,
+            Finding::Unknown(error) => return Err(error.into()),
+            _ => bail!("the file has changed while it was read; try again"),
+        },
+    };
+    plan.warnings.iter().for_each(output::warn);
+    let (file, revision) = (reader.source().name(), plan.revision);
+    if args.store.json {
+        let result = json!({"file": file, "found": "good", "revision": revision, "hash": hash});
+        return output::json(&[result]);
+    }
+    let hash = hash.map(|hash| format!(", {}", output::hash(hash))).unwrap_or_default();
+    output::line(format!("{file}  good, revision {revision}{hash}"))
+}
+
+/// The temporary file has no name, so the kernel removes it with the process.
+fn spool(args: &VerifyArgs) -> anyhow::Result<Option<std::fs::File>> {
+    let spool = args.hash.then(tempfile::tempfile).transpose();
+    spool.context("cannot create a temporary file; set TMPDIR to a writable folder")
 }
 
 /// The results for the log that leads to a good backup, and for the log after it.

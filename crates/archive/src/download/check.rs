@@ -12,24 +12,28 @@ use crate::{
     manifest::Manifest,
 };
 
+/// What turns stored bytes into raw ones.
+pub(super) enum Decoding {
+    None,
+    Gzip,
+    /// Followed by gzip.
+    Encrypted(Decryption),
+}
+
 /// The sizes and digests in the manifest.
 pub(super) struct Expected {
     stored: (u64, Digest),
-    decryption: Option<Decryption>,
+    decoding: Decoding,
     raw_size: u64,
     /// Absent if the caller checks it.
     raw_sha256: Option<Digest>,
 }
 
 impl Expected {
-    pub(super) fn of(
-        manifest: &Manifest,
-        decryption: Option<Decryption>,
-        checks_raw_digest: bool,
-    ) -> Self {
+    pub(super) fn of(manifest: &Manifest, decoding: Decoding, checks_raw_digest: bool) -> Self {
         let Manifest { stored, raw, .. } = manifest;
         let raw_sha256 = checks_raw_digest.then_some(raw.sha256);
-        Self { stored: (stored.size, stored.sha256), decryption, raw_size: raw.size, raw_sha256 }
+        Self { stored: (stored.size, stored.sha256), decoding, raw_size: raw.size, raw_sha256 }
     }
 }
 
@@ -52,24 +56,34 @@ fn decode(
     raw: &Sender<Result<Option<Bytes>>>,
 ) -> Result<()> {
     let mut raw_count = Count::new(expected.raw_sha256.is_some());
-    let mut decoder = Unpacker::new(what, expected.raw_size, |chunk: Bytes| {
+    let mut pass_on = |chunk: Bytes| {
         raw_count.add(&chunk);
         raw.blocking_send(Ok(Some(chunk))).map_err(|_| dropped())
-    });
-    if let Some(decryption) = &expected.decryption {
-        decryption.run(what, stored, |bytes| decoder.push(bytes))?;
-        decoder.finish()?;
-        return raw_count.compare(what, "decoded", expected.raw_size, expected.raw_sha256);
+    };
+    match &expected.decoding {
+        Decoding::None => {
+            while let Some(bytes) = stored.blocking_recv() {
+                pass_on(bytes?)?;
+            }
+        }
+        Decoding::Encrypted(decryption) => {
+            let mut decoder = Unpacker::new(what, expected.raw_size, pass_on);
+            decryption.run(what, stored, |bytes| decoder.push(bytes))?;
+            decoder.finish()?;
+        }
+        Decoding::Gzip => {
+            let mut decoder = Unpacker::new(what, expected.raw_size, pass_on);
+            let mut stored_count = Count::new(true);
+            while let Some(bytes) = stored.blocking_recv() {
+                let bytes = bytes?;
+                stored_count.add(&bytes);
+                decoder.push(&bytes)?;
+            }
+            decoder.finish()?;
+            let (stored_size, stored_sha256) = expected.stored;
+            stored_count.compare(what, "stored", stored_size, Some(stored_sha256))?;
+        }
     }
-    let mut stored_count = Count::new(true);
-    while let Some(bytes) = stored.blocking_recv() {
-        let bytes = bytes?;
-        stored_count.add(&bytes);
-        decoder.push(&bytes)?;
-    }
-    decoder.finish()?;
-    let (stored_size, stored_sha256) = expected.stored;
-    stored_count.compare(what, "stored", stored_size, Some(stored_sha256))?;
     raw_count.compare(what, "decoded", expected.raw_size, expected.raw_sha256)
 }
 

@@ -109,7 +109,8 @@ fn open_folder(root: &Path, name: &str) -> Result<(PathBuf, Access, LocalFileSys
     let there = root.metadata().map_err(|error| disk::error(name, error))?;
     if !there.is_dir() {
         return Err(Error::BadInput(format!(
-            "{name} is a file; specify the folder that holds the backups"
+            "{name} is a file; specify the folder that holds the backups. For a snapshot file, use --file or \
+             `import`, or --from without --cluster"
         )));
     }
     let files = LocalFileSystem::new_with_prefix(&root);

@@ -6,7 +6,7 @@
 
 use sha2::{Digest, Sha256};
 use snapshot::build::{self, Change, Entry, Options};
-use snapshot::{Checked, Checker, Contents, Database, Error, Flaw, Record};
+use snapshot::{Checked, Checker, Contents, Database, Error, FileReader, Flaw, Record};
 
 pub(super) fn run(input: &[u8]) {
     let Some((&[piece, target, options, ref log @ ..], database)) = input.split_first_chunk::<64>()
@@ -17,6 +17,7 @@ pub(super) fn run(input: &[u8]) {
     let checked = check(&bytes, usize::from(piece) * 17 + 1);
     let at_once = check(&bytes, bytes.len());
     assert_eq!(checked.as_ref().ok(), at_once.as_ref().ok(), "the size of the pieces matters");
+    read_as_file(&bytes, at_once.as_ref().ok());
     let Ok(database) = open(&bytes) else {
         return assert!(checked.is_err(), "only the reader refuses the meta pages");
     };
@@ -81,6 +82,14 @@ fn check(bytes: &[u8], piece: usize) -> Result<Checked, Error> {
     bytes.chunks(piece).try_for_each(|piece| checker.push(piece))?;
     assert!(checker.memory() < bytes.len() * 64 + (8 << 20), "the checker needs too much memory");
     checker.finish()
+}
+
+/// A good snapshot stays the same as a file, with or without its digest.
+fn read_as_file(bytes: &[u8], checked: Option<&Checked>) {
+    for file in [bytes, &bytes[..bytes.len() - 32]] {
+        let found = FileReader::open(file).and_then(FileReader::check).ok();
+        assert!(checked.is_none() || found.as_ref().map(|it| &it.checked) == checked);
+    }
 }
 
 fn open(bytes: &[u8]) -> Result<Database<&[u8]>, Error> {

@@ -136,6 +136,7 @@ impl Bench {
     }
 
     /// The 99th percentile of the seconds until the copy has a put. The store's times are in whole seconds.
+    #[expect(clippy::disallowed_methods, reason = "the store reports times of the wall clock")]
     async fn lag(&self, puts: &[Put]) -> Result<f64> {
         let mut list = self.rclone(&["lsjson", "--recursive", "--use-server-modtime"]);
         list.arg(format!(":s3:{BUCKET}/{COPY}"));

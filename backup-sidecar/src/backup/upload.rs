@@ -1,0 +1,45 @@
+//! Uploads the data of one backup.
+
+use archive::attempt::Attempt;
+use bytes::Bytes;
+use futures::Stream;
+use jiff::Timestamp;
+use tokio_util::sync::CancellationToken;
+
+use super::job::Progress;
+use super::pipeline::{self, Rate, StreamError, Streamed};
+
+/// The object is complete when this returns. After an error the caller gives up the attempt.
+pub(super) async fn run(
+    attempt: &Attempt,
+    snapshot: impl Stream<Item = Result<Bytes, StreamError>>,
+    lock_until: Option<Timestamp>,
+    progress: &Progress,
+    rate: Option<Rate>,
+    stop: &CancellationToken,
+) -> Result<Streamed, StreamError> {
+    let encryptor = attempt.encryptor()?;
+    let mut upload = attempt.upload(lock_until).await?;
+    progress.watch(upload.moved());
+    let streamed = tokio::select! {
+        streamed = pipeline::stream(snapshot, encryptor, &mut upload, progress, rate) => streamed,
+        () = stop.cancelled() => Err(StreamError::Stopped),
+    };
+    match streamed {
+        Ok(streamed) => {
+            fault::point("before-data");
+            if !attempt.is_ours().await? {
+                return Err(attempt.taken().into());
+            }
+            progress.next_stage();
+            upload.finish().await?;
+            Ok(streamed)
+        }
+        Err(error) => {
+            if let Err(left) = upload.abort().await {
+                tracing::warn!(%left, "cannot remove the failed upload now; it will be removed after a day");
+            }
+            Err(error)
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! `import`: stores a snapshot file as a backup.
+
+use std::path::PathBuf;
+use std::pin::pin;
+
+use archive::{layout::ArchivePath, manifest::ImportedFile};
+
+use super::opened::{OpenStore, open_file};
+use crate::backup::{compare::refuse_unencrypted, import, job::Progress};
+use crate::cli::args::{EncryptionArgs, FILE, ScopeArgs, StoreArgs};
+use crate::cli::{output, progress::Bar};
+use crate::error::Usage;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ImportArgs {
+    #[arg(help = FILE)]
+    pub file: PathBuf,
+
+    /// The name under which the backup is stored. It must not be the name of a cluster that has backups in this store
+    #[arg(long, value_name = "NAME", value_parser = credentials::argument)]
+    pub cluster: String,
+
+    /// The Kubernetes namespace under which the backup is stored; _ for none
+    #[arg(long, value_name = "NAMESPACE", env = "ETCD_BACKUP_NAMESPACE", value_parser = credentials::argument,
+          default_value = archive::layout::OUTSIDE_KUBERNETES)]
+    pub namespace: String,
+
+    #[command(flatten)]
+    pub store: StoreArgs,
+    #[command(flatten)]
+    pub encryption: EncryptionArgs,
+}
+
+pub(super) async fn run(args: ImportArgs) -> anyhow::Result<()> {
+    let archive = |uid: &str| {
+        ArchivePath::new(&args.namespace, &args.cluster, uid).map_err(|it| Usage(it.to_string()))
+    };
+    let named = archive("unknown")?;
+    let opened =
+        OpenStore::with_escrow(&args.store, &ScopeArgs::default(), &args.encryption.escrow).await?;
+    import::check_name(&*opened.store, &named).await?;
+    if !args.encryption.no_encryption {
+        refuse_unencrypted(&*opened.store, &named).await?;
+    }
+    let file = open_file(&args.file, opened.is_quiet).await?;
+    let (archive, counts) = (archive(file.uid())?, Progress::default());
+    let storing = import::run(&opened.store, &archive, &file, opened.location.lock(), &counts);
+    let transferred = || [counts.received(), counts.expected(), counts.sent()];
+    let manifest = pin!(Bar::new("import", opened.is_quiet).follow(transferred, storing)).await?;
+    manifest.file().as_ref().and_then(ImportedFile::caveat).iter().for_each(output::warn);
+    super::once::print_result(&opened, &manifest, args.store.json)
+}
