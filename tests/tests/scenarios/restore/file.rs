@@ -9,8 +9,10 @@ use crate::data::{all_keys, backup_now, fill, on_a_volume};
 
 #[tokio::test]
 async fn an_imported_snapshot_becomes_a_cluster() -> Result<()> {
-    on_a_volume("import", async |sandbox, _| {
-        let cluster = sandbox.cluster("kv", json!({"size": 1, "backup": volume_policy()})).await?;
+    on_a_volume("import", async |sandbox, store| {
+        // Only the sidecar of a change log has a folder for temporary files.
+        let backup = store.policy(&json!({"changeLog": {}}));
+        let cluster = sandbox.cluster("kv", json!({"size": 1, "backup": backup})).await?;
         cluster.ready(1).await?;
         fill(sandbox, &cluster).await?;
         backup_now(sandbox, "filled").await?;
