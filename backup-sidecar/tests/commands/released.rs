@@ -75,8 +75,8 @@ async fn they_refuse_an_encrypted_archive_and_prune_nothing_that_its_log_needs()
     let (log, ..) = Followed::encrypted(V).await;
     let ((last, staying), archive) = (write(&log).await, &log.archive);
     let file = archive.scratch("old.db");
-    let mut fetch =
-        archive.command_of(&released(SIDECAR), &["fetch", "latest", "-o", file.to_str().unwrap()]);
+    let mut fetch = archive
+        .command_of(&released(SIDECAR), &["fetch", &staying[0], "-o", file.to_str().unwrap()]);
     let run = Run::of(fetch.spawn().unwrap()).await;
     assert!(run.code == Some(1) && run.stderr.contains("format 2"), "{run:?}");
     old(archive, SIDECAR, &["prune", "--keep-last=1"]).await;
@@ -98,7 +98,7 @@ async fn while_the_log_is_written_its_backups_stay_for_more_than_a_day() {
     };
     // Notes of another day have other names.
     for note in notes() {
-        std::fs::rename(&note, note.with_file_name("wanted-99980101T000000Z.json")).unwrap();
+        std::fs::rename(&note, note.with_file_name("wanted-99970101T000000Z.json")).unwrap();
     }
     log.archive.age(48);
     let stale = notes();
