@@ -50,7 +50,7 @@ pub struct CopyStore {
     pub store: String,
     /// Where its credentials are.
     pub credentials: Credentials,
-    /// Where the certificates of its certificate authority are, if it has its own.
+    /// Where its CA certificates are, if it has its own CA.
     pub ca: Option<CaSource>,
 }
 

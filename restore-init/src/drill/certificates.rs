@@ -18,19 +18,19 @@ pub(super) struct Certificates {
 
 /// The one certificate names the user root, so it also opens a backup with authentication.
 pub(super) fn create(folder: &Path) -> anyhow::Result<Certificates> {
-    let mut authority = CertificateParams::default();
-    authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    authority.distinguished_name.push(DnType::CommonName, "restore drill");
-    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
+    let mut issuer = CertificateParams::default();
+    issuer.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    issuer.distinguished_name.push(DnType::CommonName, "restore drill");
+    let issuer = CertifiedIssuer::self_signed(issuer, KeyPair::generate()?)?;
     let (mut own, own_key) =
         (CertificateParams::new(["127.0.0.1".to_owned()])?, KeyPair::generate()?);
     own.distinguished_name.push(DnType::CommonName, etcd::ROOT);
     own.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let own = own.signed_by(&own_key, &authority)?;
+    let own = own.signed_by(&own_key, &issuer)?;
     let [ca, certificate, key] = ["ca.crt", "tls.crt", "tls.key"].map(|name| folder.join(name));
     for (file, pem) in
-        [(&ca, authority.pem()), (&certificate, own.pem()), (&key, own_key.serialize_pem())]
+        [(&ca, issuer.pem()), (&certificate, own.pem()), (&key, own_key.serialize_pem())]
     {
         std::fs::write(file, pem)?;
     }

@@ -63,8 +63,8 @@ pub(super) async fn copy(config: &Config) -> Result<Option<Reader>, RestoreError
 }
 
 pub(crate) fn sidecar(url: &Url, tls_dir: &Path) -> Result<SidecarClient, RestoreError> {
-    let [authorities, chain, key] = ["ca.crt", "tls.crt", "tls.key"].map(|it| tls_dir.join(it));
-    let client = certificates::config(&authorities, &chain, &key).and_then(|tls| {
+    let [ca, chain, key] = ["ca.crt", "tls.crt", "tls.key"].map(|it| tls_dir.join(it));
+    let client = certificates::config(&ca, &chain, &key).and_then(|tls| {
         SidecarClient::new(&url.origin().ascii_serialization(), tls).map_err(|it| it.to_string())
     });
     client.map_err(|error| {

@@ -18,7 +18,7 @@ use crate::input::now;
 
 /// A file may unpack to this size at any ratio. That takes about a second.
 const HARMLESS_SIZE: u64 = 1 << 30;
-/// Real databases compress by a factor of 4 to 30, and deflate reaches 1,032.
+/// The databases of the benchmarks compress by a factor of about 4, and deflate reaches 1,032.
 const MAX_RATIO: u64 = 200;
 
 /// A snapshot file that was checked.
