@@ -62,6 +62,17 @@ pub(crate) struct Summary {
     pub(crate) deleted: usize,
     /// What is in the first store and cannot be copied, and why.
     pub(crate) skipped: Vec<String>,
+    /// The newest of those, with its revision, if no later backup in the copy makes up for it.
+    #[serde(skip)]
+    pub(crate) lacking: Option<(u64, String)>,
+}
+
+impl Summary {
+    /// Notes that data up to `revision` was not copied.
+    fn lacks(&mut self, revision: u64, why: String) {
+        self.lacking = self.lacking.take().max(Some((revision, why.clone())));
+        self.skipped.push(why);
+    }
 }
 
 impl Copier {
@@ -75,6 +86,9 @@ impl Copier {
         let pieces = Box::pin(self.pieces(&runs, copied_runs, done)).await;
         let is_changed = done.backups + done.repaired > before;
         let copied = if is_changed { self.to.reader.catalog().await? } else { copied };
+        let good = copied.backups.iter().filter(|one| one.is_good());
+        let newest = good.map(|one| one.id.revision()).max();
+        done.lacking.take_if(|(revision, _)| Some(*revision) <= newest);
         let pruned = Box::pin(self.prune(&copied, &wanted, &runs, done)).await;
         backups.and(pieces).and(pruned)
     }
@@ -168,7 +182,7 @@ impl Copier {
             None if !is_wanted => return Ok(()),
             None => {
                 if let Some(problem) = backup::copy(from, to, archive, id).await? {
-                    done.skipped.push(format!("backup {id} was not copied: {problem}"));
+                    done.lacks(id.revision(), format!("backup {id} was not copied: {problem}"));
                     return Ok(());
                 }
                 (done.backups, done.bytes) =
@@ -204,6 +218,13 @@ impl Copier {
         let unwanted = self.unwanted(copied, &runs, wanted, Fate::Delete);
         let going = copied.backups.iter().filter(|one| unwanted.contains(&one.id));
         let going: Vec<&Listed> = going.filter_map(|one| one.listed.as_ref()).collect();
+        if !going.is_empty()
+            && prune::is_one_store(&**self.from.store.inner(), &**store.inner(), archive).await?
+        {
+            let detail =
+                "both stores are the same one; name another bucket, prefix or folder".into();
+            return Err(Error::Other { what: "pruning the copy".into(), detail });
+        }
         let pruned = prune::delete_all(store, &going).await;
         done.deleted += pruned.deleted.len();
         self.expire_pieces(copied, &runs, first_runs).await?;

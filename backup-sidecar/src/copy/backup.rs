@@ -12,6 +12,7 @@ use archive::{
     store::{Put, Span, Store, Upload},
     verification::{Depth, Verification},
 };
+use archive_reader::Finding;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use jiff::Timestamp;
@@ -40,8 +41,12 @@ pub(super) async fn copy(
     }
     let (committed, bytes) = catalogue::read_with_bytes(&from.store, archive, id).await?;
     let (manifest, lock) = (&committed.manifest, to.lock_until(id.start()));
+    // No mark: the cluster's key still restores the backup.
+    let escrowed = match escrowed(&from.store, archive, manifest).await {
+        Err(error @ Error::Damaged { .. }) => return Ok(Some(error.to_string())),
+        read => read?,
+    };
     let copying = async {
-        let escrowed = escrowed(&from.store, archive, manifest).await?;
         data(from, to, archive, manifest, lock).await?;
         fault::point("copy-after-data");
         if let Some(escrowed) = escrowed {
@@ -54,18 +59,30 @@ pub(super) async fn copy(
     mark_if_damaged(from, archive, id, committed.digest, copied).await
 }
 
-/// Like [`copy`], but only reads.
+/// Like [`copy`], but only reads. Only an unpacked backup shows that all of its manifest is true.
 pub(super) async fn check(
     side: &Side,
     archive: &ArchivePath,
     id: BackupId,
 ) -> Result<Option<String>> {
     let committed = catalogue::read(&side.store, archive, id).await?;
-    let checking = async {
-        escrowed(&side.store, archive, &committed.manifest).await?;
-        read(side, archive, &committed.manifest, None).await
+    let manifest = &committed.manifest;
+    match escrowed(&side.store, archive, manifest).await {
+        Err(error @ Error::Damaged { .. }) => return Ok(Some(error.to_string())),
+        read => drop(read?),
+    }
+    let checked = if manifest.encryption().is_some() && side.store.keys().is_empty() {
+        read(side, archive, manifest, None).await
+    } else {
+        match Box::pin(side.reader.verify(archive, id, None, &|_, _| {})).await.0 {
+            Finding::Good { .. } => Ok(()),
+            Finding::Damaged(problem) => Err(Error::damaged(side.store.name(), problem)),
+            Finding::Removed => Err(Error::NotFound(format!("backup {id}"))),
+            Finding::Unknown(error) => Err(error),
+            other => return Ok(Some(format!("{other:?}"))),
+        }
     };
-    mark_if_damaged(side, archive, id, committed.digest, checking.await).await
+    mark_if_damaged(side, archive, id, committed.digest, checked).await
 }
 
 /// The mark keeps the next round from reading the backup again.

@@ -48,35 +48,46 @@ impl Copier {
         done: &mut Summary,
     ) -> Result<()> {
         let mut copied: BTreeMap<_, _> = copied.into_iter().map(|run| (run.id, run)).collect();
+        let mut outcome = Ok(());
         for run in runs {
             let there =
                 copied.entry(run.id).or_insert(Run { id: run.id, info: None, pieces: Vec::new() });
-            self.run(run, there, done).await?;
+            match self.run(run, there, done).await {
+                // The next run would wait just as long.
+                Err(error @ Error::Timeout(_)) => return Err(error),
+                other => outcome = outcome.and(other),
+            }
         }
-        let Some(lock) = self.to.lock else { return Ok(()) };
+        let Some(lock) = self.to.lock else { return outcome };
         let (mut settled, now): (Vec<_>, _) =
             (copied.into_values().map(|run| without_merged(run).0).collect(), now());
         for run in &mut settled {
             run.pieces.retain(|piece| now.duration_since(piece.modified) > SETTLED);
         }
-        self.locks.extend(&self.to.store, &self.archive, &settled, lock, now).await
+        outcome.and(self.locks.extend(&self.to.store, &self.archive, &settled, lock, now).await)
     }
 
     async fn run(&self, run: &Run, there: &mut Run, done: &mut Summary) -> Result<()> {
-        let id = run.id;
+        let (id, end) =
+            (run.id, run.pieces.iter().map(|it| it.name.last).max().unwrap_or_default());
         let keys = self.from.store.keys();
         let key = self.from.store.key_of_run(&self.archive, id);
         if let Some(key) = key.filter(|key| !keys.is_empty() && !keys.contains(*key)) {
-            done.skipped
-                .push(Error::key_missing(format!("run {id} of the change log"), key).to_string());
+            done.lacks(
+                end,
+                Error::key_missing(format!("run {id} of the change log"), key).to_string(),
+            );
             return Ok(());
         }
         let is_encrypted = self.from.store.is_encrypted(&self.archive, id);
         if !there.pieces.is_empty() && is_encrypted != self.to.store.is_encrypted(&self.archive, id)
         {
-            done.skipped.push(format!(
-                "run {id} of the change log was not copied: only one store has it encrypted"
-            ));
+            done.lacks(
+                end,
+                format!(
+                    "run {id} of the change log was not copied: only one store has it encrypted"
+                ),
+            );
             return Ok(());
         }
         if run.info.is_some() && there.info.is_none() {
@@ -88,6 +99,9 @@ impl Copier {
         let is_readable = !is_encrypted || !keys.is_empty();
         let mut source = run.clone();
         if is_readable {
+            // A round without the key may have copied a false merge.
+            let (store, unread) = (&self.to.store, &mut BTreeSet::new());
+            *there = without_false_merges(store, &self.archive, there.clone(), unread).await?;
             let mut whole = steps(there).collect();
             source = without_merged(
                 without_false_merges(&self.from.store, &self.archive, source, &mut whole).await?,
@@ -113,11 +127,11 @@ impl Copier {
                 // It was merged meanwhile.
                 Err(Failure::Store(Error::NotFound(_))) => {}
                 Err(Failure::Store(error @ Error::Damaged { .. })) => {
-                    done.skipped.push(error.to_string());
+                    done.lacks(name.last, error.to_string());
                 }
                 Err(Failure::Store(error)) => return Err(error),
                 Err(Failure::Skipped(why)) => {
-                    done.skipped.push(format!("{id}/{name} was not copied: {why}"));
+                    done.lacks(name.last, format!("{id}/{name} was not copied: {why}"));
                 }
             }
         }

@@ -11,7 +11,7 @@ use tokio::process::Command;
 
 use crate::{
     followed::Followed,
-    harness::{Archive, Run, flip},
+    harness::{Archive, Run, add_key, flip},
     logged::stop,
 };
 
@@ -150,6 +150,45 @@ async fn planted_names_take_no_genuine_objects_place() {
 }
 
 #[tokio::test]
+async fn a_false_merge_that_was_copied_without_the_key_replaces_nothing_later() {
+    let mut pair = Pair::new().await;
+    let piece = pair.log.pieces(pair.last).remove(0);
+    let wide = format!("{:016x}-{:016x}-20990101T000000Z.gz.age", 3, 1_000);
+    std::fs::copy(&piece, piece.with_file_name(wide)).unwrap();
+    pair.log.archive.use_keys(None);
+    pair.copy(&[]).await;
+    pair.log.archive.use_keys(Some(&pair.log.archive.scratch("key.txt")));
+    pair.copy(&[]).await;
+    assert!(pair.far.files().iter().any(|file| file.file_name() == piece.file_name()));
+}
+
+#[tokio::test]
+async fn a_changed_manifest_in_the_copy_does_not_replace_the_true_one() {
+    let (first, far) = (Archive::golden(), Archive::in_a_folder());
+    let copy = ["copy", "--to", far.url()];
+    assert_eq!(first.run(&copy).await.code, Some(0));
+    let file = far.files().into_iter().rfind(|it| it.to_str().unwrap().contains("/manifest-"));
+    let (file, before) = (file.unwrap(), contents(&first));
+    let mut manifest: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    manifest["raw"]["sha256"] = "0".repeat(64).into();
+    std::fs::write(file, manifest.to_string()).unwrap();
+    assert_eq!(first.run(&copy).await.code, Some(1));
+    assert_eq!(contents(&first), before);
+}
+
+#[tokio::test]
+async fn a_lost_escrowed_key_does_not_mark_the_backup() {
+    let pair = Pair::new().await;
+    let first = &pair.log.archive;
+    first.take(&pair.log.cluster, &["--escrow", &add_key(&first.scratch("escrow.txt"))]).await;
+    let escrowed = first.files().into_iter().rfind(|file| file.ends_with("key.age"));
+    std::fs::remove_file(escrowed.unwrap()).unwrap();
+    let (before, run) = (contents(first), Run::of(pair.command(&[]).spawn().unwrap()).await);
+    assert!(run.code == Some(1) && run.stderr.contains("key.age"), "{run:?}");
+    assert_eq!(contents(first), before);
+}
+
+#[tokio::test]
 async fn damage_is_repaired_in_both_directions() {
     let pair = Pair::new().await;
     pair.copy(&[]).await;
@@ -223,4 +262,17 @@ async fn the_same_store_named_twice_is_refused() {
         assert!(run.fails(2).starts_with("--from and --to name the same store"), "{run:?}");
     }
     assert_eq!(contents(&archive), before);
+
+    // Here only the store can tell.
+    let server = Server::start().await;
+    let bucket = Archive::on(&server, "far").await;
+    let copy = async |words: &[&str]| {
+        let mut command = archive.command(&[&["copy", "--to", bucket.url()], words].concat());
+        command.envs(server.environment()).env("AWS_ENDPOINT_URL", server.endpoint());
+        Run::of(command.spawn().unwrap()).await
+    };
+    assert_eq!(copy(&[]).await.code, Some(0));
+    let run = copy(&["--from", "s3://far/backups", "--keep-last=1"]).await;
+    assert!(run.fails(1).contains("both stores are the same one"), "{run:?}");
+    assert_eq!(bucket.ids().await.len(), 2);
 }

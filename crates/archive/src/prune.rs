@@ -41,6 +41,24 @@ pub struct Pruned {
     pub failed: Vec<(BackupId, Error)>,
 }
 
+/// Whether two stores are one under two names. Writes a probe into `written`, and deletes it again.
+pub async fn is_one_store(
+    read: &dyn Store,
+    written: &dyn Store,
+    archive: &ArchivePath,
+) -> Result<bool> {
+    let probe = archive.folder()?.join(&format!("probe-{:016x}", fastrand::u64(..)))?;
+    written.put_if_absent(&probe, "\n".into(), None).await?;
+    let found = read.head(&probe).await;
+    if let Err(error) = written.delete(&probe).await {
+        tracing::debug!("cannot delete the object that probed the store: {error}");
+    }
+    match found {
+        Err(Error::NotFound(_)) => Ok(false),
+        found => found.map(|_| true),
+    }
+}
+
 /// The pinned backups, see [`retention::pinned`]. Uses the store's clock, because the local clock may be a day ahead.
 /// May write an object into the store to read that clock. Renews the markers of backups that are kept indefinitely.
 pub async fn pinned(

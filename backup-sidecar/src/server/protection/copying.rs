@@ -142,7 +142,7 @@ impl Copying {
             locks: Locks::default(),
         });
         let outcome = Box::pin(copier.round(&mut done)).await;
-        let Summary { backups, pieces, repaired, deleted, skipped, .. } = done;
+        let Summary { backups, pieces, repaired, deleted, skipped, lacking, .. } = done;
         if backups + repaired > 0 || deleted > 0 {
             tracing::info!(backups, pieces, repaired, deleted, "the copy was updated");
         }
@@ -162,7 +162,7 @@ impl Copying {
                 "cannot remove leftovers from the copy: {error}"
             );
         }
-        Ok(())
+        lacking.map_or(Ok(()), |(_, detail)| Err(Error::Other { what: "copying".into(), detail }))
     }
 
     async fn clean_up(&mut self, copy: &ClusterArchive) -> Result<(), Error> {
