@@ -111,16 +111,17 @@ impl<'a> Restored<'a> {
         let second = Box::pin(reference.read(key, Witness::Second)).await?;
         let confirmed = second.keys.first().filter(|it| it.key == *key);
         let name: String = archive_reader::show_key(key).chars().take(SHOWN).collect();
-        if finding(own, confirmed, second.is_present, reference.revision) == Finding::Same {
-            return Err(Failure::Undecided(format!(
+        let difference = format!("at revision {} the key {name} {how}", reference.revision);
+        Err(match finding(own, confirmed, second.is_present, reference.revision) {
+            Finding::Same => Failure::Undecided(format!(
                 "two members of the running etcd disagree about the key {name}; compare them with `etcdctl endpoint \
                  hashkv --cluster`"
-            )));
-        }
-        Err(Failure::Disproven(
-            Blame::Backup,
-            format!("at revision {} the key {name} {how}", reference.revision),
-        ))
+            )),
+            Finding::Unknown => Failure::Undecided(format!(
+                "{difference}; etcd compacted that revision before a second member could confirm this"
+            )),
+            Finding::Differs(_) => Failure::Disproven(Blame::Backup, difference),
+        })
     }
 }
 

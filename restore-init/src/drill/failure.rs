@@ -22,8 +22,13 @@ impl Failure {
 
     /// etcd or etcdutl has exited. A kill is usually for memory.
     pub(super) fn of_exit(status: std::process::ExitStatus, message: String) -> Self {
-        const OF_MACHINE: [&str; 7] = [
+        const OF_MACHINE: [&str; 12] = [
             "no space left",
+            "quota exceeded",
+            "read-only file system",
+            "too many open files",
+            "resource temporarily unavailable",
+            "failed to create new OS thread",
             "cannot allocate memory",
             "out of memory",
             "address already in use",
@@ -66,7 +71,9 @@ mod tests {
         let of = |status, words: &str| Failure::of_exit(ExitStatus::from_raw(status), words.into());
         assert!(matches!(of(2 << 8, "panic: freepages"), Failure::Disproven(Blame::Backup, _)));
         assert!(matches!(of(9, "starting"), Failure::Undecided(_)));
-        assert!(matches!(of(1 << 8, "write: no space left on device"), Failure::Undecided(_)));
+        for words in ["write: no space left on device", "open: too many open files"] {
+            assert!(matches!(of(1 << 8, words), Failure::Undecided(_)));
+        }
     }
 
     #[test]
