@@ -97,6 +97,9 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
         assert!(sentence.contains(advice), "{words:?}: {sentence}");
     }
     assert!(!file.exists());
+    let piped = archive.command(&["fetch", "latest", "-o", "-"]).output().await.unwrap();
+    archive.json(&["fetch", "latest", "-o", archive.scratch("now.db").to_str().unwrap()]).await;
+    assert_eq!(piped.stdout, std::fs::read(archive.scratch("now.db")).unwrap());
     let tomorrow = ["fetch", "--time", "2100-01-01T00:00:00Z", "-o", file.to_str().unwrap()];
     assert!(archive.run(&tomorrow).await.fails(1).contains("is in the future"));
     assert_eq!(archive.json(&[&tomorrow[..], &["--allow-inexact"]].concat()).await["id"], *id);

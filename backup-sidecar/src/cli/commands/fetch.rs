@@ -1,6 +1,7 @@
 //! `fetch`: writes the database of a backup or a moment into a file.
 
 use std::fs::File;
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -11,6 +12,7 @@ use super::moment::{self, ChoiceArgs, announce, blocking};
 use super::opened::{Opened, private_folder};
 use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
+use crate::error::Usage;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FetchArgs {
@@ -31,7 +33,7 @@ pub(crate) struct FetchArgs {
     #[arg(long)]
     pub keep_revisions: bool,
 
-    /// The file to write; it appears only after every byte was checked
+    /// The file to write; it appears only after every byte was checked. `-` is the standard output
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
 
@@ -48,7 +50,12 @@ pub(crate) struct FetchArgs {
 }
 
 pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
-    refuse_existing(&args)?;
+    let is_piped = args.output == Path::new("-");
+    if !is_piped {
+        refuse_existing(&args)?;
+    } else if args.store.json || std::io::stdout().is_terminal() {
+        return Err(Usage("`-o -` writes the database to the standard output; redirect that, and leave out --json".into()).into());
+    }
     let at = moment::combined(args.id.as_deref(), args.revision, args.time)?;
     let opened = Opened::new(&args.store, &args.scope).await?;
     let mut plan = opened.plan(args.choice.lenient(at)?).await?;
@@ -56,7 +63,8 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     let unwritten =
         || format!("cannot write {}; check the folder and its free space", args.output.display());
     let beside = args.output.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let beside = beside.unwrap_or(Path::new("."));
+    let temporary = std::env::temp_dir();
+    let beside = if is_piped { &temporary } else { beside.unwrap_or(Path::new(".")) };
     let folder = private_folder(beside, args.output.file_name().unwrap_or_default())
         .with_context(unwritten)?;
     let written = opened.database(&mut plan, folder.path(), args.keep_revisions).await?;
@@ -66,6 +74,15 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
         || opened.reader.lacks_later_passwords(&plan).await?
     {
         bail!("revision {revision} cannot be restored: {}", OtherUsers::Opened);
+    }
+    if is_piped {
+        announce("using", &plan);
+        written.remarks().iter().for_each(output::warn);
+        let mut file = File::open(&written.path).with_context(unwritten)?;
+        return blocking(move || {
+            Ok(std::io::copy(&mut file, &mut std::io::stdout().lock()).map(drop)?)
+        })
+        .await;
     }
     let (file, bar) =
         (File::open(&written.path).with_context(unwritten)?, Bar::new("hashing", opened.is_quiet));
