@@ -172,6 +172,10 @@ impl ClusterView<'_> {
             PodState::Unlabelled => MemberHealth::Waiting(UNLABELLED.into()),
             PodState::Corrupt => MemberHealth::Replace(CORRUPT.into()),
             PodState::Running { .. } if member.healthy => MemberHealth::Healthy,
+            // etcd does not answer before it has its snapshot, and often for seven seconds more.
+            PodState::Running { restarts: 0, .. } if member.learner => {
+                MemberHealth::Waiting("it is catching up with the leader".into())
+            }
             PodState::Running { .. } => {
                 MemberHealth::Waiting("it is not responding properly".into())
             }

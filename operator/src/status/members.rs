@@ -71,7 +71,7 @@ fn member_status(
     let status = current.etcd.status_of(member);
     let size = status.and_then(|status| i64::try_from(status.db_size).ok());
     let in_use = status.and_then(|status| i64::try_from(status.db_size_in_use).ok());
-    let message = (!member.healthy).then(|| why_unhealthy(current, member.number));
+    let message = (!member.healthy).then(|| why_unhealthy(current, member.number, member.learner));
     MemberStatus {
         id: Some(etcd::MemberId(member.id).to_string()),
         role,
@@ -99,7 +99,7 @@ fn without_quorum(current: &ClusterState, row: &MemberStatus, now: Timestamp) ->
     let number = current.name.number(&row.name);
     let mut after = row.clone();
     after.health = Health::Unhealthy;
-    after.message = Some(why_unhealthy(current, number));
+    after.message = Some(why_unhealthy(current, number, false));
     after.last_error = last_error(Some(row), after.message.as_deref());
     after.node = node(current, number).or_else(|| row.node.clone());
     after.address = address(current, number).or_else(|| row.address.clone());
@@ -147,7 +147,7 @@ fn lag(applied: u64, of_leader: u64) -> Option<i64> {
 }
 
 /// Why a member is not healthy.
-fn why_unhealthy(current: &ClusterState, number: Option<u32>) -> String {
+fn why_unhealthy(current: &ClusterState, number: Option<u32>, is_learner: bool) -> String {
     let Some(number) = number else { return "the operator did not add it".into() };
     let Some(pod) = current.observed.pods.get(&number) else { return "it has no pod".into() };
     match &pod.state {
@@ -171,11 +171,16 @@ fn why_unhealthy(current: &ClusterState, number: Option<u32>) -> String {
         PodState::Running { .. } if current.observed.space.is_defragmenting(number) => {
             "it is being defragmented".into()
         }
-        PodState::Running { .. } => match current.etcd.answers.get(&number).map(|a| &a.status) {
-            Some(Err(error)) => format!("it does not answer: {}", error.reason()),
-            Some(Ok(status)) if status.leader.is_none() => "it sees no leader".into(),
-            _ => STARTS.into(),
-        },
+        PodState::Running { restarts, .. } => {
+            match current.etcd.answers.get(&number).map(|a| &a.status) {
+                Some(Err(_)) if is_learner && *restarts == 0 => {
+                    "it is catching up with the leader".into()
+                }
+                Some(Err(error)) => format!("it does not answer: {}", error.reason()),
+                Some(Ok(status)) if status.leader.is_none() => "it sees no leader".into(),
+                _ => STARTS.into(),
+            }
+        }
     }
 }
 

@@ -100,6 +100,12 @@ fn nothing_is_added_while_a_member_has_not_started() {
     assert!(starting.waits().contains("waiting for orders-0005 to start"));
 }
 
+#[test]
+fn only_a_learner_that_does_not_answer_is_said_to_catch_up() {
+    assert!(cluster(2).size(3).learner(THIRD).down(THIRD).waits().contains("is catching up"));
+    assert!(cluster(3).down(THIRD).waits().contains("is not responding"));
+}
+
 /// The member has started, so it holds data in every state of its pod.
 #[test]
 fn a_started_learner_is_marked_in_every_state_of_its_pod() {
