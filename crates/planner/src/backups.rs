@@ -184,6 +184,16 @@ impl Archive {
         }
     }
 
+    /// The backups that a recovery may use after a restore in place has undone the changes up to this revision.
+    #[must_use]
+    pub fn after(mut self, undone: Option<i64>) -> Self {
+        if let (Self::Known { backups, unusable, .. }, Some(undone)) = (&mut self, undone) {
+            backups.retain(|backup| backup.revision > undone);
+            unusable.retain(|backup| backup.revision > undone);
+        }
+        self
+    }
+
     /// Whether this backup is stored.
     pub(crate) fn holds(&self, backup: &BackupRef) -> bool {
         // Backups of earlier versions do not record the last log entry.

@@ -29,7 +29,7 @@ pub struct DatabaseState {
     pub is_disputed: bool,
     /// The last revision of the data.
     pub revision: i64,
-    /// The revision of etcd's users and roles. It is read only for a hibernation.
+    /// The revision of etcd's users and roles. It is read only before all members stop.
     pub auth_revision: Option<u64>,
     /// The last revision that is older than [`AutoCompaction::Periodic`]; none if the operator has not run for that
     /// long.

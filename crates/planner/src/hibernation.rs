@@ -4,6 +4,8 @@
 //! data goes with the pods. So etcd is frozen, which makes it refuse writes, and a backup is stored that holds
 //! everything. The cluster returns from that backup as after the loss of all data. While enough members are left, the
 //! end of the freeze is all that it takes to return.
+//!
+//! A restore in place stops the members in the same way, and treats their volumes as if they had none.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -21,25 +23,73 @@ const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(15);
 const BACKUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 const USERS_UNREAD: &str = "etcd does not report whether its users have changed";
 
+/// Why all members stop.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Hibernation,
+    Restore,
+}
+
+impl Purpose {
+    fn phase(self) -> Phase {
+        match self {
+            Self::Hibernation => Phase::Scaling,
+            Self::Restore => Phase::Recovering,
+        }
+    }
+
+    fn stopping(self) -> &'static str {
+        match self {
+            Self::Hibernation => "hibernating",
+            Self::Restore => "restoring in place",
+        }
+    }
+
+    fn returning(self) -> &'static str {
+        match self {
+            Self::Hibernation => "returning from hibernation",
+            Self::Restore => "giving up the restore in place",
+        }
+    }
+
+    fn wait(self, why: &str) -> Plan {
+        Plan::wait(self.phase(), Requeue::Soon, format!("{}: {why}", self.stopping()))
+    }
+
+    fn record(self, hibernation: Option<Hibernation>, why: &str) -> Plan {
+        Plan::act(self.phase(), Step::SaveRecord(RecordChange::Hibernation(hibernation)), why)
+    }
+
+    /// Whether the members return on their volumes. Fails while only some have one.
+    fn keeps_volumes(self, view: &ClusterView<'_>) -> Result<bool, String> {
+        if self == Self::Restore { Ok(false) } else { is_on_volumes(view) }
+    }
+}
+
 /// The plan of a cluster that hibernates or returns from that, and `usual` for all others.
 pub(crate) fn plan(
     desired: &Desired,
     observed: &Observed,
+    purpose: Purpose,
     now: Timestamp,
     usual: impl FnOnce() -> Plan,
 ) -> Plan {
     let members = observed.trusted_membership().ok();
     let view = members.map(|members| ClusterView { desired, observed, members, now });
     let planned = match (&observed.record.hibernation, &view) {
-        (None, Some(view)) if desired.hibernated && observed.record.served => begin(view).map(Some),
+        (None, Some(view)) if desired.hibernated && observed.record.served => {
+            begin(view, purpose).map(Some)
+        }
         // The status was lost while the last backup was stored.
         (None, Some(_)) if !desired.hibernated && !observed.space.frozen.is_empty() => {
             let why = "ending the freeze of a hibernation that was not recorded";
             Ok(Some(Plan::act(Phase::Scaling, Step::SetFrozen(false), why)))
         }
-        (Some(it), _) if !desired.hibernated => Ok(wake(desired, observed, it, view.as_ref())),
-        (Some(it), _) if it.ending => Ok(Some(end(desired, observed, it, view.as_ref()))),
-        (Some(it), Some(view)) => Ok(Some(save(view, it))),
+        (Some(it), _) if !desired.hibernated => {
+            Ok(wake(desired, observed, it, purpose, view.as_ref()))
+        }
+        (Some(it), _) if it.ending => Ok(Some(end(desired, observed, it, purpose, view.as_ref()))),
+        (Some(it), Some(view)) => Ok(Some(save(view, it, purpose))),
         (None, _) if desired.hibernated && !observed.has_served() => {
             Err("a new cluster must start once before it can hibernate".to_owned())
         }
@@ -55,39 +105,49 @@ pub(crate) fn plan(
             if heals { usual } else { plan }
         }
         Ok(Some(plan)) => plan,
-        Ok(None) => returning(desired, observed, usual()),
+        Ok(None) => returning(desired, observed, purpose, usual()),
         Err(why) => {
             let plan = usual();
-            let message = format!("{}; spec.hibernated is waiting: {why}", plan.message);
+            let who =
+                if purpose == Purpose::Restore { "an EtcdRestore" } else { "spec.hibernated" };
+            let message = format!("{}; {who} is waiting: {why}", plan.message);
             if plan.step.is_some() { plan } else { Plan { message, ..plan } }
         }
     }
 }
 
 /// Members that return on their volumes have no quorum at first, which is no fault.
-fn returning(desired: &Desired, observed: &Observed, plan: Plan) -> Plan {
+fn returning(desired: &Desired, observed: &Observed, purpose: Purpose, plan: Plan) -> Plan {
     let is_returning =
         !desired.hibernated && observed.record.hibernation.as_ref().is_some_and(|it| it.ending);
     if !is_returning || plan.phase != Phase::NoQuorum {
         return plan;
     }
-    let message = format!("returning from hibernation: {}", plan.message);
-    Plan { phase: Phase::Scaling, message, ..plan }
+    let message = format!("{}: {}", purpose.returning(), plan.message);
+    Plan { phase: purpose.phase(), message, ..plan }
+}
+
+/// Why the members cannot all be stopped now.
+pub(crate) fn obstacle(view: &ClusterView<'_>) -> Option<String> {
+    if view.is_adopting() {
+        return Some("the adopted etcd still has old members".into());
+    }
+    if view.managed().count() < view.count() {
+        return Some(
+            "a member was added by hand, and the operator cannot stop it: remove it".into(),
+        );
+    }
+    let rollout = view.observed.record.rollout.as_ref();
+    rollout.map(|rollout| format!("{} has not finished", rollout.name()))
 }
 
 /// Records the hibernation. The error says what it waits for.
-fn begin(view: &ClusterView<'_>) -> Result<Plan, String> {
-    if view.is_adopting() {
-        return Err("the adopted etcd still has old members".into());
-    }
-    if view.managed().count() < view.count() {
-        return Err("a member was added by hand, and the operator cannot stop it: remove it".into());
-    }
-    if let Some(rollout) = &view.observed.record.rollout {
-        return Err(format!("{} has not finished", rollout.name()));
+fn begin(view: &ClusterView<'_>, purpose: Purpose) -> Result<Plan, String> {
+    if let Some(why) = obstacle(view) {
+        return Err(why);
     }
     let has_policy = view.observed.archive != Archive::NoPolicy;
-    let is_on_volumes = is_on_volumes(view)?;
+    let is_on_volumes = purpose.keeps_volumes(view)?;
     if !is_on_volumes && !has_policy {
         return Err("hibernating would lose the data because the members have no volumes; set spec.backup so that a \
                     backup is taken first"
@@ -100,7 +160,10 @@ fn begin(view: &ClusterView<'_>) -> Result<Plan, String> {
     }
     let hibernation =
         Hibernation { began: view.now, order: 0, ending, backup: None, auth_revision };
-    Ok(record(Some(hibernation), "recording that the cluster is hibernating"))
+    Ok(purpose.record(
+        Some(hibernation),
+        &format!("recording that the cluster is {}", purpose.stopping()),
+    ))
 }
 
 /// Whether the data of all voters is on volumes. Fails while only some have one.
@@ -115,18 +178,16 @@ fn is_on_volumes(view: &ClusterView<'_>) -> Result<bool, String> {
 }
 
 /// Stores the last backup. Without volumes nothing may be written any more before it is taken.
-fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
-    let wait = |why: &str| {
-        let message = format!("hibernating: no member is stopped until its data is stored: {why}");
-        Plan::wait(Phase::Scaling, Requeue::Soon, message)
-    };
-    let is_on_volumes = match is_on_volumes(view) {
+fn save(view: &ClusterView<'_>, it: &Hibernation, purpose: Purpose) -> Plan {
+    let wait =
+        |why: &str| purpose.wait(&format!("no member is stopped until its data is stored: {why}"));
+    let is_on_volumes = match purpose.keeps_volumes(view) {
         Ok(is_on_volumes) => is_on_volumes,
         Err(why) => return wait(&why),
     };
     let end = |backup: Option<&BackupRef>, why| {
         let backup = backup.filter(|_| !is_on_volumes).cloned();
-        record(Some(Hibernation { ending: true, backup, ..it.clone() }), why)
+        purpose.record(Some(Hibernation { ending: true, backup, ..it.clone() }), why)
     };
     let (answer, why) = match &view.observed.archive {
         Archive::NoPolicy if is_on_volumes => return end(None, "stopping the members"),
@@ -136,7 +197,7 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
     };
     if !is_on_volumes && answer.is_some() && !is_frozen(view) {
         let why = "freezing etcd: it now refuses writes, so that the last backup holds everything";
-        return Plan::act(Phase::Scaling, Step::SetFrozen(true), why);
+        return Plan::act(purpose.phase(), Step::SetFrozen(true), why);
     }
     let until = it.began.checked_add(BACKUP_TIMEOUT).ok().filter(|_| is_on_volumes);
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until };
@@ -149,12 +210,12 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
         }
         OrderStep::GiveUp => end(None, "stopping the members without a last backup"),
         OrderStep::Done(_) | OrderStep::TryAgain => {
-            save_again(view.observed, it, "requesting the last backup again")
+            save_again(view.observed, it, purpose, "requesting the last backup again")
         }
         OrderStep::Order => match view.observed.record.order_id() {
             Some(id) => {
                 let step = Step::OrderBackup { id, member: None };
-                Plan::act(Phase::Scaling, step, "storing the last backup before the members stop")
+                Plan::act(purpose.phase(), step, "storing the last backup before the members stop")
             }
             None => wait("the status does not say which backup is the last"),
         },
@@ -162,17 +223,13 @@ fn save(view: &ClusterView<'_>, it: &Hibernation) -> Plan {
     }
 }
 
-fn save_again(observed: &Observed, it: &Hibernation, why: &str) -> Plan {
+fn save_again(observed: &Observed, it: &Hibernation, purpose: Purpose, why: &str) -> Plan {
     let order = it.order.saturating_add(1);
     let began = it.began;
     // If the read has failed, the earlier revision is safe: at worst one more backup is ordered.
     let auth_revision = observed.space.auth_revision.or(it.auth_revision);
-    record(Some(Hibernation { began, order, ending: false, backup: None, auth_revision }), why)
-}
-
-fn record(hibernation: Option<Hibernation>, why: &str) -> Plan {
-    let step = Step::SaveRecord(RecordChange::Hibernation(hibernation));
-    Plan::act(Phase::Scaling, step, why)
+    purpose
+        .record(Some(Hibernation { began, order, ending: false, backup: None, auth_revision }), why)
 }
 
 /// Whether a quorum has applied the freeze, and so all writes before it.
@@ -208,9 +265,10 @@ fn end(
     desired: &Desired,
     observed: &Observed,
     it: &Hibernation,
+    purpose: Purpose,
     view: Option<&ClusterView<'_>>,
 ) -> Plan {
-    let wait = |message| Plan::wait(Phase::Scaling, Requeue::Soon, message);
+    let wait = |why: String| purpose.wait(&why);
     let name = |number: &u32| desired.cluster.member(*number);
     let staying = || observed.pods.iter().filter(|(_, pod)| !pod.terminating).map(|it| it.0);
     if let Some(backup) = it.backup.as_ref().filter(|_| staying().next().is_some()) {
@@ -223,19 +281,18 @@ fn end(
             return save_again(
                 observed,
                 it,
+                purpose,
                 "the members have newer data than the backup: taking another one",
             );
         }
         if !is_stored {
             return wait(format!(
-                "hibernating: no member is stopped until backup {} is listed in the store",
+                "no member is stopped until backup {} is listed in the store",
                 backup.id
             ));
         }
         if observed.space.frozen.is_empty() && may_have_quorum(observed) {
-            return wait(
-                "hibernating: no member is stopped until one confirms that etcd is frozen".into(),
-            );
+            return wait("no member is stopped until one confirms that etcd is frozen".into());
         }
     }
     let may_end = |number: &&u32| it.backup.is_some() || has_volume(observed, **number);
@@ -247,11 +304,11 @@ fn end(
             None => (Step::RecreatePod { number: *number, image: None }, "on its volume".into()),
         };
         let why = format!("stopping {}: its data is {place}", name(number));
-        return Plan::act(Phase::Scaling, step, why);
+        return Plan::act(purpose.phase(), step, why);
     }
     if let Some(number) = staying().next() {
         return wait(format!(
-            "hibernating: {} keeps running, because its volume is being deleted and its data would be lost",
+            "{} keeps running, because its volume is being deleted and its data would be lost",
             name(number)
         ));
     }
@@ -268,7 +325,10 @@ fn end(
         } else {
             ""
         };
-        return wait(format!("hibernating: waiting for {} to stop{advice}", name(number)));
+        return wait(format!("waiting for {} to stop{advice}", name(number)));
+    }
+    if let Some(plan) = without_volumes(desired, observed, it, purpose) {
+        return plan;
     }
     let place = match &it.backup {
         Some(backup) => format!("in backup {} (revision {})", backup.id, backup.revision),
@@ -276,6 +336,26 @@ fn end(
     };
     let message = format!("hibernated: all data is {place}; set spec.hibernated: false to resume");
     Plan::wait(Phase::Hibernated, Requeue::AtRest, message)
+}
+
+/// Deletes the volumes of members that had no pod, and waits for all volumes. Members would return on them.
+fn without_volumes(
+    desired: &Desired,
+    observed: &Observed,
+    it: &Hibernation,
+    purpose: Purpose,
+) -> Option<Plan> {
+    let backup = it.backup.as_ref().filter(|_| purpose == Purpose::Restore)?;
+    let (&number, volume) = observed.volumes.iter().min_by_key(|(_, volume)| volume.terminating)?;
+    let (name, id) = (desired.cluster.member(number), &backup.id);
+    Some(if volume.terminating {
+        purpose.wait(&format!("waiting until the volume of {name} is gone"))
+    } else if observed.archive.holds(backup) {
+        let why = format!("deleting the volume of {name}: its data is in backup {id}");
+        Plan::act(purpose.phase(), Step::DeleteVolume { number }, why)
+    } else {
+        purpose.wait(&format!("no volume is deleted until backup {id} is listed in the store"))
+    })
 }
 
 /// Whether enough voters are left to take writes, also if none answers the operator.
@@ -290,12 +370,14 @@ fn wake(
     desired: &Desired,
     observed: &Observed,
     it: &Hibernation,
+    purpose: Purpose,
     view: Option<&ClusterView<'_>>,
 ) -> Option<Plan> {
     if it.backup.is_some() && view.is_some_and(has_staying_quorum) {
         // From now on no member ends, whatever answers after the end of the freeze.
         let staying = Hibernation { ending: false, backup: None, ..it.clone() };
-        return Some(record(Some(staying), "returning from hibernation: the members keep running"));
+        let why = format!("{}: the members keep running", purpose.returning());
+        return Some(purpose.record(Some(staying), &why));
     }
     if let Some(view) = view.filter(|_| it.backup.is_none()) {
         if !observed.space.frozen.is_empty() {
@@ -304,16 +386,19 @@ fn wake(
                 return None;
             }
             let why = "ending the freeze: etcd accepts writes again";
-            return Some(Plan::act(Phase::Scaling, Step::SetFrozen(false), why));
+            return Some(Plan::act(purpose.phase(), Step::SetFrozen(false), why));
         }
         // A member that does not answer in time says nothing about a freeze.
-        let why = "recording that the cluster is back from hibernation";
-        return has_answered(view).then(|| record(None, why));
+        let why = format!("{}: recording that the members are back", purpose.returning());
+        return has_answered(view).then(|| purpose.record(None, &why));
     }
     let backup = it.backup.as_ref()?;
     if !observed.pods.is_empty() {
         // Too few members are left to go on, and what they hold is stored.
-        return Some(end(desired, observed, it, view));
+        return Some(end(desired, observed, it, purpose, view));
+    }
+    if let Some(plan) = without_volumes(desired, observed, it, purpose) {
+        return Some(plan);
     }
     if observed.archive == Archive::NoPolicy {
         let message = format!(
@@ -323,13 +408,25 @@ fn wake(
         );
         return Some(Plan::wait(Phase::Failed, Requeue::Later, message));
     }
-    let cause = RestoreCause::Recovery(observed.record.recoveries.saturating_add(1));
-    let stage = RestoreStage::Restoring { backup: backup.clone(), saved: Some(backup.clone()) };
-    let restore = Restore { cause, first: observed.next_number()?, stage, refused: [].into() };
     let why = format!(
-        "returning from hibernation: restoring backup {} (revision {}), which holds everything",
-        backup.id, backup.revision
+        "{}: restoring backup {} (revision {}), which holds everything",
+        purpose.returning(),
+        backup.id,
+        backup.revision
     );
+    restore(observed, backup, backup, why)
+}
+
+/// Records the recovery with which members return. `saved` holds all data of the stopped ones.
+pub(crate) fn restore(
+    observed: &Observed,
+    backup: &BackupRef,
+    saved: &BackupRef,
+    why: String,
+) -> Option<Plan> {
+    let cause = RestoreCause::Recovery(observed.record.recoveries.saturating_add(1));
+    let stage = RestoreStage::Restoring { backup: backup.clone(), saved: Some(saved.clone()) };
+    let restore = Restore { cause, first: observed.next_number()?, stage, refused: [].into() };
     Some(Plan::act(Phase::Recovering, Step::SaveRecord(RecordChange::Restore(restore)), why))
 }
 

@@ -19,6 +19,7 @@ mod create;
 mod databases;
 mod desired;
 mod hibernation;
+mod in_place;
 mod maintenance;
 mod member_health;
 pub mod names;
@@ -56,6 +57,7 @@ pub use databases::{
     RunningTask,
 };
 pub use desired::{APPROVAL, Desired, OldMembers, QuorumLossPolicy};
+pub use in_place::InPlace;
 pub use node::NodeState;
 pub use observed::{
     Member, MemberPod, MemberVolume, Members, Membership, Observed, PodRole, PodState, Sharing,
@@ -64,8 +66,8 @@ pub use observed::{
 pub use plan::{ImageToPull, Phase, Plan, PodData, RecordChange, Requeue, Step};
 pub use quorum_loss::{approval, is_all_lost};
 pub use record::{
-    FailedTemplate, Hibernation, Record, RecordedMember, Restore, RestoreCause, RestoreStage,
-    RunningCluster,
+    FailedTemplate, Hibernation, InPlaceRestore, Record, RecordedMember, Restore, RestoreCause,
+    RestoreStage, RunningCluster,
 };
 pub use revision::{
     Image, ImageChange, ImageFailure, ImagePull, MemberRevision, NOT_STARTED, PullState, Refusal,
@@ -75,6 +77,8 @@ pub use rollout::{image_for_new_pods, rollout_problem, version_refusal};
 pub use shutdown::must_keep_running;
 
 use jiff::Timestamp;
+
+use crate::hibernation::Purpose;
 
 /// Decides the next step for one cluster, or why it waits. An unclear observation leads to waiting, never to a change.
 pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
@@ -88,7 +92,28 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if let Some(restore) = &observed.record.restore {
         return restore::plan(desired, observed, restore, now);
     }
-    hibernation::plan(desired, observed, now, || as_specified(desired, observed, now))
+    let usual = || as_specified(desired, observed, now);
+    hibernation::plan(desired, observed, Purpose::Hibernation, now, usual)
+}
+
+/// The same for a cluster that a user may restore in place.
+pub fn plan_in_place(
+    desired: &Desired,
+    observed: &Observed,
+    in_place: &InPlace,
+    now: Timestamp,
+) -> Plan {
+    match (&in_place.recorded, &in_place.requested) {
+        (Some(it), _) if !desired.paused => {
+            let desired = &in_place.desired(desired);
+            let usual = || as_specified(desired, observed, now);
+            in_place::plan(desired, observed, (in_place, it), now, usual)
+        }
+        (None, Some(it)) if !desired.paused => {
+            in_place::begin(desired, observed, it, now, plan(desired, observed, now))
+        }
+        _ => plan(desired, observed, now),
+    }
 }
 
 /// The plan of a cluster whose members are to run.

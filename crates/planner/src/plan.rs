@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::backups::BackupRef;
 use crate::databases::Alarm;
-use crate::record::{FailedTemplate, Hibernation, Restore, RunningCluster};
+use crate::record::{FailedTemplate, Hibernation, InPlaceRestore, Restore, RunningCluster};
 use crate::revision::{Image, Rollout};
 use crate::version::Version;
 
@@ -246,6 +246,9 @@ pub enum RecordChange {
     Restore(Restore),
     /// A hibernation; none when the cluster is back.
     Hibernation(Option<Hibernation>),
+    /// A restore in place; none when it was given up and the members have kept their data. [`Step::FinishRestore`] ends
+    /// it otherwise.
+    InPlace(Option<InPlaceRestore>),
     /// There is no recovery, since the quorum is back.
     RecoveryCancelled,
     /// A rollout.

@@ -58,6 +58,27 @@ pub struct Hibernation {
     pub auth_revision: Option<u64>,
 }
 
+/// A restore of a running cluster to an earlier moment.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct InPlaceRestore {
+    /// The identity of the request, which is carried out once.
+    pub id: String,
+    /// The backup from which the requested data is restored.
+    pub target: BackupRef,
+    /// When it began.
+    pub began: Timestamp,
+    /// Why it was given up. The cluster then returns to the data that it had.
+    pub failure: Option<String>,
+}
+
+impl InPlaceRestore {
+    /// A restore that has not failed.
+    pub fn new(id: String, target: BackupRef, began: Timestamp) -> Self {
+        Self { id, target, began, failure: None }
+    }
+}
+
 /// A running etcd cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RunningCluster {

@@ -9,17 +9,17 @@ use planner::{
 use crate::archive::backup;
 use crate::builder::{CLUSTER_ID, Cluster, FIRST, ago, cluster, now, unserved};
 
-const ALL: [u32; 3] = [FIRST, FIRST + 1, FIRST + 2];
+pub(crate) const ALL: [u32; 3] = [FIRST, FIRST + 1, FIRST + 2];
 /// The revision of the cluster.
 const REVISION: i64 = 950;
 
 impl Cluster {
-    fn hibernated(mut self, hibernated: bool) -> Self {
+    pub(crate) fn hibernated(mut self, hibernated: bool) -> Self {
         self.desired.hibernated = hibernated;
         self
     }
 
-    fn with_volumes(mut self) -> Self {
+    pub(crate) fn with_volumes(mut self) -> Self {
         for number in ALL {
             let holds = Some(CLUSTER_ID);
             let volume =
@@ -29,12 +29,12 @@ impl Cluster {
         self
     }
 
-    fn frozen(mut self, members: &[u32]) -> Self {
+    pub(crate) fn frozen(mut self, members: &[u32]) -> Self {
         self.observed.space.frozen = members.iter().copied().collect();
         self
     }
 
-    fn ordered(mut self, order: OrderState) -> Self {
+    pub(crate) fn ordered(mut self, order: OrderState) -> Self {
         let backups = match &order {
             OrderState::Stored(backup) => vec![backup.clone()],
             _ => Vec::new(),
@@ -43,31 +43,31 @@ impl Cluster {
         self
     }
 
-    fn recorded(self, ending: bool, backup: Option<BackupRef>) -> Self {
+    pub(crate) fn recorded(self, ending: bool, backup: Option<BackupRef>) -> Self {
         let hibernation =
             Hibernation { began: now(), order: 0, ending, backup, auth_revision: None };
         self.edit_record(|record| record.hibernation = Some(hibernation))
     }
 
-    fn ended(self, numbers: &[u32]) -> Self {
+    pub(crate) fn ended(self, numbers: &[u32]) -> Self {
         numbers.iter().fold(self, |cluster, number| cluster.without_pod(*number))
     }
 }
 
 /// Three members without volumes, with a backup policy.
-fn in_pods() -> Cluster {
+pub(crate) fn in_pods() -> Cluster {
     let mut cluster = cluster(3).ordered(OrderState::None).hibernated(true);
     cluster.observed.space.revision = REVISION;
     cluster.observed.space.auth_revision = Some(1);
     cluster
 }
 
-fn last() -> BackupRef {
+pub(crate) fn last() -> BackupRef {
     backup("b-last", REVISION, 0)
 }
 
 /// The same, whose last backup is stored and whose members end.
-fn ending() -> Cluster {
+pub(crate) fn ending() -> Cluster {
     in_pods().frozen(&ALL).recorded(true, Some(last())).stored(last())
 }
 

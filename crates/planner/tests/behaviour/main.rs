@@ -17,6 +17,8 @@ mod hibernation;
 #[cfg(test)]
 mod image_rollout;
 #[cfg(test)]
+mod in_place;
+#[cfg(test)]
 mod maintenance;
 mod no_quorum;
 mod recovery;

@@ -39,6 +39,10 @@ pub(crate) enum Action {
     ChangeTemplate,
     /// A person hibernates the cluster, or ends that.
     Hibernate,
+    /// A person asks for a restore in place of the first backup.
+    Request,
+    /// A person deletes that request.
+    Withdraw,
     /// A client writes, and one voter may not receive the write.
     Write {
         laggard: Option<u32>,
@@ -85,6 +89,12 @@ impl World {
         }
         if self.budget.hibernations > 0 {
             actions.push(Action::Hibernate);
+        }
+        if self.budget.restores > 0 {
+            actions.push(Action::Request);
+        }
+        if self.budget.withdrawals > 0 && self.spec.request.is_some() {
+            actions.push(Action::Withdraw);
         }
         if self.budget.writes > 0 {
             actions.extend(self.laggards().into_iter().map(|laggard| Action::Write { laggard }));
@@ -210,6 +220,14 @@ impl World {
             Action::Hibernate => {
                 self.budget.hibernations -= 1;
                 self.spec.hibernated = !self.spec.hibernated;
+            }
+            Action::Request => {
+                self.budget.restores -= 1;
+                self.spec.request = self.archive.backups.first().copied();
+            }
+            Action::Withdraw => {
+                self.budget.withdrawals -= 1;
+                self.spec.request = None;
             }
             Action::Write { laggard } => self.write(laggard),
             Action::BackUp { source, is_damaged } => self.back_up(source, is_damaged),

@@ -2,6 +2,7 @@
 
 use planner::{Phase, Plan, PodRole, RecordChange, RestoreCause, Step};
 
+use crate::archive::Backup;
 use crate::etcd::Etcd;
 use crate::history::{Breach, Event};
 use crate::view::View;
@@ -63,9 +64,20 @@ impl World {
         if known.any(|number| self.is_left(number)) {
             self.history.breach(Breach::CreatedTooEarly);
         }
-        if self.is_older(id, home) {
+        let in_place = self.status.in_place.as_ref().filter(|it| it.failure.is_none());
+        let origin = self.status.undone.as_ref().map(|(origin, _)| origin);
+        let is_undone = self.archive.backup(id).is_some_and(|backup| self.is_undone(*backup));
+        if is_undone && origin.is_some_and(|origin| origin.id != *id) {
+            self.history.breach(Breach::Resurrected);
+        }
+        if in_place.is_none_or(|it| it.target.id != *id) && self.is_older(id, home) {
             self.history.breach(Breach::OlderRestored);
         }
+    }
+
+    /// Whether this backup is from before a restore in place.
+    pub(crate) fn is_undone(&self, backup: Backup) -> bool {
+        self.status.undone.as_ref().is_some_and(|(_, last)| i64::from(backup.revision) <= *last)
     }
 
     /// Whether this backup holds less than the deleted survivors did. Without any, whether it is older than another
@@ -81,7 +93,7 @@ impl World {
         let newer = self.archive.backups.iter().filter(|other| other.number > chosen.number);
         newer
             .filter(|other| other.revision > chosen.revision || other.cluster != chosen.cluster)
-            .any(|other| !is_refused(other.number))
+            .any(|other| !is_refused(other.number) && !self.is_undone(*other))
     }
 
     /// Checks the deletion of a pod. The operator is not to blame for a backup that vanished after it read the archive.

@@ -175,6 +175,8 @@ fn is_as_wanted(world: &World) -> bool {
         && staying.into_iter().all(|(_, pod)| pod.template == world.spec.template)
         && !etcd.is_frozen
         && world.status.hibernation.is_none()
+        && world.status.in_place.is_none()
+        && (world.spec.request.is_none() || world.status.is_request_done)
         && world.status.restore.is_none()
         && world.status.rollout.is_none()
         && !world.status.has_old
@@ -184,7 +186,8 @@ fn is_as_wanted(world: &World) -> bool {
 fn plan(world: &World) -> Plan {
     let view = View::of(world);
     let from = world.answers(&view).first().copied().flatten();
-    planner::plan(&view.desired(), &view.observed(world, from, None), now())
+    let observed = view.observed(world, from, None);
+    planner::plan_in_place(&view.desired(), &observed, &view.in_place(), now())
 }
 
 /// Lets everything happen until the cluster is what the spec asks for.

@@ -29,6 +29,8 @@ pub(crate) enum Breach {
     OlderRestored = 64,
     /// A recovery began without the approval that it needed.
     Unapproved = 128,
+    /// A recovery restored changes that a restore in place had undone.
+    Resurrected = 256,
 }
 
 /// Something that must happen somewhere in the model.
@@ -55,6 +57,8 @@ pub(crate) enum Event {
     Unfrozen = 4096,
     /// All old members of an adopted etcd were removed.
     Adopted = 8192,
+    /// A restore in place was given up after the members had stopped, and the cluster returned to its last backup.
+    WentBack = 16384,
 }
 
 impl History {

@@ -21,6 +21,8 @@ mod hibernation;
 #[cfg(test)]
 mod history;
 #[cfg(test)]
+mod in_place;
+#[cfg(test)]
 mod kubelet;
 #[cfg(test)]
 mod operator;
@@ -96,6 +98,11 @@ fn clusters_keep_the_rules_and_become_what_the_spec_asks_for() {
 #[test]
 fn lost_clusters_are_recovered_or_report_that_no_data_is_left() {
     check(recoveries::chosen(), rules::of_recoveries, 400_000);
+}
+
+#[test]
+fn a_restore_in_place_loses_no_write_if_it_fails_and_no_recovery_reverts_it() {
+    check(in_place::chosen(), rules::of_restores_in_place, 2_000);
 }
 
 #[test]

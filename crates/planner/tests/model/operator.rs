@@ -148,9 +148,13 @@ impl World {
         let Operator::HasRead(view, faults) = idle else { return };
         self.add_service_labels(&view);
         let observed = view.observed(self, from, unanswered);
-        let plan = planner::plan(&view.desired(), &observed, now());
+        let (desired, in_place) = (view.desired(), view.in_place());
+        let plan = planner::plan_in_place(&desired, &observed, &in_place, now());
         self.check_decision(&view, &plan);
-        self.keep_running(&view, &planner::must_keep_running(&view.desired(), &observed, now()));
+        self.keep_running(
+            &view,
+            &planner::must_keep_running(&in_place.desired(&desired), &observed, now()),
+        );
         let report = Report {
             members: members(&observed),
             reached_size: (plan.phase == Phase::Running).then_some(view.spec.size),

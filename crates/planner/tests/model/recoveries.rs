@@ -78,6 +78,7 @@ pub(crate) fn of(members: usize, wanted: usize, stored: &[(u8, bool)], budget: B
         source: None,
         template: 0,
         hibernated: false,
+        request: None,
         old_members: 0,
     };
     let rules = Rules { learner_limit: 1, strict: true };

@@ -48,6 +48,9 @@ pub(crate) fn safety() -> Vec<Property<Clusters>> {
             "nothing is restored that holds less than what is stored",
             |_, world: &World| !world.history.has(Breach::OlderRestored),
         ),
+        Property::always("no recovery brings back undone changes", |_, world: &World| {
+            !world.history.has(Breach::Resurrected)
+        }),
         Property::always("a copy is made only of an etcd that is frozen", |_, world: &World| {
             let is_copy = world.spec.source == Some(Source::Copy);
             !is_copy || world.status.is_source_frozen || world.pods.is_empty()
@@ -155,6 +158,25 @@ pub(crate) fn of_hibernation() -> Vec<Property<Clusters>> {
         Property::sometimes("a freeze is ended in time", |_, world: &World| {
             world.history.saw(Event::Unfrozen)
         }),
+    ]
+}
+
+/// What must happen in some state while clusters are restored in place.
+pub(crate) fn of_restores_in_place() -> Vec<Property<Clusters>> {
+    vec![
+        Property::sometimes("a restore succeeds", |_, world: &World| world.status.undone.is_some()),
+        Property::sometimes("the restored cluster is lost", |_, world: &World| {
+            world.status.undone.is_some() && world.status.restore.is_some()
+        }),
+        Property::sometimes("a restore is given up in time", |_, world: &World| {
+            world.status.is_request_done && world.history.saw(Event::Unfrozen)
+        }),
+        Property::sometimes(
+            "a cluster returns because its target is damaged",
+            |_, world: &World| {
+                world.history.saw(Event::BackupRefused) && world.history.saw(Event::WentBack)
+            },
+        ),
     ]
 }
 

@@ -154,6 +154,7 @@ fn spec(size: usize) -> Spec {
         old_members: 0,
         template: 0,
         hibernated: false,
+        request: None,
     }
 }
 

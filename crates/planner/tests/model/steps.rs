@@ -121,17 +121,32 @@ impl World {
                 self.status.members = BTreeMap::from([(number, true)]);
                 self.status.unmanaged.clear();
                 self.status.restore = None;
+                self.finish_in_place();
                 self.status.hibernation = None;
             }
             Step::SaveRecord(RecordChange::Hibernation(hibernation)) => {
                 self.status.hibernation = hibernation;
             }
+            Step::SaveRecord(RecordChange::InPlace(None)) => self.finish_in_place(),
+            Step::SaveRecord(RecordChange::InPlace(record)) => self.status.in_place = record,
             Step::SaveRecord(RecordChange::Rollout(rollout)) => self.status.rollout = Some(rollout),
             Step::SaveRecord(RecordChange::RolloutFinished(_)) => {
                 self.history.note(Event::TemplateRolledOut);
                 self.status.rollout = None;
             }
             _ => self.status.restore = None,
+        }
+    }
+
+    fn finish_in_place(&mut self) {
+        let Some(it) = self.status.in_place.take() else { return };
+        self.status.is_request_done = true;
+        let saved = self.status.hibernation.as_ref().and_then(|it| it.backup.as_ref());
+        match (it.failure, saved) {
+            (None, Some(saved)) => self.status.undone = Some((it.target, saved.revision)),
+            (None, None) => self.history.breach(Breach::DataDeleted),
+            (Some(_), Some(_)) => self.history.note(Event::WentBack),
+            (Some(_), None) => {}
         }
     }
 

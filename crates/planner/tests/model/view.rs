@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use planner::names::ClusterName;
 use planner::{
-    Archive, AutoCompaction, BackupRef, DataPosition, DatabaseState, Desired, Image, Member,
-    MemberRevision, Members, Membership, NodeState, Observed, OldMembers, OrderState, PodRole,
-    PodState, QuorumLossPolicy, Record, RecordedMember, RestoreSource, RunningCluster, Sharing,
+    Archive, AutoCompaction, BackupRef, DataPosition, DatabaseState, Desired, Image, InPlace,
+    InPlaceRestore, Member, MemberRevision, Members, Membership, NodeState, Observed, OldMembers,
+    OrderState, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember, RestoreSource,
+    RunningCluster, Sharing,
 };
 
 use crate::action::Unanswered;
@@ -57,7 +58,7 @@ impl View {
             paused: false,
             hibernated: self.spec.hibernated,
             replace_after: REPLACE_AFTER,
-            from_backup: self.spec.source.is_some(),
+            from_backup: self.spec.source.is_some() || self.status.undone.is_some(),
             adopts: self.spec.adopts().then_some(OldMembers::Leave),
             quorum_loss: if is_manual {
                 QuorumLossPolicy::Manual
@@ -70,6 +71,14 @@ impl View {
             template: self.spec.template.to_string(),
             client_secret: None,
         }
+    }
+
+    pub(crate) fn in_place(&self) -> InPlace {
+        let mut all = InPlace::default();
+        let request = self.spec.request.filter(|_| !self.status.is_request_done);
+        all.requested = request.map(|it| InPlaceRestore::new("r".into(), it.reference(), now()));
+        all.recorded.clone_from(&self.status.in_place);
+        all
     }
 
     /// The members that the status names. A vote also counts if a survivor knows of it.
@@ -112,7 +121,8 @@ impl View {
         let archive = match unanswered {
             _ if !self.spec.has_backups => Archive::NoPolicy,
             Some(Unanswered::Sidecar) => Archive::Unknown("it does not answer".into()),
-            _ => archive(world, record.order_id().as_deref()),
+            _ => archive(world, record.order_id().as_deref())
+                .after(self.status.undone.as_ref().map(|(_, revision)| *revision)),
         };
         Observed {
             record,
@@ -188,6 +198,9 @@ impl View {
     /// Another cluster's backup is the source until the cluster has a backup of its own.
     fn source(&self, world: &World) -> RestoreSource {
         let is_recorded = self.status.restore.is_some();
+        if let Some((backup, _)) = self.status.undone.clone().filter(|_| !is_recorded) {
+            return RestoreSource::Found { backup };
+        }
         if self.spec.source.is_none() || is_recorded || !world.archive.backups.is_empty() {
             return RestoreSource::None;
         }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use planner::{Hibernation, PodRole, Restore, Rollout};
+use planner::{BackupRef, Hibernation, InPlaceRestore, PodRole, Restore, Rollout};
 
-use crate::archive::Archive;
+use crate::archive::{Archive, Backup};
 use crate::etcd::{Etcd, Rules};
 use crate::history::History;
 use crate::operator::Operator;
@@ -57,6 +57,8 @@ pub(crate) struct Spec {
     pub(crate) template: u8,
     /// No member is to run.
     pub(crate) hibernated: bool,
+    /// The backup that an `EtcdRestore` asks for.
+    pub(crate) request: Option<Backup>,
 }
 
 impl Spec {
@@ -97,6 +99,11 @@ pub(crate) struct Status {
     pub(crate) restore: Option<Restore>,
     pub(crate) rollout: Option<Rollout>,
     pub(crate) hibernation: Option<Hibernation>,
+    pub(crate) in_place: Option<InPlaceRestore>,
+    /// The restore in place has ended, in whichever way.
+    pub(crate) is_request_done: bool,
+    /// What a restore in place has restored, and the last revision that it has undone.
+    pub(crate) undone: Option<(BackupRef, i64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -182,6 +189,10 @@ pub(crate) struct Budget {
     pub(crate) template_changes: u8,
     /// A person sets `spec.hibernated` to the other value.
     pub(crate) hibernations: u8,
+    /// A person creates an `EtcdRestore`.
+    pub(crate) restores: u8,
+    /// A person deletes it.
+    pub(crate) withdrawals: u8,
     /// The sizes that the spec will ask for.
     pub(crate) resizes: Vec<usize>,
 }

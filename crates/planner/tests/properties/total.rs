@@ -73,7 +73,11 @@ fn every_step_is_planned_in_many_cases() {
 fn kind(step: Option<&Step>) -> usize {
     match step {
         // The spec never says hibernated here: `hibernation` counts these steps.
-        None | Some(Step::SetFrozen(_) | Step::SaveRecord(RecordChange::Hibernation(_))) => 0,
+        None
+        | Some(
+            Step::SetFrozen(_)
+            | Step::SaveRecord(RecordChange::Hibernation(_) | RecordChange::InPlace(_)),
+        ) => 0,
         Some(Step::CreatePod { data: PodData::Empty, .. }) => 1,
         Some(Step::CreatePod { data: PodData::Members { .. }, .. }) => 2,
         Some(Step::MarkHasData { .. }) => 3,
