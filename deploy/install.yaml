@@ -3509,6 +3509,140 @@ spec:
                   restore continues above it, so that no revision is used for two changes.
                 format: int64
                 type: integer
+              inPlaceRestores:
+                description: >-
+                  The last ten restores in place, oldest first. Only the last one can be in
+                  progress.
+                items:
+                  description: A restore in place, as the cluster records it.
+                  properties:
+                    asked:
+                      default: ""
+                      description: A hash of its spec. The same name and spec are not restored a second time.
+                      type: string
+                    began:
+                      description: When it began.
+                      format: date-time
+                      type: string
+                    failure:
+                      description: Why it was given up, if it was.
+                      type: string
+                    finished:
+                      description: When it ended, if it has.
+                      format: date-time
+                      type: string
+                    name:
+                      description: Name of the EtcdRestore.
+                      type: string
+                    selected:
+                      description: The data that is restored.
+                      properties:
+                        backup:
+                          description: The backup from which the restore begins.
+                          properties:
+                            etcdClusterId:
+                              description: etcd's ID of the cluster that it was taken from.
+                              type: string
+                            finishTime:
+                              description: When the backup finished.
+                              format: date-time
+                              type: string
+                            id:
+                              description: The name of the backup in the store.
+                              type: string
+                            location:
+                              description: The location of the backup.
+                              type: string
+                            manifestDigest:
+                              description: SHA-256 of its manifest, which pins the backup.
+                              type: string
+                            raftAppliedIndex:
+                              description: >-
+                                The last raft index in the backup. Users, leases and alarms change without a
+                                new revision.
+                              format: int64
+                              type: integer
+                            revision:
+                              description: The last revision in the backup.
+                              format: int64
+                              type: integer
+                          required:
+                          - finishTime
+                          - id
+                          - location
+                          - manifestDigest
+                          - revision
+                          type: object
+                        external:
+                          description: True if the data is not read from the cluster's own backups.
+                          type: boolean
+                        highestRevision:
+                          default: 0
+                          description: >-
+                            The highest revision in the backups of the source. The restored cluster
+                            continues above it.
+                          format: int64
+                          type: integer
+                        message:
+                          description: The same in a sentence, with anything that differs from the request.
+                          type: string
+                        revision:
+                          description: The revision whose data is restored.
+                          format: int64
+                          type: integer
+                      required:
+                      - backup
+                      - message
+                      - revision
+                      type: object
+                    uid:
+                      description: UID of the EtcdRestore.
+                      type: string
+                    undo:
+                      description: >-
+                        The backup with all data from before. After a successful restore, no recovery
+                        uses this backup or an older one.
+                      properties:
+                        etcdClusterId:
+                          description: etcd's ID of the cluster that it was taken from.
+                          type: string
+                        finishTime:
+                          description: When the backup finished.
+                          format: date-time
+                          type: string
+                        id:
+                          description: The name of the backup in the store.
+                          type: string
+                        location:
+                          description: The location of the backup.
+                          type: string
+                        manifestDigest:
+                          description: SHA-256 of its manifest, which pins the backup.
+                          type: string
+                        raftAppliedIndex:
+                          description: >-
+                            The last raft index in the backup. Users, leases and alarms change without a
+                            new revision.
+                          format: int64
+                          type: integer
+                        revision:
+                          description: The last revision in the backup.
+                          format: int64
+                          type: integer
+                      required:
+                      - finishTime
+                      - id
+                      - location
+                      - manifestDigest
+                      - revision
+                      type: object
+                  required:
+                  - began
+                  - name
+                  - selected
+                  - uid
+                  type: object
+                type: array
               lastRestore:
                 description: The last completed restore.
                 properties:
@@ -4199,7 +4333,7 @@ spec:
                 format: int64
                 type: integer
               reason:
-                description: "Why it was taken: scheduled, on-demand, before-recovery, before-upgrade, before-hibernation or final."
+                description: "Why it was taken: scheduled, on-demand, before-recovery, before-upgrade, before-hibernation, before-restore or final."
                 type: string
               revision:
                 description: The last revision in the backup.
@@ -4236,6 +4370,497 @@ spec:
     subresources:
       status: {}
 ---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: etcdrestores.etcd.coreos.com
+spec:
+  group: etcd.coreos.com
+  names:
+    kind: EtcdRestore
+    plural: etcdrestores
+    singular: etcdrestore
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - description: The cluster that is restored.
+      jsonPath: .spec.clusterName
+      name: Cluster
+      type: string
+    - description: The state of the restore.
+      jsonPath: .status.phase
+      name: Phase
+      type: string
+    - description: The revision whose data is restored.
+      jsonPath: .status.selected.revision
+      name: Revision
+      type: integer
+    - description: The Backup with the data from before.
+      jsonPath: .status.undoBackup
+      name: Undo
+      type: string
+    - description: What is happening, or why it failed.
+      jsonPath: .status.message
+      name: Message
+      priority: 1
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          Restores a running cluster in place, once. The cluster keeps its name, Services
+          and Secrets. Its present data is backed up first, so another EtcdRestore can
+          undo this one.
+        properties:
+          spec:
+            description: >-
+              What to restore. Set target, backup or location; location can have a target
+              too. The spec cannot be changed.
+            properties:
+              allowInexact:
+                description: >-
+                  If the target is not stored exactly, restore the last stored point before it.
+                  By default the restore fails.
+                type: boolean
+              backup:
+                description: Name of a Backup in this namespace. Exactly that backup is restored.
+                maxLength: 253
+                minLength: 1
+                type: string
+              clusterName:
+                description: Name of the cluster, in the same namespace. The cluster needs spec.backup.
+                maxLength: 48
+                minLength: 1
+                type: string
+              clusterUid:
+                description: >-
+                  The metadata.uid of that cluster. If set, any other cluster of the name is left
+                  alone. Set it if you keep this object in Git.
+                maxLength: 64
+                minLength: 1
+                type: string
+              keySecret:
+                description: "A Secret with the key file of another cluster's encrypted backups, under key.txt. Default: the key of this cluster's spec.backup.encryption. An empty string means that those backups are not encrypted."
+                maxLength: 253
+                type: string
+              location:
+                description: >-
+                  A location with the backups of any cluster. Without a target, its newest data
+                  is restored.
+                properties:
+                  azure:
+                    description: A container of Azure.
+                    properties:
+                      account:
+                        description: Name of the storage account.
+                        maxLength: 24
+                        minLength: 3
+                        type: string
+                      container:
+                        description: Name of the container.
+                        maxLength: 63
+                        minLength: 3
+                        type: string
+                      credentialsSecret:
+                        description: "A Secret in the cluster's namespace with the account's key under accountKey. Default: the pod's own identity."
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                          rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                      prefix:
+                        description: Key prefix of all objects.
+                        maxLength: 256
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            prefix must be a folder such as backups/production, of letters, digits, dots,
+                            dashes and underscores, without a slash at either end
+                          rule: >-
+                            self.matches('^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*$') &&
+                            !self.matches('(^|/)[.][.]?(/|$)')
+                    required:
+                    - account
+                    - container
+                    type: object
+                  clusterName:
+                    description: Name of the cluster that was backed up.
+                    maxLength: 48
+                    type: string
+                    x-kubernetes-validations:
+                    - message: clusterName must be the name of the cluster to back up, such as kv-store
+                      rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+                  gcs:
+                    description: A bucket of Google Cloud Storage.
+                    properties:
+                      bucket:
+                        description: Name of the bucket.
+                        maxLength: 222
+                        minLength: 3
+                        type: string
+                      credentialsSecret:
+                        description: "A Secret in the cluster's namespace with a service account's key under credentials.json. Default: the pod's own identity."
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                          rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                      prefix:
+                        description: Key prefix of all objects.
+                        maxLength: 256
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            prefix must be a folder such as backups/production, of letters, digits, dots,
+                            dashes and underscores, without a slash at either end
+                          rule: >-
+                            self.matches('^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*$') &&
+                            !self.matches('(^|/)[.][.]?(/|$)')
+                    required:
+                    - bucket
+                    type: object
+                  namespace:
+                    description: "The namespace of that cluster, possibly in another Kubernetes. Default: this namespace."
+                    maxLength: 63
+                    type: string
+                  pv:
+                    description: A volume in this namespace.
+                    properties:
+                      claimName:
+                        description: >-
+                          Name of the PersistentVolumeClaim, such as kv-pvc for the backups of the
+                          cluster kv. The volume is only read.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                  s3:
+                    description: >-
+                      A bucket in Amazon S3 or a compatible store. Credentials are only read from
+                      this namespace.
+                    properties:
+                      awsSecret:
+                        description: Alias of credentialsSecret, from the etcd operator of 2017.
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                          rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                      bucket:
+                        description: "Name of the bucket. Default: the operator's --backup-s3-bucket."
+                        maxLength: 63
+                        type: string
+                      caConfigMap:
+                        description: A ConfigMap with the CA certificates, instead of caSecret.
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the name of a ConfigMap in the cluster's namespace, such as company-ca
+                          rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                      caSecret:
+                        description: "A Secret in the cluster's namespace with the CA certificates of the store, under ca.crt or as its only key. Default: the public CAs."
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                          rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                      checksums:
+                        description: "Send checksums that the store verifies (x-amz-checksum-sha256) with uploads. Default: true if the store supports them."
+                        type: boolean
+                      conditionalWrites:
+                        description: "Write an object only if its key does not exist (If-None-Match). Default: true if the store supports it."
+                        type: boolean
+                      credentialsSecret:
+                        description: "A Secret in the cluster's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with the files of ~/.aws under the keys credentials and config. If it is set, no other credentials are tried. Default: the pod's own identity."
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls
+                          rule: "!format.dns1123Subdomain().validate(self).hasValue()"
+                      endpoint:
+                        description: URL of a store other than Amazon's, such as http://seaweedfs.storage.svc:8333.
+                        maxLength: 256
+                        type: string
+                        x-kubernetes-validations:
+                        - message: endpoint must be a URL without a path, such as http://seaweedfs.storage.svc:8333
+                          rule: self.matches('^https?://[^/?# ]+/?$')
+                      forcePathStyle:
+                        description: "Put the bucket in the URL's path instead of the host name, as most compatible stores require. Default: true with an endpoint, false without."
+                        type: boolean
+                      objectLock:
+                        description: >-
+                          Keeps backups from being changed or permanently deleted for a time. A plain
+                          deletion can still hide them until you undelete them. The bucket must have object
+                          lock enabled.
+                        properties:
+                          days:
+                            description: Days from the start of each backup.
+                            format: int32
+                            type: integer
+                            x-kubernetes-validations:
+                            - message: days must be 1 to 36500, such as 30
+                              rule: self >= 1 && self <= 36500
+                          mode:
+                            description: "Governance: a user with the special permission can delete it. Compliance: nobody can."
+                            enum:
+                            - Governance
+                            - Compliance
+                            type: string
+                        required:
+                        - days
+                        - mode
+                        type: object
+                      prefix:
+                        description: "Key prefix of all objects. Default: the root of the bucket. Several clusters may share a prefix: each cluster has its own path below it."
+                        maxLength: 256
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            prefix must be a folder such as backups/production, of letters, digits, dots,
+                            dashes and underscores, without a slash at either end
+                          rule: >-
+                            self.matches('^[A-Za-z0-9._=-]+(/[A-Za-z0-9._=-]+)*$') &&
+                            !self.matches('(^|/)[.][.]?(/|$)')
+                      region:
+                        description: "Region of the bucket. Default: the region in the environment, or us-east-1."
+                        maxLength: 64
+                        type: string
+                      s3Bucket:
+                        description: Alias of bucket, from the etcd operator of 2017.
+                        maxLength: 63
+                        type: string
+                      sse:
+                        description: "Server-side encryption. Default: the bucket's default."
+                        properties:
+                          kmsKeyId:
+                            description: "ID or ARN of a KMS key. Default: keys that the store manages (SSE-S3, AES256)."
+                            maxLength: 2048
+                            type: string
+                        type: object
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "s3 with an endpoint, a region or a Secret needs a bucket too: add bucket: NAME"
+                      rule: >-
+                        has(self.bucket) || has(self.s3Bucket) || (!has(self.endpoint) &&
+                        !has(self.credentialsSecret) && !has(self.awsSecret) && !has(self.region) &&
+                        !has(self.caSecret) && !has(self.caConfigMap))
+                    - message: "bucket and s3Bucket are aliases: set only one of them"
+                      rule: "!has(self.bucket) || !has(self.s3Bucket)"
+                    - message: "credentialsSecret and awsSecret are aliases: set only one of them"
+                      rule: "!has(self.credentialsSecret) || !has(self.awsSecret)"
+                    - message: set either caSecret or caConfigMap for the store's CA, not both
+                      rule: "!has(self.caSecret) || !has(self.caConfigMap)"
+                  uid:
+                    description: "The UID of that cluster, if several clusters had the name. Default: chosen as for backupClusterName."
+                    maxLength: 64
+                    type: string
+                required:
+                - clusterName
+                type: object
+                x-kubernetes-validations:
+                - message: "location must say where the backups are: set exactly one of pv, s3, gcs and azure, such as pv: {claimName: kv-pvc}"
+                  rule: "(has(self.pv) ? 1 : 0) + (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1"
+              target:
+                description: >-
+                  The revision or time to restore, from the cluster's own backups or from
+                  location.
+                properties:
+                  revision:
+                    description: A revision of the cluster that was backed up.
+                    format: int64
+                    type: integer
+                  time:
+                    description: >-
+                      A time, such as 2026-11-24T03:00:00Z. Without a change log, it selects the last
+                      backup that had finished by then. A time in the future is refused.
+                    format: date-time
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: target must be a revision or a time; omit it to restore the newest data
+                  rule: has(self.revision) != has(self.time)
+              withoutPasswords:
+                description: >-
+                  Restore data without authentication into a cluster that has it. Anybody who
+                  reaches the cluster can then read the data until authentication is switched on
+                  again. By default the restore fails.
+                type: boolean
+            required:
+            - clusterName
+            type: object
+            x-kubernetes-validations:
+            - message: "an EtcdRestore must say what to restore: set target (a revision or a time), backup (the name of a Backup) or location"
+              rule: has(self.target) || has(self.backup) || has(self.location)
+            - message: "backup already selects one backup: remove target and location"
+              rule: "!has(self.backup) || !has(self.target) && !has(self.location)"
+            - message: "the spec of an EtcdRestore cannot be changed: create another EtcdRestore"
+              rule: self == oldSelf
+          status:
+            default:
+              observedGeneration: -1
+            description: The state of the restore.
+            properties:
+              clusterUid:
+                description: UID of the cluster that is restored.
+                type: string
+              conditions:
+                description: "Ready: it succeeded. Reconciling: it is in progress. Stalled: it failed. A skipped restore has none."
+                items:
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              finishTime:
+                description: When the cluster accepted writes again.
+                format: date-time
+                type: string
+              message:
+                description: The current activity, the result, or why the restore failed and what to do.
+                type: string
+              observedGeneration:
+                description: The metadata.generation that this status describes.
+                format: int64
+                type: integer
+              phase:
+                description: "Pending: waits for its turn or for the cluster. Checking: the requested data is being read, and nothing was changed. Saving: writes are refused while the present data is backed up. Restoring: the members are being replaced. Succeeded: the cluster serves the requested data. Failed: the cluster has the data that it had before. Skipped: the object was not meant for this cluster, and nothing was changed."
+                enum:
+                - Pending
+                - Checking
+                - Saving
+                - Restoring
+                - Succeeded
+                - Failed
+                - Skipped
+                type: string
+              selected:
+                description: The data that is restored, once it was read and found intact.
+                properties:
+                  backup:
+                    description: The backup from which the restore begins.
+                    properties:
+                      etcdClusterId:
+                        description: etcd's ID of the cluster that it was taken from.
+                        type: string
+                      finishTime:
+                        description: When the backup finished.
+                        format: date-time
+                        type: string
+                      id:
+                        description: The name of the backup in the store.
+                        type: string
+                      location:
+                        description: The location of the backup.
+                        type: string
+                      manifestDigest:
+                        description: SHA-256 of its manifest, which pins the backup.
+                        type: string
+                      raftAppliedIndex:
+                        description: >-
+                          The last raft index in the backup. Users, leases and alarms change without a
+                          new revision.
+                        format: int64
+                        type: integer
+                      revision:
+                        description: The last revision in the backup.
+                        format: int64
+                        type: integer
+                    required:
+                    - finishTime
+                    - id
+                    - location
+                    - manifestDigest
+                    - revision
+                    type: object
+                  external:
+                    description: True if the data is not read from the cluster's own backups.
+                    type: boolean
+                  highestRevision:
+                    default: 0
+                    description: >-
+                      The highest revision in the backups of the source. The restored cluster
+                      continues above it.
+                    format: int64
+                    type: integer
+                  message:
+                    description: The same in a sentence, with anything that differs from the request.
+                    type: string
+                  revision:
+                    description: The revision whose data is restored.
+                    format: int64
+                    type: integer
+                required:
+                - backup
+                - message
+                - revision
+                type: object
+              startTime:
+                description: When the restore began to change the cluster.
+                format: date-time
+                type: string
+              undoBackup:
+                description: "The Backup with all data from before. To undo this restore, create an EtcdRestore with this name in spec.backup. Retention keeps the backup until you set keep: false on it."
+                type: string
+            type: object
+        required:
+        - spec
+        title: EtcdRestore
+        type: object
+    selectableFields:
+    - jsonPath: .spec.clusterName
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -4248,6 +4873,7 @@ rules:
   resources:
   - clusters
   - backups
+  - etcdrestores
   verbs:
   - get
   - list
@@ -4258,6 +4884,7 @@ rules:
   - clusters/status
   - clusters/scale
   - backups/status
+  - etcdrestores/status
   verbs:
   - get
 ---
@@ -4274,6 +4901,7 @@ rules:
   resources:
   - clusters
   - backups
+  - etcdrestores
   verbs:
   - create
   - update
@@ -4439,8 +5067,17 @@ rules:
   - etcd.coreos.com
   resources:
   - backups/status
+  - etcdrestores/status
   verbs:
   - update
+- apiGroups:
+  - etcd.coreos.com
+  resources:
+  - etcdrestores
+  verbs:
+  - get
+  - list
+  - watch
 - apiGroups:
   - apps
   resources:

@@ -194,7 +194,7 @@ spec:
                 format: int64
                 type: integer
               reason:
-                description: "Why it was taken: scheduled, on-demand, before-recovery, before-upgrade, before-hibernation or final."
+                description: "Why it was taken: scheduled, on-demand, before-recovery, before-upgrade, before-hibernation, before-restore or final."
                 type: string
               revision:
                 description: The last revision in the backup.

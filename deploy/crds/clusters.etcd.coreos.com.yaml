@@ -3493,6 +3493,140 @@ spec:
                   restore continues above it, so that no revision is used for two changes.
                 format: int64
                 type: integer
+              inPlaceRestores:
+                description: >-
+                  The last ten restores in place, oldest first. Only the last one can be in
+                  progress.
+                items:
+                  description: A restore in place, as the cluster records it.
+                  properties:
+                    asked:
+                      default: ""
+                      description: A hash of its spec. The same name and spec are not restored a second time.
+                      type: string
+                    began:
+                      description: When it began.
+                      format: date-time
+                      type: string
+                    failure:
+                      description: Why it was given up, if it was.
+                      type: string
+                    finished:
+                      description: When it ended, if it has.
+                      format: date-time
+                      type: string
+                    name:
+                      description: Name of the EtcdRestore.
+                      type: string
+                    selected:
+                      description: The data that is restored.
+                      properties:
+                        backup:
+                          description: The backup from which the restore begins.
+                          properties:
+                            etcdClusterId:
+                              description: etcd's ID of the cluster that it was taken from.
+                              type: string
+                            finishTime:
+                              description: When the backup finished.
+                              format: date-time
+                              type: string
+                            id:
+                              description: The name of the backup in the store.
+                              type: string
+                            location:
+                              description: The location of the backup.
+                              type: string
+                            manifestDigest:
+                              description: SHA-256 of its manifest, which pins the backup.
+                              type: string
+                            raftAppliedIndex:
+                              description: >-
+                                The last raft index in the backup. Users, leases and alarms change without a
+                                new revision.
+                              format: int64
+                              type: integer
+                            revision:
+                              description: The last revision in the backup.
+                              format: int64
+                              type: integer
+                          required:
+                          - finishTime
+                          - id
+                          - location
+                          - manifestDigest
+                          - revision
+                          type: object
+                        external:
+                          description: True if the data is not read from the cluster's own backups.
+                          type: boolean
+                        highestRevision:
+                          default: 0
+                          description: >-
+                            The highest revision in the backups of the source. The restored cluster
+                            continues above it.
+                          format: int64
+                          type: integer
+                        message:
+                          description: The same in a sentence, with anything that differs from the request.
+                          type: string
+                        revision:
+                          description: The revision whose data is restored.
+                          format: int64
+                          type: integer
+                      required:
+                      - backup
+                      - message
+                      - revision
+                      type: object
+                    uid:
+                      description: UID of the EtcdRestore.
+                      type: string
+                    undo:
+                      description: >-
+                        The backup with all data from before. After a successful restore, no recovery
+                        uses this backup or an older one.
+                      properties:
+                        etcdClusterId:
+                          description: etcd's ID of the cluster that it was taken from.
+                          type: string
+                        finishTime:
+                          description: When the backup finished.
+                          format: date-time
+                          type: string
+                        id:
+                          description: The name of the backup in the store.
+                          type: string
+                        location:
+                          description: The location of the backup.
+                          type: string
+                        manifestDigest:
+                          description: SHA-256 of its manifest, which pins the backup.
+                          type: string
+                        raftAppliedIndex:
+                          description: >-
+                            The last raft index in the backup. Users, leases and alarms change without a
+                            new revision.
+                          format: int64
+                          type: integer
+                        revision:
+                          description: The last revision in the backup.
+                          format: int64
+                          type: integer
+                      required:
+                      - finishTime
+                      - id
+                      - location
+                      - manifestDigest
+                      - revision
+                      type: object
+                  required:
+                  - began
+                  - name
+                  - selected
+                  - uid
+                  type: object
+                type: array
               lastRestore:
                 description: The last completed restore.
                 properties:

@@ -20,8 +20,11 @@ rules:
     resources: [backups]
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [etcd.coreos.com]
-    resources: [backups/status]
+    resources: [backups/status, etcdrestores/status]
     verbs: [update]
+  - apiGroups: [etcd.coreos.com]
+    resources: [etcdrestores]
+    verbs: [get, list, watch]
   # The backup sidecar: its Deployment, its configuration, its volume's claim, its certificates. And the
   # claims of members' volumes.
   - apiGroups: [apps]

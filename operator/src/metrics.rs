@@ -85,6 +85,7 @@ pub fn step_name(step: &Step) -> &'static str {
         Step::SaveRecord(RecordChange::AdoptionFinished) => "FinishAdoption",
         Step::SaveRecord(RecordChange::Restore(_)) => "RecordRestore",
         Step::SaveRecord(RecordChange::Hibernation(_)) => "RecordHibernation",
+        Step::SaveRecord(RecordChange::InPlace(_)) => "RecordInPlace",
         Step::SaveRecord(RecordChange::RecoveryCancelled) => "AbortRecovery",
         Step::SaveRecord(RecordChange::Rollout(_)) => "RecordUpgrade",
         Step::SaveRecord(RecordChange::RolloutFinished(_)) => "FinishUpgrade",

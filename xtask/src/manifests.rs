@@ -86,9 +86,12 @@ fn definitions() -> Result<Vec<File>> {
         .context("printing the definition of clusters as YAML")?;
     let backups = serde_saphyr::to_string(&api::crd::backup())
         .context("printing the definition of backups as YAML")?;
+    let restores = serde_saphyr::to_string(&api::crd::etcd_restore())
+        .context("printing the definition of restores as YAML")?;
     Ok(vec![
         ("crds/clusters.etcd.coreos.com.yaml", format!("{HEADER}{clusters}")),
         ("crds/backups.etcd.coreos.com.yaml", format!("{HEADER}{backups}")),
+        ("crds/etcdrestores.etcd.coreos.com.yaml", format!("{HEADER}{restores}")),
     ])
 }
 

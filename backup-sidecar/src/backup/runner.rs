@@ -84,10 +84,10 @@ impl BackupRunner for EtcdBackup {
             );
             chosen = other;
         };
-        // An upgrade puts the data at risk, and members that hibernate may leave no other copy. So both wait until the
+        // An upgrade puts the data at risk, and members that all stop may leave no other copy. So these wait until the
         // backup was read back.
         let verified = match job.reason {
-            Reason::BeforeUpgrade | Reason::BeforeHibernation => {
+            Reason::BeforeUpgrade | Reason::BeforeHibernation | Reason::BeforeRestore => {
                 Some(read_back::run(&store, &archive, manifest.id, &progress).await?)
             }
             _ => None,

@@ -128,20 +128,30 @@ impl<'a> Stores<'a> {
 
     /// Resolves a moment in the first store, and in the copy if the first store does not have it exactly.
     pub(crate) async fn plan(self, target: Target, uid: Option<&str>) -> Result<RestorePlan> {
-        let first = self.first.plan(target, uid).await;
+        self.plan_with_store(target, uid).await.map(|(plan, _)| plan)
+    }
+
+    /// The same, with the archive that has the plan's data.
+    pub(crate) async fn plan_with_store(
+        self,
+        target: Target,
+        uid: Option<&str>,
+    ) -> Result<(RestorePlan, &'a Arc<ClusterArchive>)> {
+        let first = self.first.plan(target, uid).await.map(|plan| (plan, self.first));
         let is_lacking = match &first {
-            Ok(plan) => plan.inexact.is_some(),
+            Ok((plan, _)) => plan.inexact.is_some(),
             Err(error) => is_absent(error),
         };
         let Some(copy) = self.copy.filter(|_| is_lacking) else { return first };
-        match (first, copy.open()?.plan(target, uid).await) {
+        let copy = copy.open()?;
+        match (first, copy.plan(target, uid).await) {
             (Ok(first), Ok(copied))
-                if copied.inexact.is_some() && copied.revision <= first.revision =>
+                if copied.inexact.is_some() && copied.revision <= first.0.revision =>
             {
                 Ok(first)
             }
             (Ok(first), Err(error)) if is_absent(&error) => Ok(first),
-            (_, copied) => copied,
+            (_, copied) => copied.map(|plan| (plan, copy)),
         }
     }
 

@@ -62,12 +62,14 @@ impl Scheduler {
         Ok(status)
     }
 
-    /// Finds the backup of an order that an earlier process has completed. A backup before an upgrade or a hibernation counts only if
+    /// Finds the backup of an order that an earlier process has completed. A backup before an upgrade, a hibernation or a restore counts only if
     /// it was read back and found good: the earlier process may have ended before that.
     fn find_stored_order(&self, id: &str) -> Option<BackupRequest> {
         let own = &self.listing.as_ref()?.own;
         let is_verified = |backup: &StoredBackup| {
-            let read_back = [Reason::BeforeUpgrade, Reason::BeforeHibernation].map(reason_name);
+            let read_back =
+                [Reason::BeforeUpgrade, Reason::BeforeHibernation, Reason::BeforeRestore]
+                    .map(reason_name);
             !read_back.contains(&backup.reason.as_str()) || backup.verified.is_some()
         };
         let known = own.iter().find(|known| {

@@ -69,9 +69,11 @@ fn parse_reason(text: &str) -> Result<Reason, Refusal> {
         "before-recovery" => Ok(Reason::BeforeRecovery),
         "before-upgrade" => Ok(Reason::BeforeUpgrade),
         "before-hibernation" => Ok(Reason::BeforeHibernation),
+        "before-restore" => Ok(Reason::BeforeRestore),
         "final" => Ok(Reason::Final),
         _ => Err(Refusal::BadOrder(format!(
-            "invalid backup reason {text:?}; use on-demand, before-recovery, before-upgrade, before-hibernation or final"
+            "invalid backup reason {text:?}; use on-demand, before-recovery, before-upgrade, before-hibernation, \
+             before-restore or final"
         ))),
     }
 }

@@ -47,6 +47,7 @@ impl Api {
             .route("/v1/log/flush", post(log::flush))
             .route("/v1/log/{run}/{piece}", get(log::piece))
             .route("/v1/moments/{moment}", get(moments::get))
+            .route("/v1/moments/{moment}/check", get(moments::check))
             .route("/v1/archive", axum::routing::delete(backups::delete_all))
             .route("/v1/requests/{id}", put(requests::put).get(requests::get))
             .fallback(async || {

@@ -13,7 +13,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 use kube::CustomResourceExt;
 use serde_json::json;
 
-use crate::v1beta1::{Backup, Cluster, rules};
+use crate::v1beta1::{Backup, Cluster, EtcdRestore, rules};
 
 /// The definition of [`Cluster`].
 pub fn cluster() -> CustomResourceDefinition {
@@ -23,6 +23,11 @@ pub fn cluster() -> CustomResourceDefinition {
 /// The definition of [`Backup`].
 pub fn backup() -> CustomResourceDefinition {
     corrected(Backup::crd())
+}
+
+/// The definition of [`EtcdRestore`].
+pub fn etcd_restore() -> CustomResourceDefinition {
+    corrected(EtcdRestore::crd())
 }
 
 fn corrected(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
@@ -149,7 +154,7 @@ mod tests {
 
     #[test]
     fn what_was_just_created_is_not_taken_for_ready() {
-        for definition in [cluster(), backup()] {
+        for definition in [cluster(), backup(), etcd_restore()] {
             let schema = definition.spec.versions[0].schema.clone().unwrap();
             let status = schema.open_api_v3_schema.unwrap().properties.unwrap().remove("status");
             let begins = status.unwrap().default.unwrap().0;

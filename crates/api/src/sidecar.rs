@@ -171,6 +171,25 @@ pub struct RestorePoint {
     pub time: Option<Timestamp>,
 }
 
+/// A restore point whose data was read and found intact: the answer to `GET /v1/moments/MOMENT/check`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct CheckedPoint {
+    /// The backup and the revision.
+    #[serde(flatten)]
+    pub point: RestorePoint,
+    /// The same in words, with anything that differs from the request.
+    pub message: String,
+}
+
+impl CheckedPoint {
+    /// The answer.
+    pub fn new(point: RestorePoint, message: String) -> Self {
+        Self { point, message }
+    }
+}
+
 /// The newest stored backup, with the fields of 2017.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -263,7 +282,7 @@ pub struct StoredBackup {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupOrder {
-    /// `on-demand`, `before-recovery`, `before-upgrade`, `before-hibernation` or `final`.
+    /// `on-demand`, `before-recovery`, `before-upgrade`, `before-hibernation`, `before-restore` or `final`.
     pub reason: String,
     /// Client URL of the member to take it from, without quorum too. Absent: chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]

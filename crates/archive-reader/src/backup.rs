@@ -211,6 +211,7 @@ pub fn reason_name(reason: Reason) -> &'static str {
         Reason::BeforeRecovery => "before-recovery",
         Reason::BeforeUpgrade => "before-upgrade",
         Reason::BeforeHibernation => "before-hibernation",
+        Reason::BeforeRestore => "before-restore",
         Reason::Final => "final",
         Reason::Other => "other",
     }

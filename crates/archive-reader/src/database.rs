@@ -98,7 +98,7 @@ impl Reader {
         }
     }
 
-    async fn pieces(&self, plan: &RestorePlan, folder: &Path) -> Result<Pieces> {
+    pub(crate) async fn pieces(&self, plan: &RestorePlan, folder: &Path) -> Result<Pieces> {
         let (backup, revision) = (plan.manifest.id, plan.revision);
         let (log, etcd) = (self.source.log(&plan.archive), plan.manifest.cluster.etcd_cluster_id);
         let (mut steps, mut joint, mut relists) = (plan.pieces.clone(), plan.joint, 0..RELISTS);

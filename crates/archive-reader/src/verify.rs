@@ -73,7 +73,7 @@ impl Reader {
         (finding, Some(committed.digest))
     }
 
-    async fn read_back(
+    pub(crate) async fn read_back(
         &self,
         archive: &ArchivePath,
         manifest: &Manifest,

@@ -87,6 +87,24 @@ impl Reader {
         Ok(Some(LogFinding { problem: found.problem.or(lost), ends_at_backup, ..found }))
     }
 
+    /// Reads the backup and the pieces of a plan, without writing its database. `folder` is an empty folder for the
+    /// pieces.
+    pub async fn verify_plan(&self, plan: &RestorePlan, folder: &Path) -> Result<()> {
+        let (backup, revision) = (plan.manifest.id, plan.revision);
+        if revision > plan.manifest.revision {
+            let pieces = self.pieces(plan, folder).await?;
+            let checking = blocking(move || {
+                pieces.check(revision).map_err(|error| {
+                    let nearest = pieces.nearest(backup.revision(), revision);
+                    Error::Log { backup, revision, problem: error.to_string(), nearest }
+                })
+            });
+            checking.await??;
+        }
+        self.read_back(&plan.archive, &plan.manifest, None, &|_, _| {}).await?;
+        Ok(())
+    }
+
     /// Rebuilds `backup` from the good backup before it and the change log, and compares the two row by row. Only this
     /// detects that a watch has lost the last change of a key within a revision.
     ///

@@ -263,6 +263,8 @@ pub enum Reason {
     BeforeUpgrade,
     /// Before all members end for a hibernation of the cluster.
     BeforeHibernation,
+    /// Before a restore in place replaces the data.
+    BeforeRestore,
     /// Before the deletion of the cluster.
     Final,
     /// A reason of a later version.

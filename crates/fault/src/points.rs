@@ -1,7 +1,7 @@
 //! The names of all fault points, by program.
 
 /// The steps of the operator. Each has a point before it and a point after it.
-const STEPS: [&str; 37] = [
+const STEPS: [&str; 38] = [
     "create-seed",
     "create-restored",
     "create-joiner",
@@ -32,6 +32,7 @@ const STEPS: [&str; 37] = [
     "defragment",
     "disarm",
     "record-hibernation",
+    "record-in-place",
     "freeze",
     "unfreeze",
     "record-adoption",

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::drill::Verdict;
 use api::sidecar::{
-    BackupList, BackupOrder, BackupRequest, RestorePoint, SidecarStatus, StoredBackup,
+    BackupList, BackupOrder, BackupRequest, CheckedPoint, RestorePoint, SidecarStatus, StoredBackup,
 };
 use reqwest::{Method, StatusCode};
 use serde::de::DeserializeOwned;
@@ -27,6 +27,8 @@ const REMOVAL: Duration = Duration::from_secs(30);
 const PAGE: usize = 4000;
 /// The sidecar lists thousands of pieces.
 const LOG: Duration = Duration::from_secs(90);
+/// The sidecar reads a whole backup, perhaps of 8 GB from a slow store.
+const CHECK: Duration = Duration::from_mins(30);
 
 impl SidecarClient {
     /// The status: at once, or as soon as its number is no longer `after`.
@@ -153,6 +155,22 @@ impl SidecarClient {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// Lets the sidecar read all data of a moment, and check that this version of etcd can start on it.
+    pub async fn check(
+        &self,
+        moment: &str,
+        uid: &str,
+        version: &str,
+        allow_inexact: bool,
+        without_passwords: bool,
+    ) -> Result<CheckedPoint, SidecarError> {
+        let path = format!(
+            "/v1/moments/{moment}/check?uid={uid}&etcdVersion={version}&allowInexact={allow_inexact}\
+             &withoutPasswords={without_passwords}"
+        );
+        self.read(Method::GET, &path, None, CHECK).await
     }
 
     /// Stores the changes of etcd that the sidecar has received. Succeeds if it writes no change log.

@@ -136,6 +136,7 @@ mod tests {
             Step::Compact { revision: 9 },
             Step::Defragment { number: 1 },
             Step::SaveRecord(RecordChange::Hibernation(None)),
+            Step::SaveRecord(RecordChange::InPlace(None)),
             Step::SetFrozen(true),
             Step::SetFrozen(false),
             Step::SetSourceFrozen(true),

@@ -129,6 +129,7 @@ mod tests {
             etcd: EtcdState { answers: BTreeMap::new(), ..EtcdState::default() },
             observed: Observed::default(),
             chosen: None,
+            restore_request: None,
             certificates: Arc::default(),
         }
     }

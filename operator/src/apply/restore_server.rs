@@ -82,10 +82,12 @@ impl RestoreServer<'_> {
         place: &ValidatedBackup,
     ) -> (SidecarMode, ConfigMap, RestartTriggers) {
         let cluster = self.backups.cluster;
+        let owner = query.claim.as_ref().and_then(|claim| self.other_owner(&query.cluster, claim));
+        let owner = owner.as_ref().unwrap_or(&query.cluster);
         let volume = query.claim.as_ref().map(|claim| SourceVolume {
             claim,
-            cluster: &query.cluster,
-            is_in_use: self.must_run_beside_sidecar(&query.cluster, claim),
+            cluster: owner,
+            is_in_use: self.must_run_beside_sidecar(owner, claim),
         });
         let mode = match &query.copied {
             Some(copied) => SidecarMode::copy(cluster, copied),
@@ -99,6 +101,24 @@ impl RestoreServer<'_> {
         };
         let (map, config) = config::restore_config_map(cluster, &mode, source, place);
         (mode, map, RestartTriggers { config, credentials: place.access.version.clone() })
+    }
+
+    /// The cluster whose sidecar has the volume, unless that is `source`. Imported snapshots have a name of their own.
+    fn other_owner(&self, source: &str, claim: &str) -> Option<String> {
+        let at = self.backups;
+        let sidecars = at.caches.deployments.state_filter(|it| {
+            it.metadata.namespace.as_ref() == Some(&at.cluster.name.namespace)
+                && it
+                    .labels()
+                    .get(labels::CLUSTER)
+                    .is_some_and(|of| it.name_any() == objects::backup_sidecar(of))
+                && mounts(it, claim)
+        });
+        let owners = sidecars.iter().filter_map(|it| it.labels().get(labels::CLUSTER));
+        owners
+            .min_by_key(|owner| (*owner != source, *owner))
+            .filter(|owner| *owner != source)
+            .cloned()
     }
 
     /// Whether the sidecar of that cluster runs and uses the volume. A restore server that has started keeps its rule,
@@ -236,9 +256,13 @@ impl RestoreServer<'_> {
 
 fn has_volume(sidecar: &Deployment, claim: &str) -> bool {
     let runs = sidecar.status.as_ref().and_then(|status| status.ready_replicas).unwrap_or_default();
+    runs > 0 && mounts(sidecar, claim)
+}
+
+fn mounts(sidecar: &Deployment, claim: &str) -> bool {
     let pod = sidecar.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
     let volumes = pod.and_then(|pod| pod.volumes.as_ref()).into_iter().flatten();
-    runs > 0 && claims(volumes).any(|its| its == claim)
+    claims(volumes).any(|its| its == claim)
 }
 
 fn claims<'a>(volumes: impl Iterator<Item = &'a Volume>) -> impl Iterator<Item = &'a str> {

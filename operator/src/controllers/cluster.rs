@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
-use planner::{Phase, PodData, Requeue, Step};
+use planner::{Phase, Requeue, Step};
 
 use crate::apply::drill::DrillRunner;
 use crate::apply::step::StepRunner;
@@ -25,7 +25,7 @@ use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::k8s::{finalizer, is_namespace_ending};
 use crate::metrics::{StepResult, step_name};
 use crate::observe::history::History;
-use crate::observe::name_clash;
+use crate::observe::{in_place, name_clash};
 use crate::sidecar::state::BackupState;
 use crate::status::drills::DrillState;
 use crate::status::outcome::StepOutcome;
@@ -107,8 +107,8 @@ async fn one_step(
             return Err(error);
         }
     };
-    let stay =
-        planner::must_keep_running(&decided.cluster.desired, &decided.current.observed, now());
+    let desired = in_place::read(&decided.current, now()).desired(&decided.cluster.desired);
+    let stay = planner::must_keep_running(&desired, &decided.current.observed, now());
     ctx.waiting.decide(&decided.current, &stay);
 
     // First what surrounds the members, then at most one step on a member.
@@ -272,12 +272,7 @@ async fn step(
     {
         return Ok((decided, Ok(None)));
     }
-    let sidecar = match &step {
-        Step::OrderBackup { .. } | Step::CreatePod { data: PodData::Backup(_), .. } => {
-            ctx.backup.watches.client(&decided.cluster.uid)
-        }
-        _ => None,
-    };
+    let sidecar = ctx.backup.watches.client(&decided.cluster.uid);
     let was_refused = decided.current.observed.pod_refusal.is_some();
     let runner = StepRunner {
         client: &ctx.client,

@@ -21,7 +21,7 @@ use crate::observe::backups::archive;
 use crate::observe::history::History;
 use crate::observe::missing_pods::with_unconfirmed;
 use crate::observe::state::ClusterState;
-use crate::observe::{adoption, earlier_cluster, name_clash, read};
+use crate::observe::{adoption, earlier_cluster, in_place, name_clash, read};
 use crate::spec::pod_template::PodTemplate;
 use crate::spec::{SpecProblem, ValidatedCluster, pitfalls, validate};
 use crate::status::root_user;
@@ -135,7 +135,10 @@ fn plan(cluster: &ValidatedCluster, current: &ClusterState, now: Timestamp) -> P
         Some(problem) if !current.observed.has_served() && !cluster.desired.paused => {
             blocked(problem)
         }
-        _ => planner::plan(&cluster.desired, &current.observed, now),
+        _ => {
+            let in_place = in_place::read(current, now);
+            planner::plan_in_place(&cluster.desired, &current.observed, &in_place, now)
+        }
     };
     // The planner does not know whether the operator has a password, and would ask for one.
     let plan = match root_user::refusal(current) {

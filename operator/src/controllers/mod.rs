@@ -1,4 +1,4 @@
-//! What reconciles: Clusters, Backups, and the deletion of both.
+//! What reconciles: Clusters, Backups, their deletion, and restores in place.
 
 pub mod backoff;
 pub mod backup;
@@ -6,6 +6,7 @@ pub mod cluster;
 pub mod context;
 pub mod decision;
 pub mod deletion;
+pub mod etcd_restore;
 pub mod freeze;
 pub mod instance_label;
 pub mod memory;

@@ -31,13 +31,14 @@ pub async fn write(
 /// The first field that the API server dropped although the next steps depend on it.
 fn dropped(sent: &Cluster, written: &Cluster) -> Option<&'static str> {
     type Has = fn(&ClusterStatus) -> bool;
-    let needed: [(&str, Has); 7] = [
+    let needed: [(&str, Has); 8] = [
         ("status.restore", |it| it.restore.is_some()),
         ("status.failedPods", |it| it.failed_pods.is_some()),
         ("status.adoption", |it| it.adoption.is_some()),
         ("status.adoption.timedOut", |it| it.adoption.as_ref().is_some_and(|it| it.timed_out)),
         ("status.upgrade", |it| it.upgrade.is_some()),
         ("status.hibernation", |it| it.hibernation.is_some()),
+        ("status.inPlaceRestores", |it| !it.in_place_restores.is_empty()),
         ("status.backupServiceStatus.finalBackup", |it| {
             it.backup_service_status.as_ref().is_some_and(|it| it.final_backup.is_some())
         }),

@@ -9,7 +9,7 @@
 //! cluster and its pods again from the API server ([`crate::observe`]).
 
 use api::labels;
-use api::v1beta1::{Backup, Cluster};
+use api::v1beta1::{Backup, Cluster, EtcdRestore};
 use futures::{Stream, StreamExt, future};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, Service};
@@ -25,6 +25,9 @@ pub type GuardedCluster = DeserializeGuard<Cluster>;
 
 /// A `Backup` that may be malformed.
 pub type GuardedBackup = DeserializeGuard<Backup>;
+
+/// An `EtcdRestore` that may be malformed.
+pub type GuardedRestore = DeserializeGuard<EtcdRestore>;
 
 /// The caches, one for each watch.
 #[derive(Clone)]
@@ -43,6 +46,9 @@ pub struct Caches {
     pub slices: Store<EndpointSlice>,
     /// All `Backup` objects in scope.
     pub backups: Store<GuardedBackup>,
+    /// All `EtcdRestore` objects in scope. It stays empty with the CRDs or roles of an earlier release, so nothing waits
+    /// for it.
+    pub restores: Store<GuardedRestore>,
     /// Deployments of backup sidecars.
     pub deployments: Store<Deployment>,
     /// `ConfigMaps` of backup sidecars.
@@ -71,6 +77,8 @@ pub struct Triggers {
     pub slices: Trigger<EndpointSlice>,
     /// Changed backups.
     pub backups: Trigger<GuardedBackup>,
+    /// Changed `EtcdRestore` objects.
+    pub restores: Trigger<GuardedRestore>,
     /// Changed Deployments.
     pub deployments: Trigger<Deployment>,
     /// Changed `ConfigMaps`.
@@ -107,6 +115,7 @@ impl Caches {
         // The endpoint slice controller copies a service's labels to its slices.
         let (slices, on_slices) = watch(scoped(client, namespace), ours.clone(), |_| ());
         let (backups, on_backups) = watch(scoped(client, namespace), all.clone(), |_| ());
+        let (restores, on_restores) = watch(scoped(client, namespace), all.clone(), |_| ());
         let (deployments, on_deployments) = watch(scoped(client, namespace), ours.clone(), |_| ());
         let (config_maps, on_config_maps) = watch(scoped(client, namespace), ours.clone(), |_| ());
         let (claims, on_claims) = watch(scoped(client, namespace), ours, |_| ());
@@ -120,6 +129,7 @@ impl Caches {
             budgets,
             slices,
             backups,
+            restores,
             deployments,
             config_maps,
             claims,
@@ -132,6 +142,7 @@ impl Caches {
             budgets: on_budgets,
             slices: on_slices,
             backups: on_backups,
+            restores: on_restores,
             deployments: on_deployments,
             config_maps: on_config_maps,
             claims: on_claims,

@@ -15,6 +15,7 @@ use crate::observe::state::ClusterState;
 use crate::record::restore;
 use crate::sidecar::client::SidecarClient;
 use crate::sidecar::watch::{SidecarReport, SidecarWatches};
+use crate::spec::in_place;
 
 /// The archive of this cluster, or why it is unknown.
 pub async fn archive(current: &ClusterState, watches: &SidecarWatches, from: ReadFrom) -> Archive {
@@ -32,7 +33,8 @@ pub async fn archive(current: &ClusterState, watches: &SidecarWatches, from: Rea
     };
     match archive {
         Ok((order, OwnBackups { backups, unusable })) => {
-            Archive::Known { backups, unusable, order }
+            let undone = current.cluster.status.as_ref().and_then(in_place::undone);
+            Archive::Known { backups, unusable, order }.after(undone)
         }
         Err(why) => Archive::Unknown(why),
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::v1beta1::ClusterSpec;
+use api::v1beta1::Cluster;
 use etcd::{ClusterId, MemberStatus};
 use k8s_openapi::api::core::v1::{Container, Pod};
 use planner::{Alarm, AlarmKind, Database, DatabaseState};
@@ -11,6 +11,7 @@ use planner::{Alarm, AlarmKind, Database, DatabaseState};
 use crate::observe::corruption::Corruption;
 use crate::observe::etcd::EtcdState;
 use crate::observe::etcd_container;
+use crate::spec::in_place;
 
 /// etcd's quota if none is configured (`DefaultQuotaBytes` in `server/storage/quota.go`).
 const DEFAULT_QUOTA: u64 = 2 * 1024 * 1024 * 1024;
@@ -42,10 +43,12 @@ pub fn read(
     }
 }
 
-/// The revision of etcd's users and roles, for the last backup of a hibernation. Each read adds an entry to
+/// The revision of etcd's users and roles, for the last backup before all members stop. Each read adds an entry to
 /// etcd's log.
-pub async fn auth_revision(spec: &ClusterSpec, etcd: &EtcdState) -> Option<u64> {
-    let is_needed = spec.hibernated && spec.backup.is_some();
+pub async fn auth_revision(cluster: &Cluster, etcd: &EtcdState) -> Option<u64> {
+    let spec = &cluster.spec;
+    let is_needed =
+        (spec.hibernated || in_place::running(cluster).is_some()) && spec.backup.is_some();
     let (_, reader) = etcd.list.as_ref().filter(|_| is_needed && !spec.paused)?;
     Some(reader.auth_state().await.ok()?.revision)
 }

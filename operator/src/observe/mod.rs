@@ -19,6 +19,7 @@ pub mod etcd_container;
 pub mod etcd_log;
 pub mod foreign_services;
 pub mod history;
+pub mod in_place;
 pub mod last_address;
 pub mod last_authentication;
 pub mod learner_limit;
@@ -116,7 +117,8 @@ pub async fn read(
     let numbers = numbers(&record, &pods, &membership);
     let claims = claims_of(client, caches, &cluster, &name, numbers, from).await?;
     let volumes = volumes::read(client, caches, &claims, &pods, &nodes).await?;
-    let auth_revision = Box::pin(databases::auth_revision(&cluster.spec, &etcd)).await;
+    let auth_revision = Box::pin(databases::auth_revision(&cluster, &etcd)).await;
+    let restore_request = Box::pin(in_place::request(client, caches, &cluster, from)).await?;
 
     let now = clock::now();
     let volumes = history.lost_volume_nodes.date(&pods, volumes, now);
@@ -169,6 +171,7 @@ pub async fn read(
         copied,
         observed,
         chosen: None,
+        restore_request,
         certificates,
     }))
 }

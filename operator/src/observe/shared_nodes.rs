@@ -273,6 +273,7 @@ mod tests {
                 ..Observed::default()
             },
             chosen: None,
+            restore_request: None,
             certificates: Arc::default(),
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use api::labels;
 use api::labels::COMPONENT_MEMBER as MEMBER;
-use api::v1beta1::Cluster;
+use api::v1beta1::{Cluster, EtcdRestore};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::names::ClusterName;
@@ -40,6 +40,8 @@ pub struct ClusterState {
     pub observed: Observed,
     /// The backup that was selected for `spec.restore`.
     pub chosen: Option<SelectedBackup>,
+    /// The `EtcdRestore` that concerns the cluster now.
+    pub restore_request: Option<Arc<EtcdRestore>>,
     /// How members are reached, and what is wrong with the certificates.
     pub certificates: Arc<Certificates>,
 }

@@ -42,7 +42,7 @@ use crate::controllers::memory::Memories;
 use crate::controllers::other_operator::OtherOperators;
 use crate::controllers::progress::Progress;
 use crate::controllers::waiting_pods;
-use crate::controllers::{backup, instance_label, pod_shutdown};
+use crate::controllers::{backup, etcd_restore, instance_label, pod_shutdown};
 use crate::k8s::events::EventRecorder;
 use crate::k8s::watches::{Caches, GuardedCluster, Triggers};
 use crate::metrics::Metrics;
@@ -138,6 +138,7 @@ async fn lead(
         Caches::watch(&client, config.namespace.as_deref(), config.watches_nodes);
     let (links, news) = SidecarWatches::new();
     let backups = std::mem::replace(&mut triggers.backups, stream::empty().boxed());
+    let restores = std::mem::replace(&mut triggers.restores, stream::empty().boxed());
     let filled = CancellationToken::new();
     let context = Arc::new(Context {
         event_recorder: EventRecorder::new(&client, &config.pod_name),
@@ -170,17 +171,20 @@ async fn lead(
                 }
             }
         });
+    let restores = Controller::for_stream(restores, caches.restores.clone())
+        .graceful_shutdown_on(end.clone().cancelled_owned())
+        .run(etcd_restore::reconcile, etcd_restore::on_error, Arc::clone(&context))
+        .for_each(|_| std::future::ready(()));
+    // It may wait for its CRD or for a long check, and it changes nothing that must be finished.
+    let restores = end.clone().run_until_cancelled_owned(restores).map(drop);
     let backups = Controller::for_stream(backups, caches.backups.clone())
         .graceful_shutdown_on(end.clone().cancelled_owned())
         .run(backup::reconcile, backup::on_error, context)
         .for_each(|_| std::future::ready(()));
-    // If one controller ends by itself, the other one and the process end too.
-    let with_the_other = async |controller: BoxFuture<'static, ()>| {
-        controller.await;
-        end.cancel();
-    };
-    let controller =
-        async { tokio::join!(with_the_other(clusters.boxed()), with_the_other(backups.boxed())) };
+    // If one controller ends by itself, the others and the process end too.
+    let with_the_others = |controller: BoxFuture<'static, ()>| controller.map(|()| end.cancel());
+    let all = [clusters.boxed(), backups.boxed(), restores.boxed()];
+    let controller = futures::future::join_all(all.map(with_the_others));
     tokio::pin!(controller);
     let fill = async {
         caches.ready().await;

@@ -8,6 +8,7 @@ pub mod backup_age;
 pub mod backup_defaults;
 pub mod certificate_names;
 pub mod drill;
+pub mod in_place;
 pub mod pitfalls;
 pub mod pod_template;
 pub mod restore;
@@ -114,7 +115,9 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
             paused: spec.paused,
             hibernated: spec.hibernated,
             replace_after: spec.recovery.replace_after.get(),
-            from_backup: spec.restore.is_some() || spec.copied().is_some(),
+            from_backup: spec.restore.is_some()
+                || spec.copied().is_some()
+                || in_place::last_succeeded(cluster).is_some(),
             adopts: spec.adoption().filter(|it| it.mode == AdoptMode::Join).map(|policy| {
                 if policy.remove_old_members { OldMembers::Leave } else { OldMembers::Stay }
             }),

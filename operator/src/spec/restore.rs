@@ -17,7 +17,7 @@ use crate::spec::store_url::volume as volume_store;
 use crate::spec::tls::TlsSettings;
 
 /// How far the clock of the user may be ahead of the operator's.
-const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(10);
+pub const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(10);
 
 /// The description of the backup to restore.
 #[derive(Clone, Debug, PartialEq)]

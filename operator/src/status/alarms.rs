@@ -174,6 +174,7 @@ pub(crate) mod tests {
             image_pulls: BTreeMap::new(),
             copied: None,
             chosen: None,
+            restore_request: None,
             claims: BTreeMap::new(),
             certificates: Arc::default(),
         }

@@ -105,7 +105,13 @@ fn service(
 /// Once a restored cluster has a backup of its own, it needs that of its source no more.
 fn note_first(after: &mut ClusterStatus) {
     let service = after.backup_service_status.as_ref();
-    let is_stored = service.is_some_and(|it| it.recent_backup.is_some() || it.backups > 0);
+    let is_stored = match crate::spec::in_place::undone(after) {
+        Some(undone) => {
+            let recent = service.and_then(|it| it.recent_backup.as_ref());
+            recent.is_some_and(|recent| recent.revision > undone)
+        }
+        None => service.is_some_and(|it| it.recent_backup.is_some() || it.backups > 0),
+    };
     if let Some(last) = after.last_restore.as_mut().filter(|_| is_stored) {
         last.backed_up = true;
     }

@@ -103,17 +103,32 @@ fn certificates_and_user(
     tls.into_iter().chain(auth).filter(|(type_, ..)| is_well(type_)).collect()
 }
 
-/// Whether clients cannot write because the spec says that the cluster hibernates.
-fn hibernates(current: &ClusterState) -> bool {
-    let hibernation = current.observed.record.hibernation.as_ref();
-    let is_frozen = !current.observed.space.frozen.is_empty();
-    current.cluster.spec.hibernated && hibernation.is_some_and(|it| it.ending || is_frozen)
+/// Reason and message if clients cannot write because a user has asked for a hibernation or a restore in place.
+fn stopped_on_purpose(current: &ClusterState) -> Option<(&'static str, String)> {
+    let hibernation = current.observed.record.hibernation.as_ref()?;
+    if !hibernation.ending && current.observed.space.frozen.is_empty() {
+        return None;
+    }
+    match crate::spec::in_place::running(&current.cluster) {
+        Some(row) => Some((reason::RESTORING, format!("EtcdRestore {} is in progress", row.name))),
+        None if current.cluster.spec.hibernated => {
+            Some((reason::HIBERNATED, "spec.hibernated is true".into()))
+        }
+        None => None,
+    }
+}
+
+/// Whether the plan belongs to a restore in place. The step that ends one has already changed the record.
+fn is_in_place(current: &ClusterState, plan: &Plan) -> bool {
+    use planner::{RecordChange, Step};
+    let is_ending = matches!(plan.step, Some(Step::SaveRecord(RecordChange::InPlace(_))));
+    is_ending || crate::spec::in_place::running(&current.cluster).is_some()
 }
 
 fn available(current: &ClusterState, plan: &Plan) -> ConditionValue {
     let type_ = condition::AVAILABLE;
-    if hibernates(current) {
-        return (type_, status::FALSE, reason::HIBERNATED, "spec.hibernated is true".into());
+    if let Some((reason, message)) = stopped_on_purpose(current) {
+        return (type_, status::FALSE, reason, message);
     }
     let Some(members) = current.members() else {
         if needs_user(current, plan) {
@@ -205,6 +220,7 @@ fn progressing(
         Phase::Hibernated => (status::FALSE, reason::HIBERNATED),
         Phase::NoQuorum => (status::FALSE, reason::NO_QUORUM),
         Phase::QuorumLost | Phase::Unrecoverable => (status::FALSE, reason::QUORUM_LOST),
+        Phase::Recovering if is_in_place(current, plan) => (status::TRUE, reason::RESTORING),
         Phase::Recovering => (status::TRUE, reason::QUORUM_LOST),
         Phase::Failed => (status::FALSE, reason::WAITING),
     };
@@ -218,11 +234,17 @@ fn degraded(
     is_refused: bool,
 ) -> ConditionValue {
     let type_ = condition::DEGRADED;
-    if hibernates(current) {
-        return (type_, status::FALSE, reason::HIBERNATED, "spec.hibernated is true".into());
+    // A restore in place that is stuck is reported like any recovery.
+    let is_stuck = matches!(plan.phase, Phase::Unrecoverable | Phase::QuorumLost)
+        && !current.cluster.spec.hibernated;
+    if let Some((reason, message)) = stopped_on_purpose(current).filter(|_| !is_stuck) {
+        return (type_, status::FALSE, reason, message);
     }
     let refused = || (type_, status::TRUE, reason::FAILED_CREATE, plan.message.clone());
     match (current.members(), plan.phase) {
+        (Some(_), Phase::Recovering) if is_in_place(current, plan) => {
+            (type_, status::FALSE, reason::RESTORING, plan.message.clone())
+        }
         (_, Phase::QuorumLost | Phase::Recovering | Phase::Unrecoverable) => {
             (type_, status::TRUE, reason::QUORUM_LOST, plan.message.clone())
         }

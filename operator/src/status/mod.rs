@@ -86,6 +86,7 @@ pub fn status(
         adoption: before.adoption.clone(),
         restore: before.restore.clone(),
         hibernation: before.hibernation.clone(),
+        in_place_restores: before.in_place_restores.clone(),
         last_restore: before.last_restore.clone(),
         highest_revision: before.highest_revision,
         service_name: before.served.then(|| objects::client_service(&current.cluster.name_any())),

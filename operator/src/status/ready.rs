@@ -2,7 +2,10 @@
 //! meaning that the library kstatus defines, and follow from the other conditions. Pure.
 
 use api::condition::{self, reason, status};
-use api::v1beta1::{Backup, BackupPhase, BackupStatus, ClusterStatus, Phase};
+use api::v1beta1::{
+    Backup, BackupPhase, BackupStatus, ClusterStatus, EtcdRestore, EtcdRestorePhase,
+    EtcdRestoreStatus, Phase,
+};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -122,6 +125,34 @@ fn progress(of: &Condition) -> Option<Progress> {
         _ => return None,
     };
     Some(progress)
+}
+
+/// The conditions that follow from the phase of an `EtcdRestore`.
+pub fn of_restore(
+    request: &EtcdRestore,
+    new: &EtcdRestoreStatus,
+    now: Timestamp,
+) -> Vec<Condition> {
+    let before = request.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    let phase = new.phase.unwrap_or(EtcdRestorePhase::Pending);
+    let derived: &[_] = match phase {
+        EtcdRestorePhase::Succeeded => &[(condition::READY, status::TRUE)],
+        EtcdRestorePhase::Failed => {
+            &[(condition::READY, status::FALSE), (condition::STALLED, status::TRUE)]
+        }
+        // A GitOps tool must not wait for it, and True would say that data was restored.
+        EtcdRestorePhase::Skipped => &[],
+        _ => &[(condition::READY, status::FALSE), (condition::RECONCILING, status::TRUE)],
+    };
+    let condition = |&(type_, status): &(&str, &str)| Condition {
+        type_: type_.to_owned(),
+        status: status.to_owned(),
+        reason: phase.as_str().to_owned(),
+        message: new.message.clone().unwrap_or_default(),
+        observed_generation: request.metadata.generation,
+        last_transition_time: since(type_, status, before, now),
+    };
+    derived.iter().map(condition).collect()
 }
 
 /// The status of a `Backup` with the conditions that follow from its phase.

@@ -21,7 +21,10 @@ pub fn conditions(now: &ClusterStatus, plan: &Plan, before: &[Condition]) -> Vec
 fn recovering(now: &ClusterStatus, plan: &Plan, before: &[Condition]) -> Option<ConditionValue> {
     let type_ = condition::RECOVERING;
     let is_recorded = now.restore.as_ref().is_some_and(|it| it.cause == RestoreCause::Recovery);
-    if is_recorded || plan.phase == Phase::Recovering {
+    // A restore in place may be given up while the members still run, and then nothing was recovered.
+    let is_in_place = matches!(plan.step, Some(Step::SaveRecord(RecordChange::InPlace(_))))
+        || now.in_place_restores.last().is_some_and(|row| row.finished.is_none());
+    if is_recorded || plan.phase == Phase::Recovering && !is_in_place {
         return Some((type_, status::TRUE, reason::RESTORING, plan.message.clone()));
     }
     let old = before.iter().find(|other| other.type_ == type_)?;
@@ -75,6 +78,10 @@ pub fn event(step: &Step, plan: &Plan, before: &Record) -> Option<ClusterEvent> 
             let (warning, reason) = reason_of(record, before);
             event(warning, reason, &plan.message)
         }
+        Step::SaveRecord(RecordChange::InPlace(Some(it))) => match it.failure {
+            None => event(false, "InPlaceRestoreBegun", &plan.message),
+            Some(_) => event(true, "InPlaceRestoreFailed", &plan.message),
+        },
         Step::SaveRecord(RecordChange::RecoveryCancelled) => {
             event(false, "RecoveryCalledOff", &plan.message)
         }
@@ -95,11 +102,7 @@ fn reason_of(record: &Restore, before: &Record) -> (bool, &'static str) {
     match (&record.stage, record.cause) {
         _ if record.refused.len() > refused => (true, "BackupRefused"),
         (_, planner::RestoreCause::Manual) => (false, "RestoreBegun"),
-        _ if before.restore.is_none()
-            && before.hibernation.as_ref().is_some_and(|it| it.ending) =>
-        {
-            (false, "RestoreBegun")
-        }
+        _ if before.hibernation.as_ref().is_some_and(|it| it.ending) => (false, "RestoreBegun"),
         (_, planner::RestoreCause::Recovery(number)) if number > before.recoveries => {
             (true, "RecoveryBegun")
         }
@@ -253,6 +256,7 @@ mod tests {
             image_pulls: std::collections::BTreeMap::new(),
             copied: None,
             chosen: None,
+            restore_request: None,
             claims: std::collections::BTreeMap::new(),
             certificates: Arc::default(),
         }

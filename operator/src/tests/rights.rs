@@ -39,6 +39,9 @@ const USES: &[Use] = &[
     ("backups", &["patch"], "src/controllers/backup/mod.rs", "finalizer::add"),
     ("backups", &["delete"], "src/apply/backup_objects/mod.rs", "deleting a record"),
     ("backups/status", &["update"], "src/apply/backup_objects/mod.rs", "replace_status"),
+    ("etcdrestores", &["list", "watch"], WATCHES, "(restores, on_restores) = watch"),
+    ("etcdrestores", &["get"], "src/observe/in_place.rs", "reading an EtcdRestore"),
+    ("etcdrestores/status", &["update"], "src/controllers/etcd_restore/mod.rs", "replace_status"),
     ("deployments", &["list", "watch"], WATCHES, "(deployments, on_deployments) = watch"),
     (
         "deployments",

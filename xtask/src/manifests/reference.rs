@@ -31,10 +31,10 @@ const OF_KUBERNETES: [&str; 8] = [
 pub(super) fn fields() -> Result<String> {
     let mut lines = vec![
         format!("{GENERATED}\n# Fields\n"),
-        "`kubectl explain etcd.spec` and `kubectl explain etcdbackup.spec` show the same descriptions."
+        "`kubectl explain etcd.spec`, `etcdbackup.spec` and `etcdrestore.spec` show the same descriptions."
             .to_owned(),
     ];
-    for crd in [api::crd::cluster(), api::crd::backup()] {
+    for crd in [api::crd::cluster(), api::crd::backup(), api::crd::etcd_restore()] {
         let crd = serde_json::to_value(crd)?;
         let kind = crd.pointer("/spec/names/kind").and_then(Value::as_str).context("no kind")?;
         let schema = crd.pointer("/spec/versions/0/schema/openAPIV3Schema").context("no schema")?;
@@ -88,10 +88,10 @@ fn description(schema: &Value) -> String {
     ["|", "*", "<", "~"].iter().fold(text, |text, it| text.replace(it, &format!("\\{it}")))
 }
 
-/// `folder` holds the three binaries.
+/// `folder` holds the binaries.
 pub(super) async fn commands(folder: &Path) -> Result<String> {
     let mut parts = vec![format!("{GENERATED}\n# Commands and flags\n")];
-    for name in PROGRAMS {
+    for name in PROGRAMS.into_iter().chain([::tests::plugin::NAME]) {
         let text = help(&folder.join(name), None).await?;
         parts.push(format!("## {name}\n\n```text\n{text}\n```\n"));
         for subcommand in subcommands(&text) {

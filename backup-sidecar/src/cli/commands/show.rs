@@ -38,8 +38,8 @@ pub(crate) struct ShowArgs {
           allow_hyphen_values = true)]
     pub time: Option<Target>,
 
-    /// Number of revisions to show on each side of that moment
-    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=1000))]
+    /// Number of revisions to show on each side of that moment. With 0, only its revision is printed
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(0..=1000))]
     pub around: u64,
 
     #[command(flatten)]
@@ -103,6 +103,14 @@ fn print(facts: impl IntoIterator<Item = Fact>, manifest: &Manifest) -> anyhow::
 
 async fn changes(opened: &Opened, target: Target, args: &ShowArgs) -> anyhow::Result<()> {
     let plan = opened.plan(target).await?;
+    let moment = |around: &[Around]| serde_json::json!({"revision": plan.revision, "time": plan.time, "inexact": plan.inexact, "around": around});
+    if args.around == 0 {
+        if args.store.json {
+            return output::json(&moment(&[]));
+        }
+        announce("using", &plan);
+        return output::line(plan.revision.to_string());
+    }
     let all = opened.reader.around(&plan, args.around, temporary_folder()?.path()).await?;
     ensure!(
         !all.is_empty(),
@@ -111,9 +119,7 @@ async fn changes(opened: &Opened, target: Target, args: &ShowArgs) -> anyhow::Re
     );
     announce("using", &plan);
     if args.store.json {
-        return output::json(&serde_json::json!({
-            "revision": plan.revision, "time": plan.time, "inexact": plan.inexact, "around": all
-        }));
+        return output::json(&moment(&all));
     }
     output::table(
         ["REVISION", "TIME", "CHANGE", "KEY"],

@@ -1,8 +1,8 @@
 //! Finds the restore point for a revision or a time.
 
-use api::sidecar::RestorePoint;
-use archive::timeline::Moment;
-use archive_reader::input;
+use api::sidecar::{CheckedPoint, RestorePoint};
+use archive::{compatibility, timeline::Moment};
+use archive_reader::{RestorePlan, input};
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -34,11 +34,54 @@ pub(super) async fn get(
     if matches!(target.moment, Some(Moment::Time(_))) && !plan.is_marked {
         return Err(archive::Error::NotFound("a change log of that time".into()).into());
     }
-    let point = RestorePoint {
+    json(StatusCode::OK, &Answer { point: point(&plan), inexact: plan.inexact })
+}
+
+/// Reads all that a restore of the moment would read. Refuses an inexact moment unless `allowInexact` is set.
+pub(super) async fn check(
+    State(api): State<Api>,
+    Path(moment): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Failure> {
+    let refused = |reason, why: String| Failure::new(StatusCode::CONFLICT, reason, why);
+    let mut target = input::moment(&moment)?;
+    target.or_earlier = true;
+    let parameters = Parameters::of(query.as_deref());
+    let stores = api.stores(&parameters)?;
+    let (plan, archive) = stores.plan_with_store(target, parameters.text("uid")).await?;
+    let is_exact_only = !parameters.flag("allowInexact")?;
+    if let Some(why) = plan.inexact.as_ref().filter(|_| is_exact_only) {
+        return Err(refused("Inexact", format!("{why}; the nearest is {plan}")));
+    }
+    if let Some(version) = parameters.text("etcdVersion") {
+        compatibility::check(version, &plan.manifest.source)
+            .map_err(|why| refused("Incompatible", why.to_string()))?;
+    }
+    let _permit = api.permit()?;
+    let folder = tempfile::tempdir().map_err(Failure::internal)?;
+    let reader = archive.reader_of(plan.archive.uid());
+    let failure = |error| match error {
+        archive_reader::Error::Store(error) => error.into(),
+        archive_reader::Error::Stopped(why) => Failure::later("Interrupted", why),
+        error => refused("Unrestorable", error.to_string()),
+    };
+    Box::pin(reader.verify_plan(&plan, folder.path())).await.map_err(failure)?;
+    if !parameters.flag("withoutPasswords")?
+        && reader.lacks_later_passwords(&plan).await.map_err(failure)?
+    {
+        let why = format!("{plan} has no passwords, although authentication was enabled later");
+        return Err(refused("WithoutPasswords", why));
+    }
+    let notes = plan.inexact.iter().chain(&plan.warnings).cloned();
+    let message = std::iter::once(plan.to_string()).chain(notes).collect::<Vec<_>>().join("; ");
+    json(StatusCode::OK, &CheckedPoint::new(point(&plan), message))
+}
+
+fn point(plan: &RestorePlan) -> RestorePoint {
+    RestorePoint {
         backup: plan.manifest.id.to_string(),
         cluster_uid: plan.archive.uid().to_owned(),
         revision: i64::try_from(plan.revision).unwrap_or(i64::MAX),
         time: plan.time,
-    };
-    json(StatusCode::OK, &Answer { point, inexact: plan.inexact })
+    }
 }

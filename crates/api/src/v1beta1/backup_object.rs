@@ -139,8 +139,8 @@ pub struct BackupStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_uid: Option<String>,
 
-    /// Why it was taken: scheduled, on-demand, before-recovery, before-upgrade, before-hibernation or
-    /// final.
+    /// Why it was taken: scheduled, on-demand, before-recovery, before-upgrade, before-hibernation,
+    /// before-restore or final.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 

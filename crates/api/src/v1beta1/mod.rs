@@ -13,6 +13,7 @@ mod backup_object;
 mod backup_service;
 mod cluster;
 mod etcd;
+mod etcd_restore;
 mod hibernation_status;
 mod jwt;
 mod pod;
@@ -43,6 +44,9 @@ pub use {
     },
     cluster::ClusterSpec,
     etcd::{AutoCompaction, CompactionMode, EtcdPolicy, EtcdSettings},
+    etcd_restore::{
+        EtcdRestorePhase, EtcdRestoreSpec, EtcdRestoreStatus, InPlaceRestoreStatus, SelectedData,
+    },
     hibernation_status::HibernationStatus,
     jwt::{JwtPolicy, SignMethod},
     pod::{EtcdVariable, PodPolicy},
@@ -63,7 +67,7 @@ pub use {
     upgrade_status::{ImageStatus, UpgradeStatus},
 };
 #[cfg(feature = "crd")]
-pub use {backup_object::Backup, cluster::Cluster};
+pub use {backup_object::Backup, cluster::Cluster, etcd_restore::EtcdRestore};
 
 /// API group.
 pub const GROUP: &str = "etcd.coreos.com";

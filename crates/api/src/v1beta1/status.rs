@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    AdoptionStatus, BackupServiceStatus, DrillStatus, HibernationStatus, LastRestoreStatus,
-    RestoreStatus, UpgradeStatus,
+    AdoptionStatus, BackupServiceStatus, DrillStatus, HibernationStatus, InPlaceRestoreStatus,
+    LastRestoreStatus, RestoreStatus, UpgradeStatus,
 };
 
 /// The state of the cluster, as the operator last observed it.
@@ -129,6 +129,10 @@ pub struct ClusterStatus {
     #[cfg_attr(feature = "crd", schemars(with = "HibernationStatus"))]
     pub hibernation: Option<HibernationStatus>,
 
+    /// The last ten restores in place, oldest first. Only the last one can be in progress.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub in_place_restores: Vec<InPlaceRestoreStatus>,
+
     /// The last completed restore.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(with = "LastRestoreStatus"))]
@@ -197,7 +201,7 @@ pub enum Phase {
     NoQuorum,
     /// The data of a majority is gone, and you have to act.
     QuorumLost,
-    /// It is being restored from a backup, because the data of a majority is gone.
+    /// It is being restored from a backup, because the data of a majority is gone or an EtcdRestore asks for it.
     Recovering,
     /// The data of a majority is gone and there is no backup to restore. Everything is kept.
     Unrecoverable,

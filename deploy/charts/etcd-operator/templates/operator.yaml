@@ -48,8 +48,17 @@ rules:
   - etcd.coreos.com
   resources:
   - backups/status
+  - etcdrestores/status
   verbs:
   - update
+- apiGroups:
+  - etcd.coreos.com
+  resources:
+  - etcdrestores
+  verbs:
+  - get
+  - list
+  - watch
 - apiGroups:
   - apps
   resources:
@@ -198,8 +207,17 @@ rules:
   - etcd.coreos.com
   resources:
   - backups/status
+  - etcdrestores/status
   verbs:
   - update
+- apiGroups:
+  - etcd.coreos.com
+  resources:
+  - etcdrestores
+  verbs:
+  - get
+  - list
+  - watch
 - apiGroups:
   - apps
   resources:

@@ -9,7 +9,9 @@
 //! The operator opens no store. The restore server runs in the new cluster's namespace, with the volume or the
 //! credentials that the spec names there, and serves only this cluster. It is deleted once the cluster serves.
 
+pub mod check;
 mod copy;
+pub mod in_place;
 mod namesakes;
 pub mod selection;
 
@@ -42,6 +44,9 @@ pub fn is_wanted(current: &ClusterState) -> bool {
     let is_new = !current.observed.has_served();
     let wants = || is_new || is_read(current) || origin(current).is_some();
     let spec = &current.cluster.spec;
+    if in_place::find(current).is_some() {
+        return false;
+    }
     let is_copied = is_new && spec.copied().is_some();
     is_copied || spec.restore.is_some() && wants()
 }
@@ -51,11 +56,12 @@ pub fn is_of_another(location: &str, uid: &str) -> bool {
     uid_in(location).is_some_and(|other| other != uid)
 }
 
-/// Whether the current restore reads a backup of another cluster.
-fn is_read(current: &ClusterState) -> bool {
+/// Whether the current restore reads from the restore server.
+pub fn is_read(current: &ClusterState) -> bool {
     let stage = current.observed.record.restore.as_ref().map(|restore| &restore.stage);
     let uid = current.cluster.metadata.uid.as_deref().unwrap_or_default();
     matches!(stage, Some(planner::RestoreStage::Restoring { backup, .. }) if is_of_another(&backup.location, uid))
+        || in_place::is_read(current)
 }
 
 /// The backup that this cluster started from, if everything is lost and the cluster never stored a backup of its own.
@@ -77,6 +83,9 @@ pub async fn find(
     backups: &BackupContext<'_>,
     pinned: &mut BackupPin,
 ) -> (RestoreSource, Option<SelectedBackup>) {
+    if let Some(found) = in_place::find(current) {
+        return found;
+    }
     let defaults = &backups.memory.defaults;
     let asks_for_another = !current.observed.has_served()
         && (asks_for_another(&current.cluster, defaults)
@@ -245,6 +254,10 @@ fn origin_problem(origin: &LastRestoreStatus, why: &str) -> String {
 /// Creates the restore server when the cluster needs it, and deletes it afterwards.
 pub async fn apply(current: &ClusterState, backups: &BackupContext<'_>) -> Result<(), Error> {
     let server = RestoreServer { backups };
+    if let Some(query) = in_place::served(current, backups) {
+        let is_missing = missing_volume(&query, backups).await.is_some();
+        return if is_missing { Ok(()) } else { Box::pin(server.apply(&query)).await };
+    }
     if !is_wanted(current) {
         // If spec.restore was removed in the middle of a restore, the present server can still finish it.
         return if is_under_way(current) { Ok(()) } else { server.remove().await };

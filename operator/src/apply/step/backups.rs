@@ -1,4 +1,4 @@
-//! Orders backups before an upgrade, before a recovery and before members end for a hibernation.
+//! Orders backups before an upgrade, before a recovery and before all members stop.
 
 use std::time::Duration;
 
@@ -22,6 +22,9 @@ impl StepRunner<'_> {
         let hibernates = self.current.observed.record.hibernation.is_some();
         let reason = match survivor {
             Some(_) => "before-recovery",
+            None if crate::spec::in_place::running(&self.current.cluster).is_some() => {
+                "before-restore"
+            }
             None if hibernates => "before-hibernation",
             None => "before-upgrade",
         };

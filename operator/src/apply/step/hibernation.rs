@@ -2,19 +2,35 @@
 
 use planner::Hibernation;
 
-use crate::apply::step::StepRunner;
+use crate::apply::step::{StepRunner, in_place};
 use crate::error::Error;
 use crate::record::hibernation;
 use crate::status::outcome::StepOutcome;
 
 impl StepRunner<'_> {
-    /// Replaces the record of the hibernation whole.
+    /// Replaces the record of the hibernation whole. The last backup before a restore in place is kept first.
     pub(crate) async fn record_hibernation(
         &mut self,
         record: Option<&Hibernation>,
     ) -> Result<StepOutcome, Error> {
         let written = record.map(hibernation::write);
-        self.update_status(|status| status.hibernation = written).await
+        let is_in_place = crate::spec::in_place::running(&self.current.cluster).is_some();
+        let undo = written.as_ref().and_then(|it| it.backup.clone()).filter(|_| is_in_place);
+        if let Some(undo) = &undo {
+            let Some(sidecar) = &self.sidecar else {
+                return Ok(StepOutcome::NotYet("the backup sidecar has no address".into()));
+            };
+            let what = "protecting the backup from retention";
+            let kept = sidecar.set_kept(&undo.id, None, true).await;
+            kept.map_err(|source| Error::Sidecar { what, source })?;
+        }
+        self.update_status(|status| {
+            status.hibernation = written;
+            if let Some(row) = in_place::running(status).filter(|_| undo.is_some()) {
+                row.undo = undo;
+            }
+        })
+        .await
     }
 
     /// Makes etcd refuse writes, or accept them again.

@@ -6,6 +6,7 @@
 pub mod adoption;
 pub mod backups;
 pub mod hibernation;
+pub mod in_place;
 pub mod maintenance;
 pub mod members;
 pub mod pods;
@@ -42,7 +43,7 @@ pub struct StepRunner<'a> {
     pub cluster: &'a ValidatedCluster,
     /// The running compaction or defragmentation.
     pub maintenance: &'a mut MaintenanceTasks,
-    /// Calls the cluster's backup sidecar; only an order needs it.
+    /// Calls the cluster's backup sidecar.
     pub sidecar: Option<Arc<SidecarClient>>,
     /// What was read.
     pub current: &'a ClusterState,
@@ -111,6 +112,7 @@ impl StepRunner<'_> {
             RecordChange::AdoptionFinished => self.finish_adoption().await,
             RecordChange::Restore(restore) => self.record_restore(restore).await,
             RecordChange::Hibernation(record) => self.record_hibernation(record.as_ref()).await,
+            RecordChange::InPlace(record) => self.record_in_place(record.as_ref()).await,
             RecordChange::RecoveryCancelled => {
                 self.update_status(|status| status.restore = None).await
             }

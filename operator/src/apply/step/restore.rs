@@ -12,7 +12,7 @@ use kube::ResourceExt;
 use planner::{BackupRef, Restore};
 
 use crate::apply::restore_source;
-use crate::apply::step::StepRunner;
+use crate::apply::step::{StepRunner, in_place};
 use crate::clock;
 use crate::error::Error;
 use crate::observe::copy_source::frozen;
@@ -22,6 +22,7 @@ use crate::record::restore;
 use crate::resources::member_start::{MemberStart, RestoreOrigin};
 use crate::sidecar::pins;
 use crate::spec;
+use crate::status::members;
 use crate::status::outcome::StepOutcome;
 
 /// How far a restore raises the revision. etcd writes less between two backups, so no client sees a known revision with
@@ -51,6 +52,12 @@ impl StepRunner<'_> {
                 status.recoveries = i32::try_from(number).unwrap_or(i32::MAX);
             }
             status.highest_revision = Some(highest);
+            // A node that fails from now on has no member any more, and no newer data.
+            let is_saved = status.hibernation.as_ref().is_some_and(|it| it.backup.is_some());
+            if is_saved && in_place::running(status).is_some() {
+                status.member_statuses =
+                    members::ended(std::mem::take(&mut status.member_statuses));
+            }
             status.restore = Some(written);
         })
         .await
@@ -73,15 +80,16 @@ impl StepRunner<'_> {
         let raised_by = recorded.and_then(|restore| restore.raised_by);
         let up_to = recorded.and_then(|restore| restore.revision);
         let is_manual = recorded.is_some_and(|restore| restore.cause == RestoreCause::Manual);
-        let is_read =
-            is_manual || restore_source::is_of_another(&backup.location, &self.cluster.uid);
-        let origin = if is_read {
+        let origin = if is_manual || restore_source::is_read(self.current) {
             self.by_restore_server(backup, raised_by)
         } else {
             self.flush_log().await;
             self.by_sidecar(backup, raised_by)
         };
-        let origin = RestoreOrigin { up_to, ..origin };
+        let request = self.current.restore_request.as_ref();
+        let without_passwords = origin.without_passwords
+            || request.is_some_and(|it| it.spec.without_passwords && up_to.is_some());
+        let origin = RestoreOrigin { up_to, without_passwords, ..origin };
         let begun = self.create_new_member(number, &MemberStart::Restored(origin)).await;
         self.unless_last_good_template(begun)
     }
@@ -102,8 +110,14 @@ impl StepRunner<'_> {
         let host = objects::restore_reader_host(name, namespace);
         let from = format!("https://{host}:{}", ports::SIDECAR);
         let uid = pins::uid_in(&backup.location);
-        let key_secret =
-            crate::spec::restore::key_secret(&self.current.cluster).map(|key| key.name);
+        let cluster = &self.current.cluster;
+        let key = match &self.current.restore_request {
+            Some(request) if spec::in_place::row(cluster, request).is_some() => {
+                spec::in_place::key_secret(cluster, request)
+            }
+            _ => spec::restore::key_secret(cluster),
+        };
+        let key_secret = key.map(|key| key.name);
         RestoreOrigin { from, uid, key_secret, ..self.by_sidecar(backup, raised_by) }
     }
 
@@ -197,6 +211,7 @@ fn conclude(
     requested: String,
 ) {
     let has_slept = status.hibernation.take().is_some_and(|hibernation| hibernation.ending);
+    let in_place = in_place::finish(status);
     let Some(restore) = status.restore.take() else { return };
     let RestoreStatus { cause, backup, raised_by, refused, message, revision: up_to, .. } = restore;
     let Some(backup) = backup else { return };
@@ -214,11 +229,19 @@ fn conclude(
             backup.id, backup.revision, backup.finish_time.0, backup.location
         )
     });
-    let message = match cause {
-        RestoreCause::Manual if is_copy => format!("copied, as spec.adopt asks: {what}"),
-        RestoreCause::Manual => format!("restored, as spec.restore asks: {what}"),
-        RestoreCause::Recovery if has_slept => format!("back from hibernation: {what}{refused}"),
-        RestoreCause::Recovery => {
+    let message = match (cause, in_place.filter(|_| has_slept)) {
+        (_, Some(row)) if row.has_succeeded() => {
+            format!("restored in place, as EtcdRestore {} asks: {what}", row.name)
+        }
+        (_, Some(row)) => {
+            format!("back at the data from before EtcdRestore {}: {what}{refused}", row.name)
+        }
+        (RestoreCause::Manual, _) if is_copy => format!("copied, as spec.adopt asks: {what}"),
+        (RestoreCause::Manual, _) => format!("restored, as spec.restore asks: {what}"),
+        (RestoreCause::Recovery, _) if has_slept => {
+            format!("back from hibernation: {what}{refused}")
+        }
+        (RestoreCause::Recovery, _) => {
             format!("restored, because a majority of members lost their data: {what}{refused}")
         }
     };

@@ -55,6 +55,7 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
         image_pulls: BTreeMap::new(),
         copied: None,
         chosen: None,
+        restore_request: None,
         certificates: Arc::default(),
     }
 }

@@ -114,6 +114,7 @@ fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
         image_pulls: BTreeMap::new(),
         copied: None,
         chosen: None,
+        restore_request: None,
         certificates: Arc::new(Certificates {
             connections: Some(EtcdConnections::default()),
             ..Certificates::default()

@@ -51,6 +51,17 @@ pub fn failure_reason(pod: &Pod) -> Option<&'static str> {
     (!is_refusal(&report)).then_some(reason)
 }
 
+/// Why the restore has failed three times in this pod. With the kubelet's back-off that takes at least ten seconds.
+pub fn repeated_failure(pod: &Pod) -> Option<String> {
+    let restore =
+        container(pod.status.as_ref()?.init_container_statuses.as_ref(), RESTORE_CONTAINER)?;
+    let is_running = restore.state.as_ref().is_some_and(|state| state.running.is_some());
+    match state(restore) {
+        Some(PodState::Pending(why)) if restore.restart_count >= 2 && !is_running => Some(why),
+        _ => None,
+    }
+}
+
 /// The report of a restore that has succeeded.
 pub fn report_of(pod: &Pod) -> RestoreReport {
     let statuses = pod.status.as_ref().and_then(|status| status.init_container_statuses.as_ref());

@@ -31,8 +31,6 @@ pub struct SidecarMode {
     pub container: &'static str,
     /// Arguments of the program.
     pub args: &'static [&'static str],
-    /// Whether it writes backups and the change log.
-    pub is_writer: bool,
     /// How etcd is called.
     pub etcd: TlsSettings,
     /// Which pods it must or should run beside.
@@ -65,7 +63,6 @@ impl SidecarMode {
             selector: labels::sidecar_selector(name, uid),
             container: "backup-sidecar",
             args: &["serve"],
-            is_writer: true,
             etcd: cluster.tls.clone(),
             beside: None,
             // Time to finish an upload.
@@ -85,7 +82,6 @@ impl SidecarMode {
             selector: labels::reader_selector(name, uid),
             container: "restore-reader",
             args: &["serve", "--read-only"],
-            is_writer: false,
             etcd: TlsSettings::default(),
             beside: volume.map(beside_sidecar),
             grace_seconds: 5,

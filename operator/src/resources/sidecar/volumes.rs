@@ -37,15 +37,9 @@ pub fn mounts(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<VolumeMount> 
             ..VolumeMount::default()
         });
     }
-    if writes_log(mode, backup) {
-        mounts.push(mount(WAITING, "/tmp", false));
-    }
+    // For changes that wait while the store is unreachable, and for commands that rebuild a database.
+    mounts.push(mount(WAITING, "/tmp", false));
     mounts
-}
-
-/// Changes wait on the pod's own disk while the store is away.
-fn writes_log(mode: &SidecarMode, backup: &ValidatedBackup) -> bool {
-    mode.is_writer && backup.policy.change_log.is_some()
 }
 
 /// The volumes of the pod. Configuration, certificates and credentials are in one volume, and the kubelet updates its
@@ -73,17 +67,17 @@ pub fn volumes(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<Volume> {
         }),
         ..Volume::default()
     });
-    let waiting = writes_log(mode, backup).then(|| Volume {
+    let waiting = Volume {
         name: WAITING.into(),
         empty_dir: Some(EmptyDirVolumeSource::default()),
         ..Volume::default()
-    });
+    };
     let copy = (!mode.copied.is_empty()).then(|| Volume {
         name: BACKUPS.into(),
         empty_dir: Some(EmptyDirVolumeSource::default()),
         ..Volume::default()
     });
-    std::iter::once(settings).chain(backups).chain(copy).chain(waiting).collect()
+    std::iter::once(settings).chain(backups).chain(copy).chain([waiting]).collect()
 }
 
 fn config(from: &str) -> VolumeProjection {

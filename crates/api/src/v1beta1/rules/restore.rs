@@ -20,6 +20,22 @@ pub(crate) const RESTORE: [Rule; 2] = [
     },
 ];
 
+pub(crate) const IN_PLACE: [Rule; 3] = [
+    Rule {
+        rule: "has(self.target) || has(self.backup) || has(self.location)",
+        message: "an EtcdRestore must say what to restore: set target (a revision or a time), backup (the name of a \
+                  Backup) or location",
+    },
+    Rule {
+        rule: "!has(self.backup) || !has(self.target) && !has(self.location)",
+        message: "backup already selects one backup: remove target and location",
+    },
+    Rule {
+        rule: "self == oldSelf",
+        message: "the spec of an EtcdRestore cannot be changed: create another EtcdRestore",
+    },
+];
+
 pub(crate) const LOCATION: [Rule; 1] = [Rule {
     rule: "(has(self.pv) ? 1 : 0) + (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + \
            (has(self.azure) ? 1 : 0) == 1",

@@ -67,6 +67,7 @@ fn current() -> ClusterState {
         image_pulls: BTreeMap::new(),
         copied: None,
         chosen: None,
+        restore_request: None,
         claims: BTreeMap::new(),
         certificates: Arc::default(),
     }
