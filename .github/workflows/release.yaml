@@ -1,5 +1,5 @@
-# A tag v1.2.3 releases that version: the image for amd64 and arm64, the Helm charts, install.yaml and the programs for
-# download, each signed by this workflow's identity (no keys to keep).
+# A tag v1.2.3 releases that version: the image for amd64 and arm64, the Helm charts, install.yaml, the kubectl plugin and the
+# programs for download, each signed by this workflow's identity (no keys to keep).
 name: Release
 on:
   push:
@@ -14,8 +14,37 @@ jobs:
     uses: ./.github/workflows/test.yaml
     with:
       all: true
+  plugin:
+    strategy:
+      matrix:
+        include:
+          - {platform: linux-amd64, runner: ubuntu-24.04, target: x86_64-unknown-linux-gnu}
+          - {platform: linux-arm64, runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-gnu}
+          - {platform: darwin-amd64, runner: macos-15, target: x86_64-apple-darwin}
+          - {platform: darwin-arm64, runner: macos-15, target: aarch64-apple-darwin}
+          - {platform: windows-amd64, runner: windows-2025, target: x86_64-pc-windows-msvc}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v6
+      - name: Build and pack the kubectl plugin
+        shell: bash
+        env:
+          PLATFORM: ${{ matrix.platform }}
+          TARGET: ${{ matrix.target }}
+          # Windows runners have no NASM, which aws-lc would otherwise need.
+          AWS_LC_SYS_PREBUILT_NASM: 1
+        run: |
+          rustup target add "$TARGET"
+          cargo install --locked --path crates/kubectl-etcd --target "$TARGET" --root packed
+          cp LICENSE packed/bin/
+          (cd packed/bin && tar -czf "../../kubectl-etcd-$PLATFORM.tar.gz" -- *)
+      - uses: actions/upload-artifact@v6
+        with:
+          name: kubectl-etcd-${{ matrix.platform }}
+          path: kubectl-etcd-*.tar.gz
   release:
-    needs: test
+    needs: [test, plugin]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     permissions:
@@ -77,6 +106,19 @@ jobs:
             helm push "dist/$chart-$VERSION.tgz" "oci://$CHARTS"
             cosign sign --yes "$CHARTS/$chart:$VERSION"
           done
+
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: kubectl-etcd-*
+          merge-multiple: true
+          path: dist
+      - name: Write the krew manifest
+        run: |
+          for file in dist/kubectl-etcd-*.tar.gz; do
+            platform=$(basename "$file" .tar.gz | cut --delimiter=- --fields=3,4 --output-delimiter=_)
+            export "SHA256_$platform=$(sha256sum "$file" | cut --delimiter=' ' --fields=1)"
+          done
+          HOMEPAGE=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY envsubst <deploy/krew-etcd.yaml >dist/krew-etcd.yaml
 
       - name: List what is in it, and sign
         run: |

@@ -10,10 +10,11 @@ use crate::text::replace_paths;
 use crate::{calls, crds, exports, flags, items};
 
 /// Each binary's folder and crate.
-const BINARIES: [(&str, &str); 3] = [
+const BINARIES: [(&str, &str); 4] = [
     ("operator", "etcd_operator"),
     ("backup-sidecar", "etcd_backup_sidecar"),
     ("restore-init", "etcd_restore_init"),
+    ("crates/kubectl-etcd", "kubectl_etcd"),
 ];
 
 /// Replaces a build dependency of etcd-client. Its interface is that of the crate it replaces.
@@ -30,7 +31,7 @@ impl Surface {
         let (mut source, mut crates) = (Source::default(), Vec::new());
         for folder in crate::entries(&root.join("crates"))? {
             let name = folder.file_name().unwrap_or_default().to_string_lossy();
-            if name != PATCH && folder.is_dir() {
+            if name != PATCH && folder.join("src/lib.rs").exists() {
                 let name = name.replace('-', "_");
                 source.load(&name, &folder.join("src/lib.rs"), &folder.join("src"))?;
                 crates.push(name);

@@ -1,0 +1,278 @@
+//! The command line.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Parser, Subcommand, ValueEnum};
+use jiff::SignedDuration;
+
+/// The examples are part of the template, because clap wraps all other text, and wrapped commands cannot be pasted.
+const HELP_TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{all-args}
+
+Examples:
+  # Find out when a key was deleted, and bring it back
+  kubectl etcd history kv /shop/cart/17
+  kubectl etcd put-back kv /shop/cart/17 --at 812345
+
+  # Roll the whole cluster back
+  kubectl etcd restore kv --at '10m ago'
+
+Exit codes: 0 success, 1 failure, 2 invalid command line.
+";
+
+const IN_SIDECAR: &str = "The arguments are those of the same command of etcd-backup-sidecar, which runs in the \
+    cluster's sidecar. To list them, pass `CLUSTER -- --help`. -n selects the namespace of the Cluster; for \
+    Kubernetes objects that are stored in it, pass --object-namespace.";
+
+/// Shows, backs up and restores etcd clusters.
+#[derive(Debug, Parser)]
+#[command(name = "kubectl-etcd", bin_name = "kubectl etcd", version, help_template = HELP_TEMPLATE)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    pub command: Command,
+
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+/// The flags of kubectl that select a Kubernetes and a namespace.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct Connection {
+    /// The namespace of the Cluster. Default: that of the context
+    #[arg(short, long, global = true, overrides_with = "namespace")]
+    pub namespace: Option<String>,
+
+    /// The kubeconfig context to use
+    #[arg(long, global = true, value_name = "NAME", overrides_with = "context")]
+    pub context: Option<String>,
+
+    /// The kubeconfig file to use. Default: KUBECONFIG, or ~/.kube/config
+    #[arg(long, global = true, value_name = "FILE", overrides_with = "kubeconfig")]
+    pub kubeconfig: Option<PathBuf>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Show members, backups, the restorable range, the last drill and what needs attention
+    Status(StatusArgs),
+    /// Take a backup now, and wait until it is stored
+    Backup(BackupArgs),
+    /// Restore the newest backup on trial now, and wait for the result
+    Drill(DrillArgs),
+    /// List every change of a key or a prefix with its revision and time
+    #[command(after_help = IN_SIDECAR)]
+    History(SidecarArgs),
+    /// List the keys that differ between two moments
+    #[command(after_help = IN_SIDECAR)]
+    Diff(SidecarArgs),
+    /// List the keys as they were at a revision or a time
+    #[command(after_help = IN_SIDECAR)]
+    Keys(SidecarArgs),
+    /// Print a key's value as it was at a revision or a time
+    #[command(after_help = IN_SIDECAR)]
+    Get(SidecarArgs),
+    /// Restore some keys as they were at a revision or a time
+    #[command(after_help = IN_SIDECAR)]
+    PutBack(SidecarArgs),
+    /// Restore the whole cluster in place, or as a new cluster
+    Restore(RestoreArgs),
+    /// Serve a page with the cluster's history on localhost
+    Ui(UiArgs),
+    /// Print a completion script for `kubectl-etcd`. For `kubectl etcd`, link it as kubectl_complete-etcd
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    Json,
+    Yaml,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct StatusArgs {
+    /// The name of the Cluster
+    pub cluster: String,
+
+    /// Print the Cluster object, with what needs attention in the field `attention`
+    #[arg(short, long, value_name = "FORMAT")]
+    pub output: Option<Format>,
+}
+
+/// For commands that start something and follow it.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Following {
+    /// How long to wait. The work continues after that
+    #[arg(long, value_name = "DURATION", default_value = "1h")]
+    pub timeout: SignedDuration,
+
+    /// Print the result in this format
+    #[arg(short, long, value_name = "FORMAT")]
+    pub output: Option<Format>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct BackupArgs {
+    /// The name of the Cluster
+    pub cluster: String,
+
+    /// The name of the Backup object. Default: generated
+    #[arg(long)]
+    pub name: Option<String>,
+
+    /// Protect the backup from retention
+    #[arg(long)]
+    pub keep: bool,
+
+    #[command(flatten)]
+    pub following: Following,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct DrillArgs {
+    /// The name of the Cluster
+    pub cluster: String,
+
+    #[command(flatten)]
+    pub following: Following,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct SidecarArgs {
+    /// The name of the Cluster
+    pub cluster: String,
+
+    /// Keys and flags, such as --prefix /shop/ --at '10m ago' -o json
+    #[arg(allow_hyphen_values = true, trailing_var_arg = true)]
+    pub args: Vec<OsString>,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(group = ArgGroup::new("source").required(true))]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub(crate) struct RestoreArgs {
+    /// The name of the Cluster
+    pub cluster: String,
+
+    /// A revision, or a time such as 2026-11-24T03:00:00Z or '10m ago'
+    #[arg(long, group = "source", value_name = "MOMENT", allow_hyphen_values = true)]
+    pub at: Option<String>,
+
+    /// The name of a Backup object. Use it to undo a restore
+    #[arg(long, group = "source", value_name = "NAME")]
+    pub backup: Option<String>,
+
+    /// Upload this snapshot file to the cluster's store, and restore it; - for standard input
+    #[arg(long, group = "source", value_name = "FILE")]
+    pub from_file: Option<PathBuf>,
+
+    /// Create a new cluster with this name, and leave CLUSTER as it is
+    #[arg(long = "as", value_name = "NAME")]
+    pub as_name: Option<String>,
+
+    /// If that exact state is not stored, use the last one before it
+    #[arg(long)]
+    pub allow_inexact: bool,
+
+    /// Restore data without authentication into a cluster that has it
+    #[arg(long, conflicts_with = "as_name")]
+    pub without_passwords: bool,
+
+    /// Change nothing. Show what would change, or with -o print the manifest
+    #[arg(long, value_name = "client", num_args = 0..=1, require_equals = true, default_missing_value = "client",
+          value_parser = ["client"], hide_possible_values = true)]
+    pub dry_run: Option<String>,
+
+    /// Do not compare the data first, and do not ask
+    #[arg(short, long)]
+    pub yes: bool,
+
+    /// Start the restore, and do not wait for it
+    #[arg(long)]
+    pub no_wait: bool,
+
+    #[command(flatten)]
+    pub following: Following,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct UiArgs {
+    /// The name of the Cluster
+    pub cluster: String,
+
+    /// The port on localhost. Default: a free one
+    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    pub port: u16,
+
+    /// Only print the address, and do not open a browser
+    #[arg(long)]
+    pub no_browser: bool,
+}
+
+/// Moves kubectl's flags to the front. They may stand anywhere before `--`, also among arguments for the sidecar.
+pub(crate) fn arranged(all: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    const FLAGS: [&str; 4] = ["-n", "--namespace", "--context", "--kubeconfig"];
+    let mut all = all.into_iter().peekable();
+    let (mut front, mut rest): (Vec<_>, _) = (all.next().into_iter().collect(), Vec::new());
+    while let Some(word) = all.next_if(|word| word != "--") {
+        let text = word.to_string_lossy();
+        let has_value = text.split_once('=').is_some_and(|(flag, _)| FLAGS.contains(&flag));
+        if FLAGS.contains(&&*text) && all.peek().is_some() {
+            front.push(word);
+            front.extend(all.next());
+        } else if has_value || text.len() > 2 && text.starts_with("-n") {
+            front.push(word);
+        } else {
+            rest.push(word);
+        }
+    }
+    front.into_iter().chain(rest).chain(all).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(line: &str) -> Args {
+        Args::try_parse_from(arranged(line.split(' ').map(OsString::from))).unwrap()
+    }
+
+    #[test]
+    fn the_flags_of_kubectl_are_found_among_those_for_the_sidecar() {
+        for line in [
+            "e history kv --prefix /a -n shop --context=far -o json",
+            "e -nshop history --context far kv --prefix /a -o json",
+            "e history kv -n other --namespace shop --prefix /a -o json --context far",
+        ] {
+            let Args { command: Command::History(args), connection } = parsed(line) else {
+                unreachable!("{line}")
+            };
+            let selected = (connection.namespace.as_deref(), connection.context.as_deref());
+            assert_eq!(selected, (Some("shop"), Some("far")), "{line}");
+            assert_eq!(args.cluster, "kv");
+            assert_eq!(args.args, ["--prefix", "/a", "-o", "json"], "{line}");
+        }
+    }
+
+    #[test]
+    fn nothing_after_two_dashes_selects_a_namespace() {
+        let Args { command: Command::Get(args), connection } =
+            parsed("e get kv -- secret/db -n shop")
+        else {
+            unreachable!()
+        };
+        assert_eq!(connection.namespace, None);
+        assert_eq!(args.args, ["secret/db", "-n", "shop"]);
+    }
+
+    #[test]
+    fn a_restore_needs_exactly_one_source() {
+        for line in ["e restore kv", "e restore kv --at 8 --backup b"] {
+            assert!(Args::try_parse_from(line.split(' ')).is_err(), "{line}");
+        }
+        parsed("e restore kv --at 8 --dry-run -o yaml");
+        parsed("e restore kv --at 8 --dry-run=client");
+    }
+}

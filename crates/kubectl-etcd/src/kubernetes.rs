@@ -1,0 +1,218 @@
+//! The connection to Kubernetes. Every call has a time limit, and a missing right is named.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use api::v1beta1::Cluster;
+use jiff::SignedDuration;
+use kube::api::{Api, PostParams};
+use kube::client::UpgradeConnectionError;
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::core::NamespaceResourceScope;
+use kube::{Client, Config, Resource, ResourceExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::args::Connection;
+use crate::output;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// The time between two looks at an object whose progress is followed.
+const POLL: Duration = Duration::from_millis(400);
+
+/// A kind of object in a namespace.
+pub(crate) trait Kind:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope>
+    + Clone
+    + Debug
+    + DeserializeOwned
+    + Serialize
+{
+}
+
+impl<K> Kind for K where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+        + Clone
+        + Debug
+        + DeserializeOwned
+        + Serialize
+{
+}
+
+/// What an object that is followed says.
+pub(crate) enum Progress {
+    Working(String),
+    Ended,
+}
+
+pub(crate) struct Kubernetes {
+    client: Client,
+    pub namespace: String,
+    /// The flags that select the same Kubernetes and namespace, for commands that the user is told to run.
+    flags: String,
+}
+
+impl Kubernetes {
+    pub async fn connect(flags: &Connection) -> Result<Self> {
+        let options = KubeConfigOptions { context: flags.context.clone(), ..Default::default() };
+        let config = match (&flags.kubeconfig, &flags.context) {
+            (Some(file), _) => {
+                Config::from_custom_kubeconfig(Kubeconfig::read_from(file)?, &options).await?
+            }
+            (None, Some(_)) => Config::from_kubeconfig(&options).await?,
+            (None, None) => Config::infer().await.map_err(|error| {
+                anyhow!("no usable kubeconfig; set KUBECONFIG or pass --kubeconfig: {error}")
+            })?,
+        };
+        let namespace = flags.namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
+        let file = flags.kubeconfig.as_ref().map(|file| file.display().to_string());
+        let named =
+            [("--kubeconfig", &file), ("--context", &flags.context), ("-n", &flags.namespace)];
+        let given = named
+            .iter()
+            .filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(value.as_ref()?))));
+        let flags = given.collect();
+        let mut config = config;
+        (config.connect_timeout, config.default_retry) = (Some(Duration::from_secs(10)), false);
+        Ok(Self { client: Client::try_from(config)?, namespace, flags })
+    }
+
+    /// The start of a command of this plugin, with the user's flags.
+    pub fn command(&self) -> String {
+        format!("kubectl etcd{}", self.flags)
+    }
+
+    /// The start of a command of kubectl, with the user's flags.
+    pub fn kubectl(&self) -> String {
+        format!("kubectl{}", self.flags)
+    }
+
+    pub fn api<K: Kind>(&self) -> Api<K> {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    /// Makes a call that needs this right, such as `list pods`.
+    pub async fn call<T>(
+        &self,
+        right: &str,
+        call: impl Future<Output = kube::Result<T>>,
+    ) -> Result<T> {
+        let answer = tokio::time::timeout(TIMEOUT, Box::pin(call)).await;
+        let error = match answer.context("Kubernetes did not answer within 30 s")? {
+            Ok(answer) => return Ok(answer),
+            Err(error) => error,
+        };
+        let (code, message) = match &error {
+            kube::Error::Api(status) => (status.code, status.message.trim().to_owned()),
+            kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(code)) => {
+                (code.as_u16(), format!("Kubernetes answered {code}"))
+            }
+            _ => return Err(anyhow::Error::new(error).context("cannot reach Kubernetes")),
+        };
+        match code {
+            403 => bail!(
+                "this needs the right to {right} in the namespace {}: {message}",
+                self.namespace
+            ),
+            404 => bail!(
+                "cannot {right}: {message}; check that the operator's CRDs are installed and up to date"
+            ),
+            _ => bail!("cannot {right}: {message}"),
+        }
+    }
+
+    pub async fn get<K: Kind>(&self, name: &str) -> Result<K> {
+        let right = format!("get {}", resource::<K>());
+        let found = self.call(&right, self.api::<K>().get_opt(name)).await?;
+        found.with_context(|| {
+            let (kind, namespace) = (K::kind(&()), &self.namespace);
+            format!(
+                "there is no {kind} {name} in the namespace {namespace}; see `kubectl get {} -A`",
+                resource::<K>()
+            )
+        })
+    }
+
+    pub async fn create<K: Kind>(&self, object: &K) -> Result<K> {
+        let right = format!("create {}", resource::<K>());
+        self.call(&right, self.api().create(&PostParams::default(), object)).await
+    }
+
+    /// The cluster, if it has backups.
+    pub async fn backed_up(&self, name: &str) -> Result<Cluster> {
+        let cluster: Cluster = self.get(name).await?;
+        if cluster.spec.backup.is_none() {
+            bail!("Cluster {name} has no backups; set spec.backup");
+        }
+        Ok(cluster)
+    }
+
+    /// Prints each new message of an object until `progress` says that its work has ended, and returns it.
+    pub async fn follow<K: Kind>(
+        &self,
+        object: &K,
+        limit: SignedDuration,
+        progress: impl Fn(&K) -> Progress,
+    ) -> Result<K> {
+        let (name, began, mut last) = (object.name_any(), output::now(), String::new());
+        let goes_on = format!(
+            "it continues: see `{} get {} {name} -o wide`",
+            self.kubectl(),
+            resource::<K>()
+        );
+        // The API server may itself run on the etcd that is being restored.
+        let mut answered = began;
+        loop {
+            let waited = output::now().duration_since(began);
+            let message = match self.get::<K>(&name).await {
+                Ok(now) if now.uid() != object.uid() => {
+                    bail!("{name} was deleted and created again")
+                }
+                Ok(now) => match progress(&now) {
+                    Progress::Ended => return Ok(now),
+                    Progress::Working(message) => {
+                        answered = output::now();
+                        message
+                    }
+                },
+                Err(error)
+                    if is_lasting(&error)
+                        || output::now().duration_since(answered).as_mins() >= 5 =>
+                {
+                    return Err(error);
+                }
+                Err(error) => format!("{error:#}"),
+            };
+            if message != last && !message.is_empty() {
+                output::note(&format!("{:>5}  {message}", output::span(waited)));
+                last = message;
+            }
+            if waited >= limit {
+                bail!("not finished after {limit:#}, but {goes_on}");
+            }
+            tokio::select! {
+                () = tokio::time::sleep(POLL) => {}
+                _ = tokio::signal::ctrl_c() => bail!("stopped waiting, but {goes_on}"),
+            }
+        }
+    }
+}
+
+fn is_lasting(error: &anyhow::Error) -> bool {
+    let message = error.to_string();
+    ["this needs the right", "there is no "].iter().any(|start| message.starts_with(start))
+}
+
+fn resource<K: Kind>() -> String {
+    format!("{}.{}", K::plural(&()), K::group(&()))
+}
+
+/// A word for a POSIX shell.
+fn quoted(word: &str) -> String {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_./:@".contains(it);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}

@@ -1,0 +1,73 @@
+//! `kubectl etcd`: shows, backs up and restores clusters.
+//!
+//! It opens no store and no connection to etcd. It reads and creates our custom resources, and runs the commands about
+//! stored data in the cluster's backup sidecar, which has the credentials.
+
+mod args;
+mod backup;
+mod complete;
+mod drill;
+mod in_sidecar;
+mod kubernetes;
+mod output;
+mod restore;
+mod sidecar;
+mod status;
+mod ui;
+
+use std::io::{self, ErrorKind};
+use std::process::ExitCode;
+
+use anyhow::Result;
+use clap::Parser;
+
+use crate::args::{Args, Command};
+use crate::kubernetes::Kubernetes;
+use crate::sidecar::Exited;
+
+fn main() -> ExitCode {
+    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime,
+        Err(error) => return failed(&error.into()),
+    };
+    let result = match complete::requested() {
+        Some(words) => runtime.block_on(Box::pin(complete::run(words))),
+        None => {
+            runtime.block_on(Box::pin(run(Args::parse_from(args::arranged(std::env::args_os())))))
+        }
+    };
+    // A read of standard input cannot be cancelled.
+    runtime.shutdown_background();
+    result.map_or_else(|error| failed(&error), |()| ExitCode::SUCCESS)
+}
+
+async fn run(args: Args) -> Result<()> {
+    let connect = async || Box::pin(Kubernetes::connect(&args.connection)).await;
+    let in_sidecar = async |verb, it| Box::pin(in_sidecar::run(&connect().await?, verb, it)).await;
+    match &args.command {
+        Command::Status(it) => Box::pin(status::run(&connect().await?, it)).await,
+        Command::Backup(it) => Box::pin(backup::run(&connect().await?, it)).await,
+        Command::Drill(it) => Box::pin(drill::run(&connect().await?, it)).await,
+        Command::History(it) => in_sidecar("history", it).await,
+        Command::Diff(it) => in_sidecar("diff", it).await,
+        Command::Keys(it) => in_sidecar("keys", it).await,
+        Command::Get(it) => in_sidecar("get", it).await,
+        Command::PutBack(it) => in_sidecar("put-back", it).await,
+        Command::Restore(it) => Box::pin(restore::run(&connect().await?, it)).await,
+        Command::Ui(it) => Box::pin(ui::run(&connect().await?, it)).await,
+        Command::Completions { shell } => complete::script(*shell),
+    }
+}
+
+fn failed(error: &anyhow::Error) -> ExitCode {
+    if let Some(Exited(code)) = error.downcast_ref() {
+        // The command has printed its own message.
+        return ExitCode::from(*code);
+    }
+    let is_closed =
+        error.downcast_ref().is_some_and(|it: &io::Error| it.kind() == ErrorKind::BrokenPipe);
+    if !is_closed {
+        output::error(&format!("{error:#}"));
+    }
+    ExitCode::FAILURE
+}

@@ -1,0 +1,138 @@
+//! `restore`: finds the data, shows what will change, asks, creates the manifest, and follows it.
+
+mod manifest;
+mod preview;
+mod source;
+
+use anyhow::{Result, bail};
+use api::condition;
+use api::v1beta1::{Cluster, EtcdRestore, EtcdRestorePhase, Phase};
+use kube::ResourceExt;
+
+use crate::args::RestoreArgs;
+use crate::kubernetes::{Kubernetes, Progress};
+use crate::output;
+use crate::restore::source::Source;
+
+pub(crate) async fn run(kubernetes: &Kubernetes, args: &RestoreArgs) -> Result<()> {
+    let cluster = kubernetes.backed_up(&args.cluster).await?;
+    let source = Box::pin(Source::find(kubernetes, &cluster, args)).await?;
+    match &args.as_name {
+        Some(name) => {
+            Box::pin(as_new(kubernetes, manifest::cluster(&cluster, name, &source)?, &source, args))
+                .await
+        }
+        None => Box::pin(in_place(kubernetes, &cluster, &source, args)).await,
+    }
+}
+
+async fn in_place(
+    kubernetes: &Kubernetes,
+    cluster: &Cluster,
+    source: &Source,
+    args: &RestoreArgs,
+) -> Result<()> {
+    let (name, request) = (cluster.name_any(), manifest::restore(cluster, source, args));
+    if let Some(format) = args.following.output.filter(|_| args.dry_run.is_some()) {
+        return output::object(format, &request);
+    }
+    if !args.yes || args.dry_run.is_some() {
+        output::note(&format!(
+            "{}/{name} will be restored in place to {}.",
+            kubernetes.namespace, source.description
+        ));
+        Box::pin(preview::show(kubernetes, cluster, source)).await;
+        output::note(
+            "Clients cannot read or write during the restore. The present data is backed up first, so you can undo it.",
+        );
+        if args.dry_run.is_some() {
+            return Ok(());
+        }
+        output::confirm(&format!("Restore {name}?"))?;
+    }
+    let mut request = kubernetes.create(&request).await?;
+    output::note(&format!("created EtcdRestore {}", request.name_any()));
+    if !args.no_wait {
+        request = kubernetes.follow(&request, args.following.timeout, of_restore).await?;
+    }
+    if let Some(format) = args.following.output {
+        output::object(format, &request)?;
+    }
+    let status = request.status.unwrap_or_default();
+    let message = status.message.unwrap_or_default();
+    match status.phase {
+        _ if args.no_wait => Ok(()),
+        Some(EtcdRestorePhase::Succeeded) if args.following.output.is_some() => Ok(()),
+        Some(EtcdRestorePhase::Succeeded) => {
+            output::line(&output::plain(&message))?;
+            let undo = status.undo_backup.unwrap_or_default();
+            output::line(&format!(
+                "To undo it: {} restore {name} --backup {undo}",
+                kubernetes.command()
+            ))
+        }
+        _ => bail!("{message}"),
+    }
+}
+
+fn of_restore(request: &EtcdRestore) -> Progress {
+    let status = request.status.clone().unwrap_or_default();
+    match status.phase {
+        None => Progress::Working("waiting for the operator".into()),
+        Some(phase) if phase.is_final() => Progress::Ended,
+        Some(phase) => {
+            Progress::Working(format!("{}: {}", phase.as_str(), status.message.unwrap_or_default()))
+        }
+    }
+}
+
+async fn as_new(
+    kubernetes: &Kubernetes,
+    new: Cluster,
+    source: &Source,
+    args: &RestoreArgs,
+) -> Result<()> {
+    let name = new.name_any();
+    if args.dry_run.is_some() {
+        return match args.following.output {
+            Some(format) => output::object(format, &new),
+            None => output::line(&output::plain(&format!(
+                "Cluster {name} would be created from {}",
+                source.description
+            ))),
+        };
+    }
+    let mut new = kubernetes.create(&new).await?;
+    output::note(&format!("created Cluster {name} from {}", source.description));
+    if !args.no_wait {
+        new = kubernetes.follow(&new, args.following.timeout, of_cluster).await?;
+    }
+    if let Some(format) = args.following.output {
+        output::object(format, &new)?;
+    }
+    let status = new.status.unwrap_or_default();
+    match (status.phase, status.last_restore) {
+        _ if args.no_wait => Ok(()),
+        (Some(Phase::Failed), _) | (_, None) => {
+            bail!("Cluster {name} does not start: {}", status.message.unwrap_or_default())
+        }
+        _ if args.following.output.is_some() => Ok(()),
+        (_, Some(last)) => {
+            output::line(&output::plain(&last.message.unwrap_or_default()))?;
+            output::line(&format!(
+                "Clients reach it at {}:{}",
+                api::objects::client_service(&name),
+                api::ports::CLIENT
+            ))
+        }
+    }
+}
+
+fn of_cluster(cluster: &Cluster) -> Progress {
+    let status = cluster.status.clone().unwrap_or_default();
+    let holds = |type_| status.conditions.iter().any(|it| it.type_ == type_ && it.status == "True");
+    if holds(condition::READY) || holds(condition::STALLED) && status.phase == Some(Phase::Failed) {
+        return Progress::Ended;
+    }
+    Progress::Working(status.message.unwrap_or_else(|| "waiting for the operator".into()))
+}

@@ -1,0 +1,239 @@
+//! `status`: the state of a cluster on one screen. It needs only the Cluster object.
+
+#[cfg(test)]
+mod tests;
+
+use anyhow::Result;
+use api::condition::{self, reason};
+use api::v1beta1::{
+    BackupServiceStatus, Cluster, ClusterStatus, DrillStatus, Health, MemberStatus, Phase,
+};
+use console::style;
+use jiff::Timestamp;
+use kube::ResourceExt;
+
+use crate::args::StatusArgs;
+use crate::kubernetes::Kubernetes;
+use crate::output::{self, plain, span};
+
+/// Conditions that report a problem when they are True.
+const BAD_IF_TRUE: [&str; 7] = [
+    condition::UNRECOVERABLE,
+    condition::DEGRADED,
+    condition::STALLED,
+    condition::UNSUPPORTED_VERSION,
+    condition::UNSUPPORTED_FIELD,
+    condition::IGNORED_FIELD,
+    condition::STARTED_EMPTY,
+];
+const BAD_IF_FALSE: [&str; 6] = [
+    condition::AVAILABLE,
+    condition::BACKUP_HEALTHY,
+    condition::RESTORE_PROVEN,
+    condition::TLS_READY,
+    condition::AUTH_READY,
+    condition::STORAGE_READY,
+];
+
+pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()> {
+    let mut cluster: Cluster = kubernetes.get(&args.cluster).await?;
+    let Some(format) = args.output else { return output::line(&screen(&cluster, output::now())) };
+    cluster.metadata.managed_fields = None;
+    let mut object = serde_json::to_value(&cluster)?;
+    if let Some(fields) = object.as_object_mut() {
+        fields.insert("attention".into(), attention(&cluster, output::now()).into());
+    }
+    output::object(format, &object)
+}
+
+fn screen(cluster: &Cluster, now: Timestamp) -> String {
+    let status = cluster.status.clone().unwrap_or_default();
+    let phase = style(status.phase.map_or("Unknown", Phase::as_str)).bold();
+    let phase = if status.phase == Some(Phase::Running) { phase.green() } else { phase.yellow() };
+    let text = |it: &Option<String>| plain(it.as_deref().unwrap_or("unknown"));
+    let mut lines = vec![
+        format!(
+            "{}/{}: {phase}, {} ready, etcd {}",
+            cluster.namespace().unwrap_or_default(),
+            cluster.name_any(),
+            text(&status.ready),
+            text(&status.current_version)
+        ),
+        plain(status.message.as_deref().unwrap_or("the operator has not reported yet")),
+        String::new(),
+    ];
+    if !status.member_statuses.is_empty() {
+        lines.extend(table(&status.member_statuses));
+        lines.push(String::new());
+    }
+    lines.extend(
+        facts(cluster, &status, now)
+            .iter()
+            .map(|(name, fact)| format!("{name:<13}{}", plain(fact))),
+    );
+    lines.push(String::new());
+    let attention = attention(cluster, now);
+    lines.push(match attention.len() {
+        0 => style("Nothing needs attention.").green().to_string(),
+        _ => style("Needs attention:").red().bold().to_string(),
+    });
+    lines.extend(attention.iter().map(|problem| format!("- {}", plain(problem))));
+    lines.join("\n")
+}
+
+fn table(members: &[MemberStatus]) -> Vec<String> {
+    let row = |it: &MemberStatus| {
+        let size = |bytes: Option<i64>| bytes.map(output::bytes).unwrap_or_default();
+        let (role, health) = (format!("{:?}", it.role), format!("{:?}", it.health));
+        let (version, node) =
+            (it.version.clone().unwrap_or_default(), it.node.clone().unwrap_or_default());
+        [
+            it.name.clone(),
+            role,
+            health,
+            version,
+            size(it.db_size_bytes),
+            size(it.db_size_in_use_bytes),
+            node,
+        ]
+    };
+    let head = ["MEMBER", "ROLE", "HEALTH", "VERSION", "SIZE", "IN USE", "NODE"].map(str::to_owned);
+    let rows: Vec<_> = std::iter::once(head).chain(members.iter().map(row)).collect();
+    let width = |column: usize| {
+        rows.iter().filter_map(|row| row.get(column)).map(String::len).max().unwrap_or(0)
+    };
+    let line = |row: &[String; 7]| {
+        let cells = row
+            .iter()
+            .enumerate()
+            .map(|(column, cell)| format!("{:<1$}", plain(cell), width(column)));
+        cells.collect::<Vec<_>>().join("   ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect()
+}
+
+fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<(&'static str, String)> {
+    let Some(policy) = &cluster.spec.backup else { return vec![("Backups", "none".into())] };
+    let service = status.backup_service_status.clone().unwrap_or_default();
+    let mut facts =
+        vec![("Backups", backups(&service, now)), ("Restorable", restorable(&service, now))];
+    facts.extend(service.copy.as_ref().map(|copy| {
+        let behind = copy
+            .behind_since
+            .as_ref()
+            .map(|since| format!("{} behind", span(now.duration_since(since.0))));
+        ("Copy", format!("{} stored, {}", copy.backups, behind.as_deref().unwrap_or("up to date")))
+    }));
+    facts.extend(status.drills.iter().map(|row| ("Last drill", drill(row, now))));
+    if status.drills.is_empty() {
+        facts.push((
+            "Last drill",
+            if policy.drill.is_some() { "none yet" } else { "none; set spec.backup.drill" }.into(),
+        ));
+    }
+    facts.extend(status.last_restore.as_ref().map(|last| {
+        let message = last.message.as_deref().unwrap_or_default();
+        ("Last restore", format!("{} ago: {message}", span(now.duration_since(last.time.0))))
+    }));
+    facts
+}
+
+fn backups(service: &BackupServiceStatus, now: Timestamp) -> String {
+    let Some(recent) = &service.recent_backup else { return "none yet".into() };
+    let age =
+        recent.creation_time.parse().map(|time| format!("{} ago", span(now.duration_since(time))));
+    let next = match &service.next {
+        _ if service.suspended => "; the schedule is suspended".to_owned(),
+        Some(next) => format!("; the next in {}", span(next.0.duration_since(now))),
+        None => String::new(),
+    };
+    format!(
+        "{} stored ({:.1} MB); the newest {} at revision {}{next}",
+        service.backups,
+        service.backup_size,
+        age.unwrap_or_else(|_: jiff::Error| recent.creation_time.clone()),
+        recent.revision
+    )
+}
+
+fn restorable(service: &BackupServiceStatus, now: Timestamp) -> String {
+    let Some(log) = &service.change_log else {
+        return "only the backups; set spec.backup.changeLog".into();
+    };
+    let Some(since) = &log.since else {
+        return "only the backups, until the change log has started".into();
+    };
+    let until = log.until.as_ref().map_or_else(|| "now".into(), |until| until.0.to_string());
+    let holes = log.holes.iter().map(|hole| format!("; not from {} to {}", hole.from.0, hole.to.0));
+    format!(
+        "any moment from {} ({} ago) to {until}{}",
+        since.0,
+        span(now.duration_since(since.0)),
+        holes.collect::<String>()
+    )
+}
+
+fn drill(row: &DrillStatus, now: Timestamp) -> String {
+    let age = row.time.as_ref().map(|time| format!(" {} ago", span(now.duration_since(time.0))));
+    format!(
+        "{}{} from the {} store: {}",
+        row.result,
+        age.unwrap_or_default(),
+        row.store,
+        row.message
+    )
+}
+
+/// What the user should look at, each problem once.
+fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
+    let status = cluster.status.clone().unwrap_or_default();
+    let mut all = Vec::new();
+    if status.observed_generation != cluster.metadata.generation {
+        all.push(
+            "the operator has not seen the last change of the spec; check that it is running"
+                .to_owned(),
+        );
+    }
+    if cluster.spec.paused {
+        all.push("spec.paused is true, so no member is replaced".to_owned());
+    }
+    let mut said: Vec<&str> = Vec::new();
+    for it in &status.conditions {
+        let is_bad = match it.status.as_str() {
+            "True" => {
+                BAD_IF_TRUE.contains(&it.type_.as_str()) || it.reason == reason::CERTIFICATE_ENDING
+            }
+            "False" => BAD_IF_FALSE.contains(&it.type_.as_str()) && it.reason != reason::HIBERNATED,
+            _ => false,
+        };
+        if is_bad && !said.contains(&it.message.as_str()) {
+            said.push(&it.message);
+            all.push(format!("{} is {} ({}): {}", it.type_, it.status, it.reason, it.message));
+        }
+    }
+    let ailing = status
+        .member_statuses
+        .iter()
+        .filter(|it| it.health != Health::Healthy && !cluster.spec.hibernated);
+    all.extend(ailing.map(|it| {
+        format!("{}: {}", it.name, it.message.as_deref().unwrap_or("it is not healthy"))
+    }));
+    if cluster.spec.backup.is_none() {
+        all.push("there are no backups; set spec.backup".to_owned());
+    }
+    // The status is only as current as the operator.
+    let next = status
+        .backup_service_status
+        .as_ref()
+        .filter(|it| !it.suspended)
+        .and_then(|it| it.next.as_ref());
+    if let Some(late) =
+        next.map(|next| now.duration_since(next.0)).filter(|late| late.as_mins() >= 15)
+    {
+        all.push(format!(
+            "the next backup was due {} ago; check that the operator is running",
+            span(late)
+        ));
+    }
+    all
+}

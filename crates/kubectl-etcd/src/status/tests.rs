@@ -1,0 +1,78 @@
+use serde_json::{Value, json};
+
+use super::*;
+
+fn cluster(conditions: &Value) -> Cluster {
+    let member = |name: &str, role: &str| {
+        json!({"name": name, "role": role, "health": "Healthy", "version": "3.6.16", "node": "n1",
+               "dbSizeBytes": 2_097_152, "dbSizeInUseBytes": 1_048_576})
+    };
+    serde_json::from_value(json!({
+        "metadata": {"name": "kv", "namespace": "shop", "generation": 1},
+        "spec": {"size": 2, "backup": {"changeLog": {}, "drill": {}}},
+        "status": {
+            "phase": "Running", "ready": "2/2", "currentVersion": "3.6.16", "observedGeneration": 1,
+            "message": "all 2 members are healthy", "conditions": conditions,
+            "memberStatuses": [member("kv-0000", "Leader"), member("kv-0001", "Follower")],
+            "backupServiceStatus": {
+                "backups": 4, "backupSize": 1.25, "next": "2026-11-24T03:20:00Z",
+                "recentBackup": {"creationTime": "2026-11-24T02:50:00Z", "size": 0.3, "version": "3.6.16",
+                                 "timeTookInSecond": 1, "id": "b", "revision": 812},
+                "changeLog": {"since": "2026-11-23T03:00:00Z"},
+            },
+            "drills": [{"store": "first", "result": "Proven", "message": "12 keys", "time": "2026-11-24T00:00:00Z"}],
+        },
+    }))
+    .unwrap()
+}
+
+fn now() -> Timestamp {
+    "2026-11-24T03:00:00Z".parse().unwrap()
+}
+
+fn condition(type_: &str, status: &str, message: &str) -> Value {
+    json!({"type": type_, "status": status, "reason": "Why", "message": message, "lastTransitionTime": now()})
+}
+
+#[test]
+fn a_healthy_cluster_fits_on_one_screen() {
+    let good =
+        json!([condition("Available", "True", "fine"), condition("Degraded", "False", "fine")]);
+    let expected = "\
+shop/kv: Running, 2/2 ready, etcd 3.6.16
+all 2 members are healthy
+
+MEMBER    ROLE       HEALTH    VERSION   SIZE       IN USE     NODE
+kv-0000   Leader     Healthy   3.6.16    2.00 MiB   1.00 MiB   n1
+kv-0001   Follower   Healthy   3.6.16    2.00 MiB   1.00 MiB   n1
+
+Backups      4 stored (1.2 MB); the newest 10m ago at revision 812; the next in 20m
+Restorable   any moment from 2026-11-23T03:00:00Z (24h0m ago) to now
+Last drill   Proven 3h0m ago from the first store: 12 keys
+
+Nothing needs attention.";
+    console::set_colors_enabled(false);
+    assert_eq!(screen(&cluster(&good), now()), expected);
+}
+
+#[test]
+fn each_problem_is_listed_once_and_cannot_control_the_terminal() {
+    let bad = json!([
+        condition("Degraded", "True", "full\u{1b}[2J"),
+        condition("Stalled", "True", "full\u{1b}[2J"),
+        condition("BackupHealthy", "False", "denied"),
+    ]);
+    console::set_colors_enabled(false);
+    let screen = screen(&cluster(&bad), now());
+    let expected = "Needs attention:\n- Degraded is True (Why): full\\u{1b}[2J\n- BackupHealthy is False (Why): denied";
+    assert!(screen.ends_with(expected), "{screen}");
+}
+
+#[test]
+fn a_status_that_nobody_updates_is_not_called_fine() {
+    let later = now() + jiff::SignedDuration::from_hours(2);
+    assert!(attention(&cluster(&json!([])), later).concat().contains("was due 100m ago"));
+    let mut changed = cluster(&json!([]));
+    changed.metadata.generation = Some(2);
+    assert!(attention(&changed, now()).concat().contains("has not seen the last change"));
+}
