@@ -181,6 +181,14 @@
     watches after a restore: watches::a_watch_from_before_a_recovery_is_cancelled_as_compacted
     the etcd of kubeadm: kubeadm::the_etcd_of_kubeadm_is_backed_up_by_the_example_cron_job_restored_and_joined_by_a_node
 
+- area: restores in place and the kubectl plugin
+  code: [crates/kubectl-etcd, operator/src/controllers/etcd_restore, operator/src/apply/restore_source/check.rs]
+  features:
+    a restore in place and its undo: in_place::a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_write
+    refused restores in place: in_place::a_restore_that_cannot_succeed_changes_nothing_and_no_recovery_reverts_one_that_did
+    the objects of a running API server: in_place::kubernetes::deleted_objects_come_back_by_put_back_and_by_a_restore_while_the_api_server_runs
+    the plugin's commands and rights: plugin::the_documented_rights_are_enough_and_a_missing_one_is_named
+
 - area: TLS and users
   code:
     - backup-sidecar/src/server/tls.rs

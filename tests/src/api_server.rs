@@ -34,10 +34,20 @@ pub struct ApiServer {
 impl ApiServer {
     /// Starts an API server on this etcd. Its files are in the folder `name` below `folder`.
     pub async fn start(name: &'static str, folder: &Path, etcd: &str) -> Result<Self> {
+        Self::start_with(name, folder, etcd, &[]).await
+    }
+
+    /// The same with more flags.
+    pub async fn start_with(
+        name: &'static str,
+        folder: &Path,
+        etcd: &str,
+        flags: &[String],
+    ) -> Result<Self> {
         let folder = folder.join(name);
         std::fs::create_dir(&folder)?;
         let address = free_address()?;
-        let args = args(&folder, etcd, address)?;
+        let args = [&args(&folder, etcd, address)?, flags].concat();
         let child = spawn(&folder, &args)?;
         let server = Self { name, client: client(address).await?, folder, args, child };
         server.ready().await?;

@@ -9,6 +9,7 @@ pub mod api_server;
 pub mod command;
 pub mod keys;
 pub mod localkube;
+pub mod plugin;
 pub mod progress;
 pub mod scenario;
 pub mod watcher;

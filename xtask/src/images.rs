@@ -44,6 +44,7 @@ pub(crate) async fn make(profile: Profile) -> Result<()> {
     let progress = Progress::new();
     packages::install(packages::KUBERNETES, &progress).await?;
     build(profile, &progress).await?;
+    plugin(&progress).await?;
     lay_out(profile).await?;
     let names = match profile {
         Profile::Dev => &[OPERATOR][..],
@@ -57,6 +58,14 @@ pub(crate) async fn make(profile: Profile) -> Result<()> {
             check_size(&archive).await?;
         }
     }
+    Ok(())
+}
+
+/// Builds the kubectl plugin beside this program, where [`::tests::plugin`] finds it.
+pub(crate) async fn plugin(progress: &Progress) -> Result<()> {
+    let mut cargo = cargo_build(Profile::Dev);
+    let building = command::run(cargo.args(["--bin", ::tests::plugin::NAME]), BUILD_LIMIT);
+    progress.step("compile the kubectl plugin", Duration::from_secs(10), building).await?;
     Ok(())
 }
 

@@ -20,6 +20,7 @@ pub mod cluster;
 pub mod data;
 mod dump;
 mod http;
+pub mod in_place;
 pub mod namespaced_operator;
 mod old_etcd;
 pub mod operator;

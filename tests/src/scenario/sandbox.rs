@@ -157,6 +157,13 @@ impl Sandbox {
         Ok(self.kube.kubectl().run_with_input(&args, input).await?)
     }
 
+    /// Runs `kubectl etcd` in the namespace, and returns its standard output.
+    pub async fn plugin(&self, args: &[&str]) -> Result<String> {
+        let output = crate::plugin::run(&self.namespace, args).await?;
+        self.say(&format!("$ kubectl etcd {}\n{output}", args.join(" ")));
+        Ok(output)
+    }
+
     /// The time since the namespace was created.
     pub fn age(&self) -> Duration {
         self.began.elapsed()

@@ -51,7 +51,7 @@ struct Entry {
 
 #[tokio::test]
 async fn bad_specs_are_refused_with_a_sentence_that_says_what_to_write() -> anyhow::Result<()> {
-    let client = client_with_definition().await?;
+    let client = Box::pin(client_with_definition()).await?;
     let clusters = Api::default_namespaced_with(client, &ApiResource::erase::<Cluster>(&()));
     let entries: Vec<Entry> =
         serde_saphyr::from_str(include_str!("../../../crates/api/tests/admission.yaml"))?;
@@ -180,7 +180,7 @@ async fn scale(clusters: &Api<Cluster>, size: i32) -> kube::Result<()> {
 
 #[tokio::test]
 async fn examples_are_accepted() -> anyhow::Result<()> {
-    let client = client_with_definition().await?;
+    let client = Box::pin(client_with_definition()).await?;
     let mut accepted = 0;
     for folder in ["examples", "examples/seed"] {
         for file in fs::read_dir(deploy(folder)).context("reading the examples")? {
@@ -198,7 +198,7 @@ async fn examples_are_accepted() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn kustomizations_are_accepted() -> anyhow::Result<()> {
-    let client = client_with_definition().await?;
+    let client = Box::pin(client_with_definition()).await?;
     for folder in ["crds", "operator", "namespaced", "local", OVERLAY] {
         let manifests = render(folder).await?;
         accept_all(&client, &manifests).await.with_context(|| format!("deploy/{folder}"))?;
@@ -244,7 +244,7 @@ async fn columns(client: Client, namespace: &str) -> anyhow::Result<()> {
 async fn an_apply_with_a_resource_version_of_no_object_creates_and_never_updates()
 -> anyhow::Result<()> {
     use k8s_openapi::api::core::v1::ConfigMap;
-    let client = client_with_definition().await?;
+    let client = Box::pin(client_with_definition()).await?;
     let maps: Api<ConfigMap> = Api::namespaced(client, "default");
     let name = format!("pinned-{}", std::process::id());
     let map = |version: &str, value: &str| {
@@ -306,7 +306,7 @@ async fn client_with_definition() -> anyhow::Result<Client> {
     )?;
     let client = Client::try_default().await.context("connecting to Kubernetes")?;
     let definitions: Api<CustomResourceDefinition> = Api::all(client.clone());
-    for definition in [api::crd::cluster(), api::crd::backup()] {
+    for definition in [api::crd::cluster(), api::crd::backup(), api::crd::etcd_restore()] {
         let name = definition.name_any();
         let params = PatchParams::apply(MANAGER).force();
         in_time(definitions.patch(&name, &params, &Patch::Apply(&definition))).await??;

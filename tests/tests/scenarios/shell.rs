@@ -33,13 +33,14 @@ impl Shell {
         Ok(shell)
     }
 
-    fn config(&self) -> PathBuf {
+    pub(crate) fn config(&self) -> PathBuf {
         self.folder.path().join("config")
     }
 
     pub(crate) async fn run(&self, line: &str) -> Result<String> {
         let mut shell = command("sh");
         shell.args(["-ec", line]).current_dir(workspace()).env("KUBECONFIG", self.config());
+        shell.env("PATH", tests::plugin::path()?);
         Ok(run(&mut shell, LIMIT).await?)
     }
 

@@ -19,6 +19,13 @@ impl Kubectl {
         Self { context: context.map(str::to_owned) }
     }
 
+    /// Runs `kubectl etcd` and returns its stdout.
+    pub(crate) async fn plugin(&self, namespace: &str, args: &[&str]) -> Result<String> {
+        let context = self.context.iter().flat_map(|context| ["--context", context]);
+        ::tests::plugin::run(namespace, &context.chain(args.iter().copied()).collect::<Vec<_>>())
+            .await
+    }
+
     /// Runs kubectl and returns its stdout.
     pub(crate) async fn run(&self, args: &[&str]) -> Result<String> {
         let mut kubectl = command("kubectl");

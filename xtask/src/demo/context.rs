@@ -42,6 +42,7 @@ pub(super) async fn show(
         "the namespace etcd-operator is there already, and the demo kills the operator in it: use \
          another Kubernetes, or uninstall that one first"
     );
+    crate::images::plugin(&::tests::progress::Progress::new()).await?;
     let kustomization = kustomization(images)?;
     let setup = Setup::at(&client, context, &kustomization, backups).encrypted(is_encrypted);
     Box::pin(setup.run(keep, report)).await?;

@@ -129,6 +129,11 @@ impl<'a> DemoCluster<'a> {
         Ok(())
     }
 
+    /// Runs `kubectl etcd` in the namespace.
+    pub(super) async fn plugin(&self, args: &[&str]) -> Result<String> {
+        self.setup.operator.kubectl().plugin(self.namespace.name(), args).await
+    }
+
     /// Runs kubectl in the namespace.
     pub(super) async fn kubectl(&self, args: &[&str]) -> Result<String> {
         let args = [&["-n", self.namespace.name()], args].concat();

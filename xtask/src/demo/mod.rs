@@ -32,8 +32,8 @@ What it shows, on a real Kubernetes, while a client writes all the time:
   1. A cluster of three comes up and is backed up to an S3 server every few seconds. Its
      leader is killed, it grows to five while the operator is killed, it shrinks to three.
      Every key is read back.
-  2. A prefix is deleted by mistake. The change log shows when, and a new cluster has it as it
-     was the second before.
+  2. A prefix is deleted by mistake. `kubectl etcd history` shows when, `put-back` brings the
+     keys back, and `restore` rolls the whole cluster back in place.
   3. All members are killed with their data. The operator restores the newest backup and the
      changes since then by itself. Every key is compared: value, mod and create revision,
      version, lease. What is missing of the last seconds is counted.

@@ -113,11 +113,11 @@ impl<'a> Setup<'a> {
         let demo = DemoCluster::open(self, namespace, policy).await?;
         let written = Box::pin(lifecycle::run(&demo, report)).await?;
         let Some(store) = store else {
-            let what = "backups, all members lost, one survivor, a restore under another name";
+            let what = "backups, all members lost, one survivor, a restore in place";
             report.left_out(what, "as --no-backups asks");
             return Ok(());
         };
-        let written = Box::pin(mistake::run(&demo, report, written)).await?;
+        Box::pin(mistake::run(&demo, report)).await?;
         Box::pin(loss::run(&demo, report, written)).await?;
         Box::pin(second_store::run(&demo, store, report)).await
     }

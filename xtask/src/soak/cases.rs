@@ -31,7 +31,7 @@ pub(super) struct Case {
     pub(super) run: for<'a> fn(&'a Environment<'a>) -> LocalBoxFuture<'a, Result<Outcome>>,
 }
 
-pub(super) const CASES: [Case; 20] = [
+pub(super) const CASES: [Case; 22] = [
     Case {
         name: "all-lost",
         what: "three members and all their data are gone: the newest backup is restored",
@@ -211,8 +211,40 @@ pub(super) const CASES: [Case; 20] = [
             Box::pin(moving::hibernated(env, json!({"size": 3, "storage": steps::storage()})))
         },
     },
+    Case {
+        name: "in-place",
+        what: "a cluster is rolled back by an EtcdRestore, and a second one undoes that",
+        expected: Duration::from_mins(2),
+        kills: || {
+            let (sidecar, init) = (
+                of(Program::Sidecar, &STORE),
+                of(Program::RestoreInit, &["downloading", MID_BUILD]),
+            );
+            [operator_kills(&[&STOP[..], &FIRST].concat()), sidecar, init].concat()
+        },
+        run: |env| Box::pin(moving::in_place(env, json!({"size": 3, "backup": {"changeLog": {}}}))),
+    },
+    Case {
+        name: "in-place-on-volumes",
+        what: "the same with members on volumes",
+        expected: Duration::from_mins(2),
+        kills: || {
+            [
+                operator_kills(&["delete-pod", "record-restoring"]),
+                of(Program::Operator, &["pod-gone"]),
+            ]
+            .concat()
+        },
+        run: |env| {
+            let spec = json!({"size": 3, "storage": steps::storage(), "backup": {"changeLog": {}}});
+            Box::pin(moving::in_place(env, spec))
+        },
+    },
 ];
 
+/// The operator's steps until the members of a restore in place have stopped.
+const STOP: [&str; 5] =
+    ["record-in-place", "record-hibernation", "freeze", "order-backup", "delete-pod"];
 /// The operator's steps until the first member of a recovery serves.
 const FIRST: [&str; 4] = ["record-restoring", "create-restored", "mark-served", "finish-restore"];
 /// The operator's steps for each further member.

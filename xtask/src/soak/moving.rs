@@ -1,12 +1,14 @@
-//! The cases in which data moves on purpose: from a running etcd into a cluster, and through a hibernation.
+//! The cases in which data moves on purpose: from a running etcd into a cluster, through a hibernation, and back in
+//! time.
 
 use ::tests::keys::{have_leases, same, unchanged};
 use ::tests::scenario::OldEtcd;
-use ::tests::scenario::data::all_keys;
+use ::tests::scenario::data::{all_keys, is_logged};
+use ::tests::scenario::in_place;
 use ::tests::watcher::Watcher;
 use ::tests::writer::{Writer, check};
-use anyhow::Result;
-use api::v1beta1::Phase;
+use anyhow::{Context, Result};
+use api::v1beta1::{EtcdRestorePhase, Phase};
 use serde_json::{Value, json};
 
 use super::cases::Outcome;
@@ -71,5 +73,31 @@ pub(super) async fn hibernated(env: &Environment<'_>, spec: Value) -> Result<Out
     cluster.ready_within(3, TIMEOUT).await?;
     writer.finish().await?;
     unchanged(&before, &all_keys(&cluster).await?)?;
+    Ok((cluster, 3))
+}
+
+/// A client writes until etcd is frozen. The undo brings back all of its writes.
+pub(super) async fn in_place(env: &Environment<'_>, spec: Value) -> Result<Outcome> {
+    let cluster = env.filled_with(3, spec).await?;
+    cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
+    let revision = cluster.client().await?.put(b"last", b"good").await?;
+    let good = all_keys(&cluster).await?;
+    let mut writer = Writer::start(cluster.clone());
+    writer.wait_for_puts(20, TIMEOUT).await?;
+    env.arm_kill();
+    in_place::start(env.sandbox, "back", json!({"target": {"revision": revision}})).await?;
+    cluster
+        .until("the present data is stored", TIMEOUT, |it| {
+            it.in_place_restores.iter().any(|it| it.undo.is_some())
+        })
+        .await?;
+    writer.halt().await?;
+    let done = in_place::ends(env.sandbox, "back", EtcdRestorePhase::Succeeded).await?;
+    same(&good, &all_keys(&cluster).await?)?;
+    in_place::restore(env.sandbox, "undo", json!({"backup": done.undo_backup.context("no undo")?}))
+        .await?;
+    cluster.ready_within(3, TIMEOUT).await?;
+    check(&cluster, writer.stats().acknowledged).await?;
+    unchanged(&good, &all_keys(&cluster).await?)?;
     Ok((cluster, 3))
 }

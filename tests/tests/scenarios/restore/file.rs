@@ -10,8 +10,7 @@ use crate::data::{all_keys, backup_now, fill, on_a_volume};
 #[tokio::test]
 async fn an_imported_snapshot_becomes_a_cluster() -> Result<()> {
     on_a_volume("import", async |sandbox, store| {
-        // Only the sidecar of a change log has a folder for temporary files.
-        let backup = store.policy(&json!({"changeLog": {}}));
+        let backup = store.policy(&json!({}));
         let cluster = sandbox.cluster("kv", json!({"size": 1, "backup": backup})).await?;
         cluster.ready(1).await?;
         fill(sandbox, &cluster).await?;

@@ -1,8 +1,10 @@
 //! `cargo xtask bench restore`: measures a restore by `etcd-restore-init`, beside `etcdutl snapshot restore` of
 //! a local snapshot, which is a part of it; and how long a cluster on the local Kubernetes does not serve after
-//! it has lost a majority.
+//! it has lost a majority, or while it is restored in place.
 
 mod alone;
+mod in_place;
+mod prepared;
 mod recovery;
 
 use ::tests::progress::Progress;
@@ -21,7 +23,7 @@ pub(crate) struct Options {
     /// How often each is restored; the median is printed
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=20))]
     runs: u8,
-    /// Only one of the two
+    /// Only one part
     #[arg(long, value_enum)]
     only: Option<Part>,
     /// Measure the programs that were built last, and build none
@@ -35,23 +37,27 @@ pub(crate) struct Options {
     inside: bool,
 }
 
-/// The two parts of the benchmark.
+/// The parts of the benchmark.
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Part {
     /// Without Kubernetes
     Alone,
-    /// On the local Kubernetes
+    /// After a loss, on the local Kubernetes
     Recovery,
+    /// In place, and `kubectl etcd status`
+    InPlace,
 }
 
 /// Measures each and prints.
 pub(super) async fn run(options: &Options) -> Result<()> {
+    let is_wanted = |part| options.only.is_none_or(|only| only == part);
+    let parts = (is_wanted(Part::Recovery), is_wanted(Part::InPlace));
     if options.inside {
-        let recovery = recovery::run(options.lost_megabytes, options.runs, options.json);
+        let recovery = recovery::run(options.lost_megabytes, options.runs, parts, options.json);
         return Box::pin(recovery).await;
     }
     let progress = Progress::new();
-    if options.only != Some(Part::Recovery) {
+    if is_wanted(Part::Alone) {
         alone(options, &progress).await?;
     }
     if options.only == Some(Part::Alone) {
@@ -60,6 +66,11 @@ pub(super) async fn run(options: &Options) -> Result<()> {
     let mut args = vec!["restore".to_owned(), "--inside".to_owned()];
     args.extend(["--runs".to_owned(), options.runs.to_string()]);
     args.extend(["--lost-megabytes".to_owned(), options.lost_megabytes.to_string()]);
+    match parts {
+        (true, false) => args.push("--only=recovery".to_owned()),
+        (false, true) => args.push("--only=in-place".to_owned()),
+        _ => {}
+    }
     args.extend(options.json.then(|| "--json".to_owned()));
     on_the_local_kubernetes(args, &progress).await
 }

@@ -5,28 +5,18 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, bail, ensure};
-use api::v1beta1::Cluster;
-use api::{objects, ports};
 use etcd::{Endpoint, MemberClient, Timeouts};
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;
 use kube::{Api, Client, ResourceExt};
-use serde_json::json;
 
-use crate::bench::backup::data;
+use super::in_place;
+use super::prepared::{CLUSTER, INTERVAL, LIMIT, client_url, prepare};
 use crate::bench::deploy_operator;
 use crate::bench::figure::{Figure, Figures};
-use crate::cluster::{
-    Namespace, S3Server, at_once, client_url, is_cluster_ready, leader, manifests, within,
-};
+use crate::cluster::{Namespace, S3Server, at_once, leader, manifests, within};
 use crate::interrupt::unless_interrupted;
 
-const CLUSTER: &str = "bench";
-const SIZE: usize = 3;
-const BACKUP: &str = "last";
-const LIMIT: Duration = Duration::from_mins(5);
-/// The precision with which the first write is measured.
-const INTERVAL: Duration = Duration::from_millis(50);
 /// A put without an answer is repeated, perhaps to another member.
 const SHORT_TIMEOUTS: Timeouts = Timeouts {
     connect: Duration::from_millis(500),
@@ -64,11 +54,27 @@ impl Loss {
     }
 }
 
-/// Measures inside the local Kubernetes and prints.
-pub(super) async fn run(megabytes: u64, runs: u8, json: bool) -> Result<()> {
+/// Measures losses, restores in place or both inside the local Kubernetes, and prints.
+pub(super) async fn run(
+    megabytes: u64,
+    runs: u8,
+    (losses, restores): (bool, bool),
+    json: bool,
+) -> Result<()> {
     let progress = Progress::new();
     let (client, operator, was_there) = deploy_operator(&progress).await?;
-    let measured = unless_interrupted(measure(&client, megabytes, runs, &progress)).await;
+    let measuring = async {
+        let mut figures = Vec::new();
+        if losses {
+            figures.extend(measure(&client, megabytes, runs, &progress).await?);
+        }
+        if restores {
+            figures.extend(Box::pin(in_place::measure(&client, megabytes, runs, &progress)).await?);
+        }
+        Ok(figures)
+    };
+    let measured = unless_interrupted(Box::pin(measuring)).await;
+    Namespace::existing(&client, in_place::NAMESPACE).delete().await?;
     for name in (1..=runs).flat_map(|run| Loss::EACH.map(|loss| loss.namespace(run))) {
         Namespace::existing(&client, &name).delete().await?;
     }
@@ -194,45 +200,9 @@ async fn restore_start(namespace: &Namespace) -> Result<jiff::Timestamp> {
     Ok(log.split(' ').next().unwrap_or_default().parse()?)
 }
 
-/// Creates a cluster with `megabytes` of data, and a backup of it that has passed a drill.
-async fn prepare(namespace: &Namespace, store: &S3Server, megabytes: u64) -> Result<Cluster> {
-    let mut policy = store.policy();
-    if let Some(policy) = policy.as_object_mut() {
-        policy.insert("backupIntervalInSecond".into(), json!(3600));
-    }
-    namespace.apply_spec(CLUSTER, &json!({"size": SIZE, "backup": policy})).await?;
-    namespace.until(CLUSTER, LIMIT, |_| {}, is_cluster_ready).await?;
-    let pods = namespace.member_pods(CLUSTER).await?;
-    let first =
-        pods.iter().find_map(|pod| client_url(pod).ok()).context("no member has an address")?;
-    Box::pin(data::fill(&first, megabytes * 1_000_000)).await?;
-    namespace.back_up(CLUSTER, BACKUP).await?;
-    let stored = async {
-        while !is_stored(namespace).await? {
-            tokio::time::sleep(INTERVAL).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(LIMIT, stored).await.context("the backup was not stored in time")??;
-    if let Some(policy) = policy.as_object_mut() {
-        policy.insert("drill".into(), json!({}));
-    }
-    namespace.apply_spec(CLUSTER, &json!({"size": SIZE, "backup": policy})).await?;
-    let has_drilled = |now: &Cluster| now.status.as_ref().is_some_and(|it| !it.drills.is_empty());
-    namespace.until(CLUSTER, LIMIT, |_| {}, |now| is_cluster_ready(now) && has_drilled(now)).await
-}
-
-async fn is_stored(namespace: &Namespace) -> Result<bool> {
-    Ok(namespace.stored(CLUSTER).await?.iter().any(|backup| backup.name_any() == BACKUP))
-}
-
 /// Waits until a put through the client Service is acknowledged.
 async fn first_put(namespace: &Namespace, lost: &str) -> Result<()> {
-    let services: Api<Service> = namespace.all();
-    let name = objects::client_service(CLUSTER);
-    let service = within("reading the client service", services.get(&name)).await?;
-    let ip = service.spec.and_then(|spec| spec.cluster_ip).context("the service has no address")?;
-    let url = format!("http://{ip}:{}", ports::CLIENT);
+    let url = client_url(namespace).await?;
     let putting = async {
         while Box::pin(put(url.clone(), lost)).await.is_err() {
             tokio::time::sleep(INTERVAL).await;

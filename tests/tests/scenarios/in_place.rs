@@ -1,0 +1,174 @@
+//! An `EtcdRestore` rolls a running cluster back, and can be undone.
+
+mod kubernetes;
+
+use anyhow::{Context, Result, ensure};
+use api::v1beta1::EtcdRestorePhase::{Failed, Skipped, Succeeded};
+use api::v1beta1::{Backup, Phase};
+use serde_json::json;
+use tests::keys::same;
+use tests::scenario::in_place::{ends, restore, start};
+use tests::scenario::protected::Protection;
+use tests::scenario::{
+    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, fingerprints, request, until,
+};
+use tests::writer::{Writer, check};
+
+use crate::data::{
+    all_keys, backup_now, backup_of, fill, filled, in_a_bucket, is_logged, lose, on_a_volume,
+    restore_server_is_gone,
+};
+use crate::volumes::storage;
+
+/// The UIDs of the objects that clients depend on.
+async fn surroundings(sandbox: &Sandbox) -> Result<String> {
+    let objects = ["service/kv-client", "secret/kv-client-tls", "secret/kv-connection"];
+    let fields = "-o=jsonpath={.items[*].metadata.uid} {.items[*].spec.clusterIP} {.items[*].data}";
+    sandbox.kubectl(&[&["get", fields], &objects[..]].concat(), "").await
+}
+
+pub(crate) async fn has_passwords(cluster: &TestCluster) -> Result<()> {
+    until("authentication", TIMEOUT, async || {
+        let state = Box::pin(cluster.client()).await?.auth_state().await?;
+        Ok(Poll::ready_if(state.is_enabled, || "it is off".into()))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_write() -> Result<()>
+{
+    in_a_bucket("in-place", async |sandbox, store| {
+        let protection = Protection::start(sandbox, store).await?;
+        let mut fields = protection.fields()?;
+        fields.as_object_mut().context("fields")?.remove("drill");
+        let spec = json!({
+            "size": 3, "TLS": {"auto": {}}, "auth": {"enabled": true}, "storage": storage("1Gi"),
+            "backup": store.policy(&fields),
+        });
+        let cluster = sandbox.cluster("kv", spec).await?.as_root();
+        cluster.ready(3).await?;
+        has_passwords(&cluster).await?;
+        backup_now(sandbox, "with-passwords").await?;
+        cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
+        let client = Box::pin(cluster.client()).await?;
+        tests::keys::fill(&client, "shop/").await?;
+        let revision = client.put(b"shop/last", b"good").await?;
+        let (good, objects) = (all_keys(&cluster).await?, surroundings(sandbox).await?);
+        client.put(b"shop/last", b"a mistake").await?;
+        let mut writer = Writer::start(cluster.clone());
+        writer.wait_for_puts(10, TIMEOUT).await?;
+
+        start(sandbox, "back", json!({"target": {"revision": revision}})).await?;
+        let is_stored = |it: &api::v1beta1::ClusterStatus| {
+            it.in_place_restores.iter().any(|it| it.undo.is_some())
+        };
+        cluster.until("the present data is stored", TIMEOUT, is_stored).await?;
+        writer.halt().await?;
+        let acknowledged = writer.stats().acknowledged;
+        let undo = ends(sandbox, "back", Succeeded).await?.undo_backup.context("no undo")?;
+        same(&good, &all_keys(&cluster).await?)?;
+        has_passwords(&cluster).await?;
+        let saved = request(sandbox.api::<Backup>().get(&undo)).await?.status.unwrap_or_default();
+        ensure!(saved.kept && saved.reason.as_deref() == Some("before-restore"), "{saved:?}");
+        let raised = Box::pin(cluster.client()).await?.put(b"shop/after", b"1").await?;
+        ensure!(Some(raised) > saved.revision, "revision {raised} was used before");
+
+        restore(sandbox, "undo", json!({"backup": undo})).await?;
+        cluster.ready(3).await?;
+        Box::pin(check(&cluster, acknowledged)).await?;
+        let keys = all_keys(&cluster).await?;
+        ensure!(
+            keys.iter().any(|it| it.value == b"a mistake")
+                && keys.iter().all(|it| it.key != b"shop/after")
+        );
+        ensure!(surroundings(sandbox).await? == objects, "a Service or a Secret has changed");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_restore_that_cannot_succeed_changes_nothing_and_no_recovery_reverts_one_that_did()
+-> Result<()> {
+    on_a_volume("in-place-refused", async |sandbox, store| {
+        start(sandbox, "from-git", json!({"target": {"revision": 1}})).await?;
+        let cluster = filled(sandbox, 1).await?;
+        ends(sandbox, "from-git", Skipped).await?;
+        let edit = [
+            "patch",
+            "etcdrestore",
+            "from-git",
+            "--type=merge",
+            "-p",
+            r#"{"spec":{"clusterName":"x"}}"#,
+        ];
+        let refusal = sandbox.kubectl(&edit, "").await.err().context("the spec was changed")?;
+        ensure!(refusal.to_string().contains("cannot be changed"), "{refusal}");
+        let id = backup_now(sandbox, "good").await?.status.and_then(|it| it.id).context("no ID")?;
+        let (good, pods) = (all_keys(&cluster).await?, cluster.pods().await?);
+        Box::pin(cluster.client()).await?.put(b"mistake", b"1").await?;
+
+        store.flip_bits(sandbox, &cluster, |it| id.ends_with(it)).await?;
+        for (name, spec, words) in [
+            ("damaged", json!({"backup": "good"}), "damaged"),
+            ("future", json!({"target": {"time": "2100-01-01T00:00:00Z"}}), "in the future"),
+            ("unstored", json!({"target": {"revision": 1_000_000}}), "allowInexact"),
+        ] {
+            start(sandbox, name, spec).await?;
+            let message = ends(sandbox, name, Failed).await?.message.unwrap_or_default();
+            ensure!(
+                message.starts_with("nothing was changed") && message.contains(words),
+                "{message}"
+            );
+        }
+        ensure!(
+            fingerprints(&pods) == fingerprints(&cluster.pods().await?),
+            "a member was touched"
+        );
+        store.flip_bits(sandbox, &cluster, |it| id.ends_with(it)).await?;
+
+        restore(sandbox, "back", json!({"backup": "good"})).await?;
+        same(&good, &all_keys(&cluster).await?)?;
+
+        // The next best backup would be the one with the mistake.
+        let status = cluster.ready(1).await?.status;
+        let undone =
+            status.in_place_restores.last().and_then(|it| it.undo.clone()).context("no undo")?;
+        let (_, taken) = undone.id.split_once('-').context("no time in the ID")?;
+        store.flip_bits(sandbox, &cluster, |it| it > taken).await?;
+        lose(sandbox, &cluster, &cluster.pods().await?).await?;
+        cluster.phase(Phase::Unrecoverable).await.map(drop)
+    })
+    .await
+}
+
+/// The operator cannot log in to the data of another cluster, which shows only when its etcd runs.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_restore_that_fails_after_the_members_have_stopped_returns_to_the_data_from_before()
+-> Result<()> {
+    Sandbox::run("in-place-back", async |sandbox| {
+        let backup = BackupStore::Volume.policy(&json!({}));
+        let other = sandbox
+            .cluster("other", json!({"size": 1, "auth": {"enabled": true}, "backup": backup}))
+            .await?;
+        let cluster = sandbox
+            .cluster("kv", json!({"size": 3, "storage": storage("1Gi"), "backup": backup}))
+            .await?;
+        cluster.ready(3).await?;
+        fill(sandbox, &cluster).await?;
+        other.condition_that("authentication", |it| it.reason == "AuthEnabled").await?;
+        backup_of(sandbox, "other", "locked", &json!({})).await?;
+        let writer = cluster.writer();
+        writer.wait_for_puts(10).await?;
+
+        start(sandbox, "foreign", json!({"backup": "locked"})).await?;
+        let message = ends(sandbox, "foreign", Failed).await?.message.unwrap_or_default();
+        ensure!(message.contains("needs a login"), "{message}");
+        cluster.ready(3).await?;
+        writer.finish().await?;
+        restore_server_is_gone(sandbox, "kv", TIMEOUT).await
+    })
+    .await
+}

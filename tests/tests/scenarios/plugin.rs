@@ -1,0 +1,129 @@
+//! `kubectl etcd`, beyond what the quickstart and the restores in place run.
+
+use std::process::Stdio;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use tests::keys::same;
+use tests::scenario::protected::Protection;
+use tests::scenario::{Sandbox, TIMEOUT};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+
+use crate::data::{all_keys, filled, in_a_bucket, is_logged};
+use crate::in_place::has_passwords;
+use crate::shell::{Shell, commands};
+
+const MANUAL: &str = include_str!("../../../docs/kubectl-plugin.md");
+
+/// A user with exactly the documented rights runs every command.
+#[tokio::test]
+async fn the_documented_rights_are_enough_and_a_missing_one_is_named() -> Result<()> {
+    Sandbox::run("plugin-rights", async |sandbox| {
+        let cluster = filled(sandbox, 1).await?;
+        cluster.change(json!({"backup": {"drill": {}}})).await?;
+        let shell = Shell::new(sandbox).await?;
+        shell.run("kubectl create serviceaccount on-call").await?;
+        let limited = Shell::new(sandbox).await?;
+        let login =
+            "kubectl config set-credentials on-call --token=$(kubectl create token on-call)";
+        limited
+            .run(&format!("{login}; kubectl config set-context --current --user=on-call"))
+            .await?;
+        let refusal =
+            limited.run("kubectl etcd status kv").await.err().context("no right was needed")?;
+        ensure!(
+            refusal.to_string().contains("the right to get clusters.etcd.coreos.com"),
+            "{refusal}"
+        );
+
+        shell.run(commands(MANUAL, "Rights")?).await?;
+        let account = format!("--serviceaccount={}:on-call", sandbox.namespace());
+        shell
+            .run(&format!("kubectl create rolebinding on-call --role=etcd-on-call {account}"))
+            .await?;
+        shell.run("kubectl wait etcd/kv --for=condition=RestoreProven --timeout=3m").await?;
+        for (command, words) in [
+            ("backup kv --keep --name mine", "Backup mine is stored"),
+            ("drill kv", "first store: Proven"),
+            ("status kv", "Last drill   Proven"),
+            ("keys kv --prefix fill/leased -o json", r#""key": "fill/leased""#),
+            ("get kv fill/leased", "for an hour"),
+            ("restore kv --backup mine --dry-run 2>&1", "No key differs"),
+            ("restore kv --at latest --dry-run -o yaml", "kind: EtcdRestore"),
+        ] {
+            let output = limited.run(&format!("kubectl etcd {command}")).await?;
+            sandbox.say(&output);
+            ensure!(output.contains(words) && !output.contains('\u{1b}'), "{command}: {output}");
+        }
+        let unasked = limited
+            .run("kubectl etcd restore kv --backup mine")
+            .await
+            .err()
+            .context("nobody was asked")?;
+        ensure!(unasked.to_string().contains("pass --yes"), "{unasked}");
+        let usage = limited.run("kubectl etcd get kv --no-such-flag || echo exit $?").await?;
+        ensure!(usage.contains("exit 2"), "{usage}");
+        Box::pin(page_is_served(sandbox, &limited)).await?;
+
+        let revoke =
+            r#"[{"op": "replace", "path": "/rules/3/resources", "value": ["pods/portforward"]}]"#;
+        shell.run(&format!("kubectl patch role etcd-on-call --type=json -p '{revoke}'")).await?;
+        let refusal =
+            limited.run("kubectl etcd keys kv").await.err().context("no right was needed")?;
+        ensure!(refusal.to_string().contains("the right to get and create pods/exec"), "{refusal}");
+        Ok(())
+    })
+    .await
+}
+
+async fn page_is_served(sandbox: &Sandbox, shell: &Shell) -> Result<()> {
+    let mut ui = tests::plugin::command(sandbox.namespace(), &["ui", "kv"])?;
+    let mut ui = ui.env("KUBECONFIG", shell.config()).stdout(Stdio::piped()).spawn()?;
+    let fetching = async {
+        let mut lines = BufReader::new(ui.stdout.take().context("no output")?).lines();
+        let url = lines.next_line().await?.context("no address was printed")?;
+        let (address, path) =
+            url.trim_start_matches("http://").split_once('/').context("no path")?;
+        let path = path.split('#').next().unwrap_or_default();
+        let mut connection = tokio::net::TcpStream::connect(address).await?;
+        let request =
+            format!("GET /{path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+        connection.write_all(request.as_bytes()).await?;
+        let mut page = String::new();
+        connection.read_to_string(&mut page).await?;
+        ensure!(page.starts_with("HTTP/1.1 200") && page.contains("</html>"), "{page}");
+        Ok(())
+    };
+    tokio::time::timeout(TIMEOUT, fetching).await?
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_protected_cluster_is_restored_under_a_new_name_and_from_a_local_file() -> Result<()> {
+    in_a_bucket("plugin-restore", async |sandbox, store| {
+        let backup = store.policy(&Protection::start(sandbox, store).await?.fields()?);
+        let spec = json!({"size": 1, "TLS": {"auto": {}}, "auth": {"enabled": true}, "backup": backup});
+        let cluster = sandbox.cluster("kv", spec).await?.as_root();
+        cluster.ready(1).await?;
+        has_passwords(&cluster).await?;
+        cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
+        tests::keys::fill(&Box::pin(cluster.client()).await?, "shop/").await?;
+        let good = all_keys(&cluster).await?;
+        let backup: Value = serde_json::from_str(&sandbox.plugin(&["backup", "kv", "-o", "json"]).await?)?;
+        let revision = backup.pointer("/status/revision").context("no revision")?.to_string();
+        let folder = tempfile::tempdir()?;
+        let file = folder.path().join("kv.db").display().to_string();
+        let fetch = "kubectl exec deploy/kv-backup-sidecar -- etcd-backup-sidecar fetch latest --cluster kv -o -";
+        Shell::new(sandbox).await?.run(&format!("{fetch} > {file}")).await?;
+        Box::pin(cluster.client()).await?.put(b"mistake", b"1").await?;
+
+        sandbox.plugin(&["restore", "kv", "--at", &revision, "--as", "before"]).await?;
+        let copy = sandbox.plugin(&["keys", "before"]).await;
+        ensure!(copy.is_ok_and(|keys| keys.lines().count() == good.len()), "the new cluster has other keys");
+
+        sandbox.plugin(&["restore", "kv", "--from-file", &file, "--yes"]).await?;
+        same(&good, &all_keys(&cluster).await?)?;
+        has_passwords(&cluster).await
+    })
+    .await
+}

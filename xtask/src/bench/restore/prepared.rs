@@ -1,0 +1,67 @@
+//! The cluster that the benchmarks on Kubernetes restore.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use api::v1beta1::Cluster;
+use api::{objects, ports};
+use k8s_openapi::api::core::v1::Service;
+use kube::{Api, ResourceExt};
+use serde_json::json;
+
+use crate::bench::backup::data;
+use crate::cluster::{self, Namespace, S3Server, is_cluster_ready, within};
+
+pub(super) const CLUSTER: &str = "bench";
+const SIZE: usize = 3;
+pub(super) const BACKUP: &str = "last";
+pub(super) const LIMIT: Duration = Duration::from_mins(5);
+/// The precision with which the first write is measured.
+pub(super) const INTERVAL: Duration = Duration::from_millis(50);
+
+/// Creates a cluster with `megabytes` of data, and a backup of it that has passed a drill.
+pub(super) async fn prepare(
+    namespace: &Namespace,
+    store: &S3Server,
+    megabytes: u64,
+) -> Result<Cluster> {
+    let mut policy = store.policy();
+    if let Some(policy) = policy.as_object_mut() {
+        policy.insert("backupIntervalInSecond".into(), json!(3600));
+    }
+    namespace.apply_spec(CLUSTER, &json!({"size": SIZE, "backup": policy})).await?;
+    namespace.until(CLUSTER, LIMIT, |_| {}, is_cluster_ready).await?;
+    let pods = namespace.member_pods(CLUSTER).await?;
+    let first = pods
+        .iter()
+        .find_map(|pod| cluster::client_url(pod).ok())
+        .context("no member has an address")?;
+    Box::pin(data::fill(&first, megabytes * 1_000_000)).await?;
+    namespace.back_up(CLUSTER, BACKUP).await?;
+    let stored = async {
+        while !is_stored(namespace).await? {
+            tokio::time::sleep(INTERVAL).await;
+        }
+        anyhow::Ok(())
+    };
+    tokio::time::timeout(LIMIT, stored).await.context("the backup was not stored in time")??;
+    if let Some(policy) = policy.as_object_mut() {
+        policy.insert("drill".into(), json!({}));
+    }
+    namespace.apply_spec(CLUSTER, &json!({"size": SIZE, "backup": policy})).await?;
+    let has_drilled = |now: &Cluster| now.status.as_ref().is_some_and(|it| !it.drills.is_empty());
+    namespace.until(CLUSTER, LIMIT, |_| {}, |now| is_cluster_ready(now) && has_drilled(now)).await
+}
+
+async fn is_stored(namespace: &Namespace) -> Result<bool> {
+    Ok(namespace.stored(CLUSTER).await?.iter().any(|backup| backup.name_any() == BACKUP))
+}
+
+/// The URL of the client Service.
+pub(super) async fn client_url(namespace: &Namespace) -> Result<String> {
+    let services: Api<Service> = namespace.all();
+    let name = objects::client_service(CLUSTER);
+    let service = within("reading the client service", services.get(&name)).await?;
+    let ip = service.spec.and_then(|spec| spec.cluster_ip).context("the service has no address")?;
+    Ok(format!("http://{ip}:{}", ports::CLIENT))
+}
