@@ -9,6 +9,7 @@ mod fuzz;
 mod images;
 mod interrupt;
 mod kube;
+mod kube_schema;
 #[cfg(test)]
 mod links;
 mod manifests;
@@ -52,6 +53,8 @@ enum Task {
         #[arg(long)]
         check: bool,
     },
+    /// Generate the schema of Kubernetes' built-in kinds, from the version in tests/programs/kubernetes
+    KubeSchema,
 }
 
 #[tokio::main]
@@ -69,6 +72,7 @@ async fn main() -> ExitCode {
         Task::Fuzz(options) => Box::pin(fuzz::run(options)).await,
         Task::Test(options) => Box::pin(test::run(options)).await,
         Task::Manifests { check } => manifests::run_all(check).await.map(done),
+        Task::KubeSchema => Box::pin(kube_schema::run()).await.map(done),
     };
     result.unwrap_or_else(|error| {
         eprintln!("error: {error:#}");
