@@ -1,6 +1,8 @@
 //! Keys are bytes. This is how they are typed, selected and shown.
 
 use std::borrow::Cow;
+use std::fmt;
+use std::sync::Arc;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::Serialize;
@@ -88,7 +90,31 @@ impl From<&[u8]> for KeyName {
 pub struct Selection {
     /// Sorted and without overlap. The flag is set for a prefix.
     parts: Vec<(Vec<u8>, bool)>,
+    filter: Option<Filter>,
 }
+
+type Predicate = dyn Fn(&[u8]) -> bool + Send + Sync;
+
+/// Printed and compared by its description.
+#[derive(Clone)]
+struct Filter {
+    description: String,
+    keeps: Arc<Predicate>,
+}
+
+impl fmt::Debug for Filter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.description)
+    }
+}
+
+impl PartialEq for Filter {
+    fn eq(&self, other: &Self) -> bool {
+        self.description == other.description
+    }
+}
+
+impl Eq for Filter {}
 
 impl Selection {
     /// An empty prefix selects all keys.
@@ -97,17 +123,31 @@ impl Selection {
         let mut parts: Vec<_> = prefixes.into_iter().map(|it| (it, true)).chain(keys).collect();
         parts.sort_by(|one, other| one.0.cmp(&other.0).then(other.1.cmp(&one.1)));
         parts.dedup_by(|(later, _), part| covers(part, later));
-        Self { parts }
+        Self { parts, filter: None }
+    }
+
+    /// Of the keys in [`Self::parts`], selects only those that `keeps` accepts. Different filters need different
+    /// descriptions.
+    #[must_use]
+    pub fn filtered(
+        self,
+        description: String,
+        keeps: impl Fn(&[u8]) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self { filter: Some(Filter { description, keeps: Arc::new(keeps) }), ..self }
     }
 
     /// Whether the key is selected. The empty key never is: a restore that raises revisions leaves such a row.
     pub fn contains(&self, key: &[u8]) -> bool {
         let before = self.parts.partition_point(|(start, _)| start.as_slice() <= key);
         let part = before.checked_sub(1).and_then(|last| self.parts.get(last));
-        !key.is_empty() && part.is_some_and(|part| covers(part, key))
+        !key.is_empty()
+            && part.is_some_and(|part| covers(part, key))
+            && self.filter.as_ref().is_none_or(|filter| (filter.keeps)(key))
     }
 
     /// Each key or prefix in the order of the keys, and whether it is a prefix. No key is in two parts.
+    /// With a filter, a part also has keys that are not selected.
     pub fn parts(&self) -> impl Iterator<Item = (&[u8], bool)> {
         self.parts.iter().map(|(start, is_prefix)| (start.as_slice(), *is_prefix))
     }
