@@ -199,3 +199,17 @@ async fn put_back_takes_keys_from_a_file_but_not_into_a_stranger() {
     assert_eq!(put_back(&cluster).await.code, Some(0));
     assert_eq!(client.get_prefix(b"/fig").await.unwrap()[0].value, b"ripe");
 }
+
+#[tokio::test]
+async fn the_history_of_a_file_names_the_file_and_no_backup() {
+    let archive = Archive::in_a_folder();
+    let (cluster, _) = saved(V, &archive).await;
+    let (file, url) = (archive.scratch("compacted.db"), &cluster.members[0].place.client_url);
+    let file = file.to_str().unwrap();
+    for words in [&["compact", "3", "--physical"], &["snapshot", "save", file]] {
+        output(V.program("etcdctl"), &[&["--endpoints", url][..], words].concat());
+    }
+    let run = archive.run(&["history", "/fig", "--file", file]).await;
+    assert!(run.stderr.starts_with(&format!("reading revisions 1 to 4 from {file}\n")), "{run:?}");
+    assert!(run.stderr.contains("compacted") && !run.stderr.contains("backup"), "{run:?}");
+}

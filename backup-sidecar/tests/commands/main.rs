@@ -27,6 +27,7 @@ mod log_kills;
 mod log_refusals;
 mod logged;
 mod moments;
+mod objects;
 mod pruning;
 mod put_back;
 mod put_back_guards;

@@ -1,15 +1,19 @@
 //! `diff`: lists the keys that differ between two moments.
 
-use std::ffi::OsString;
+mod patch;
 
 use anyhow::ensure;
 use archive::layout::LATEST;
-use archive_reader::{Difference, RestorePlan, Target, differences, input};
+use archive_reader::{Difference, RestorePlan, Rows, Target, Values, differences, input};
+use serde::Serialize;
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::{opened::Opened, selection};
+use super::opened::Opened;
+use super::selection::{FilterArgs, Selected, objects::Unmatched};
 use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
+
+use patch::Patches;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DiffArgs {
@@ -22,9 +26,12 @@ pub(crate) struct DiffArgs {
           allow_hyphen_values = true)]
     pub to: Target,
 
-    #[arg(long, value_name = "PREFIX", default_value = "", help = selection::PREFIX_HELP)]
-    pub prefix: Vec<OsString>,
+    /// Also show what changed inside each value, including Secrets. Kubernetes objects are compared as YAML
+    #[arg(short, long)]
+    pub patch: bool,
 
+    #[command(flatten)]
+    pub filter: FilterArgs,
     #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
@@ -33,44 +40,86 @@ pub(crate) struct DiffArgs {
     pub scope: ScopeArgs,
 }
 
+/// The selected keys at one moment.
+struct Side {
+    rows: Rows,
+    /// Only with `--patch`.
+    values: Option<Values>,
+    unmatched: Unmatched,
+}
+
+#[derive(Serialize)]
+struct Row {
+    #[serde(flatten)]
+    difference: Difference,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    patch: Option<String>,
+}
+
 pub(super) async fn run(args: DiffArgs) -> anyhow::Result<()> {
+    let (mut selected, naming) = args.filter.read()?;
     let opened = Opened::new(&args.store, &args.scope).await?;
     let mut from = opened.plan(args.choice.lenient(args.from)?).await?;
     let mut to = opened.plan(args.choice.lenient(args.to)?).await?;
     check_order(&from, &to)?;
-    let rows = async |plan: &mut RestorePlan| {
-        let (keyspace, selection) =
-            (opened.keyspace(plan).await?, selection::prefixes(&args.prefix));
-        let _bar = Bar::new("sorting keys", opened.is_quiet);
-        blocking(move || Ok(keyspace.rows(&selection, true)?)).await
-    };
+    let naming = naming.learn_at(&opened, &to).await?.learn_at(&opened, &from).await?;
+    selected.named.extend(naming.finish()?);
     // One after the other, because each needs disk space for a database.
-    let (before, after) = (rows(&mut from).await?, rows(&mut to).await?);
+    let unmatched = Unmatched(selected.named.clone());
+    let before = side(&opened, &mut from, &selected, unmatched, args.patch).await?;
+    let after = side(&opened, &mut to, &selected, before.unmatched, args.patch).await?;
     // Damage may have shortened `latest`.
     check_order(&from, &to)?;
     announce("from", &from);
     announce("to", &to);
+    after.unmatched.warn("at either moment");
     let (is_json, width) = (args.store.json, to.revision.to_string().len().max("REVISION".len()));
     blocking(move || {
-        let all = differences(before, after)?;
-        if is_json {
-            return output::json(&output::Streamed::new(all));
-        }
-        let row = move |revision: &str, change: &str, key: &str| {
-            format!("{revision:<width$}  {change:<7}  {key}")
-        };
-        output::line(row("REVISION", "CHANGE", "KEY"))?;
-        output::lines(all.map(|one| {
-            one.map(|Difference { change, key, revision, .. }| {
-                row(
-                    &revision.map_or_else(|| "?".to_owned(), |it| it.to_string()),
-                    change.word(),
-                    &key.key,
-                )
-            })
-        }))
+        let values = before.values.zip(after.values);
+        let mut patches = values.map(|(before, after)| Patches::new(before, after)).transpose()?;
+        let all = differences(before.rows, after.rows)?.map(|difference| {
+            let difference = difference?;
+            let patch = patches.as_mut().map(|all| all.take(&difference)).transpose()?;
+            Ok(Row { difference, patch })
+        });
+        if is_json { output::json(&output::Streamed::new(all)) } else { table(all, width) }
     })
     .await
+}
+
+async fn side(
+    opened: &Opened,
+    plan: &mut RestorePlan,
+    selected: &Selected,
+    mut unmatched: Unmatched,
+    with_values: bool,
+) -> anyhow::Result<Side> {
+    let (keyspace, selection) = (opened.keyspace(plan).await?, selected.selection());
+    let _bar = Bar::new("sorting keys", opened.is_quiet);
+    blocking(move || {
+        if !unmatched.0.is_empty() {
+            keyspace.records(&selection, |record| {
+                unmatched.see(&record.key);
+                Ok(())
+            })?;
+        }
+        let values = with_values.then(|| keyspace.values(&selection)).transpose()?;
+        Ok(Side { rows: keyspace.rows(&selection, true)?, values, unmatched })
+    })
+    .await
+}
+
+fn table(all: impl Iterator<Item = anyhow::Result<Row>>, width: usize) -> anyhow::Result<()> {
+    let line =
+        |revision: &str, change: &str, key: &str| format!("{revision:<width$}  {change:<7}  {key}");
+    output::line(line("REVISION", "CHANGE", "KEY"))?;
+    output::lines(all.map(|row| {
+        row.map(|Row { difference: Difference { change, key, revision, .. }, patch }| {
+            let revision = revision.map_or_else(|| "?".to_owned(), |it| it.to_string());
+            let patch = patch.map(|patch| format!("\n{patch}")).unwrap_or_default();
+            line(&revision, change.word(), &key.key) + &patch
+        })
+    }))
 }
 
 fn check_order(from: &RestorePlan, to: &RestorePlan) -> anyhow::Result<()> {

@@ -1,24 +1,32 @@
-//! `get`: prints the value of a key at a moment.
+//! `get`: prints the value of a key at a moment, or Kubernetes objects.
+
+mod objects;
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::bail;
 use archive::layout::LATEST;
-use archive_reader::{Target, input, parse_key, printable, show_key};
+use archive_reader::{Keyspace, RestorePlan, Target, input, parse_key, printable, show_key};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::json;
+use snapshot::Record;
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
+use super::selection::objects::{Named, ObjectArgs, hint};
 use super::{keys::Key, opened::Opened, selection};
 use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
+use crate::error::Usage;
+
+use objects::{Format, Printer};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct GetArgs {
-    #[arg(required_unless_present = "key_from", help = selection::KEY_HELP)]
-    pub key: Option<OsString>,
+    #[arg(help = selection::KEY_HELP)]
+    pub key: Vec<OsString>,
 
     #[arg(long, value_name = "FILE", conflicts_with = "key", help = selection::KEY_FROM_HELP)]
     pub key_from: Option<PathBuf>,
@@ -27,6 +35,17 @@ pub(crate) struct GetArgs {
           allow_hyphen_values = true, help = moment::HELP)]
     pub at: Target,
 
+    /// Decode the value as a Kubernetes object. Default: yaml for named objects, and the stored bytes for a key
+    #[arg(short, long, value_name = "FORMAT")]
+    pub output: Option<Format>,
+
+    /// Remove the fields that Kubernetes sets, so that `kubectl apply` can create the object again. An object with
+    /// unknown fields needs --allow-inexact
+    #[arg(long)]
+    pub for_apply: bool,
+
+    #[command(flatten)]
+    pub objects: ObjectArgs,
     #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
@@ -36,46 +55,155 @@ pub(crate) struct GetArgs {
 }
 
 pub(super) async fn run(args: GetArgs) -> anyhow::Result<()> {
-    let raw = args.key.unwrap_or_default().into_encoded_bytes();
-    let key = args.key_from.as_deref().map_or_else(|| Ok(parse_key(&raw)), selection::key_from)?;
-    let opened = Opened::new(&args.store, &args.scope).await?;
-    let mut plan = opened.plan(args.choice.lenient(args.at)?).await?;
-    let keyspace = opened.keyspace(&mut plan).await?;
-    let (shown, bar) =
-        (show_key(&key).into_owned(), Bar::new("looking for the key", opened.is_quiet));
-    let found = blocking(move || match keyspace.get(&key)? {
-        // Earlier releases knew no escapes.
-        None if raw != key && !raw.is_empty() => Ok(keyspace.get(&raw)?),
-        found => Ok(found),
-    });
-    let found = found.await?;
-    drop(bar);
-    let row = match found {
-        Some(row) if !row.is_deletion => row,
-        found => {
-            plan.warnings.iter().chain(&plan.inexact).for_each(output::warn);
-            let deleted =
-                found.map(|row| format!("it was deleted in revision {}; ", row.mod_revision));
-            bail!(
-                "there was no key \"{shown}\" at {plan}; {}see `history` and `keys`",
-                deleted.unwrap_or_default()
-            );
+    if args.store.json && args.decodes() {
+        return Err(
+            Usage("--json describes the key; for the object, pass -o json instead".into()).into()
+        );
+    }
+    if !args.objects.is_used() {
+        return by_key(&args).await;
+    }
+    if args.key_from.is_some() {
+        return Err(Usage("--key-from names a key, so omit -n and -A".into()).into());
+    }
+    let naming = args.objects.naming(&args.key)?;
+    let (plan, keyspace) = args.open().await?;
+    let named = naming.learn(&keyspace).await?.finish()?;
+    by_name(&args, &plan, keyspace, named).await
+}
+
+impl GetArgs {
+    fn decodes(&self) -> bool {
+        self.output.is_some() || self.for_apply
+    }
+
+    fn printer(&self) -> Printer {
+        let format = self.output.unwrap_or(Format::Yaml);
+        Printer { format, for_apply: self.for_apply, allow_inexact: self.choice.allow_inexact }
+    }
+
+    async fn open(&self) -> anyhow::Result<(RestorePlan, Arc<Keyspace>)> {
+        let opened = Opened::new(&self.store, &self.scope).await?;
+        let mut plan = opened.plan(self.choice.lenient(self.at)?).await?;
+        let keyspace = opened.keyspace(&mut plan).await?;
+        Ok((plan, Arc::new(keyspace)))
+    }
+
+    /// The last change of a key, which may be its deletion.
+    async fn find(&self, keyspace: &Arc<Keyspace>, key: &[u8]) -> anyhow::Result<Option<Record>> {
+        let _bar = Bar::new("looking for the key", self.store.json);
+        let (keyspace, key) = (keyspace.clone(), key.to_vec());
+        blocking(move || Ok(keyspace.get(&key)?)).await
+    }
+}
+
+async fn by_key(args: &GetArgs) -> anyhow::Result<()> {
+    let (raw, key) = match (&args.key[..], &args.key_from) {
+        ([raw], _) => (raw.as_encoded_bytes(), parse_key(raw.as_encoded_bytes())),
+        ([], Some(file)) => (&[][..], selection::key_from(file)?),
+        _ => {
+            let advice = "specify one key, or Kubernetes objects with -n NAMESPACE or -A";
+            return Err(Usage(advice.into()).into());
         }
     };
-    announce("using", &plan);
+    let (plan, keyspace) = args.open().await?;
+    let mut found = args.find(&keyspace, &key).await?;
+    // Earlier releases knew no escapes.
+    if found.is_none() && raw != key && !raw.is_empty() {
+        found = args.find(&keyspace, raw).await?;
+    }
+    // A single object can be described by --json, and a list cannot.
+    let second =
+        args.objects.second_reading(raw).filter(|it| !args.store.json || single(it).is_some());
+    if let Some(named) = second.filter(|_| found.is_none()) {
+        return by_name(args, &plan, keyspace, vec![named]).await;
+    }
+    let advice = if found.is_none() { hint(&key) } else { "" };
+    let row = existing(found, &key, &plan, advice)?;
     if args.store.json {
-        let text = str::from_utf8(&row.value).ok();
-        let mut more = json!({"revision": plan.revision, "time": plan.time, "inexact": plan.inexact, "value": text});
-        if text.is_none() {
-            more = output::merged(more, json!({"valueBase64": STANDARD.encode(&row.value)}));
-        }
-        return output::json(&output::merged(json!(Key::from(&row)), more));
+        return describe(&row, &plan);
+    }
+    if args.decodes() {
+        return args.printer().one(&row.key, &row.value, row.mod_revision);
     }
     if io::stdout().is_terminal() {
+        if kube_objects::decode(&row.value).is_ok() {
+            output::remark("this is a Kubernetes object; pass -o yaml to decode it");
+        }
         return output::line(printable(row.value.strip_suffix(b"\n").unwrap_or(&row.value)));
     }
     // The exact bytes, so that they can be piped into `etcdctl put`.
     let mut out = io::stdout().lock();
     out.write_all(&row.value)?;
     Ok(out.flush()?)
+}
+
+async fn by_name(
+    args: &GetArgs,
+    plan: &RestorePlan,
+    keyspace: Arc<Keyspace>,
+    named: Vec<Named>,
+) -> anyhow::Result<()> {
+    let (printer, when) = (args.printer(), format!("at revision {}", plan.revision));
+    if let [only] = &named[..]
+        && let Some(key) = single(only)
+    {
+        let Some(found) = args.find(&keyspace, key).await? else {
+            announce("using", plan);
+            bail!("{}", only.not_found(&when));
+        };
+        let row = existing(Some(found), key, plan, "")?;
+        if args.store.json {
+            return describe(&row, plan);
+        }
+        return printer.one(&row.key, &row.value, row.mod_revision);
+    }
+    if args.store.json {
+        return Err(
+            Usage("--json describes one key; for several objects, pass -o json".into()).into()
+        );
+    }
+    announce("using", plan);
+    blocking(move || printer.all(&keyspace, &named, &when)).await
+}
+
+fn single(named: &Named) -> Option<&[u8]> {
+    match &named.parts[..] {
+        [only] if only.is_single() => Some(only.start()),
+        _ => None,
+    }
+}
+
+/// Says which data is used, and fails if the key did not exist in it.
+fn existing(
+    found: Option<Record>,
+    key: &[u8],
+    plan: &RestorePlan,
+    advice: &str,
+) -> anyhow::Result<Record> {
+    match found {
+        Some(row) if !row.is_deletion => {
+            announce("using", plan);
+            Ok(row)
+        }
+        found => {
+            plan.warnings.iter().chain(&plan.inexact).for_each(output::warn);
+            let deleted =
+                found.map(|row| format!("it was deleted in revision {}; ", row.mod_revision));
+            bail!(
+                "there was no key \"{}\" at {plan}; {}see `history` and `keys`{advice}",
+                show_key(key),
+                deleted.unwrap_or_default()
+            );
+        }
+    }
+}
+
+fn describe(row: &Record, plan: &RestorePlan) -> anyhow::Result<()> {
+    let text = str::from_utf8(&row.value).ok();
+    let mut more = json!({"revision": plan.revision, "time": plan.time, "inexact": plan.inexact, "value": text});
+    if text.is_none() {
+        more = output::merged(more, json!({"valueBase64": STANDARD.encode(&row.value)}));
+    }
+    output::json(&output::merged(json!(Key::from(row)), more))
 }

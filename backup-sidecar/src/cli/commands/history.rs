@@ -5,12 +5,13 @@ use std::io::IsTerminal;
 use std::sync::Arc;
 
 use anyhow::ensure;
-use archive_reader::{Change, Event, Target, input};
+use archive_reader::{Change, Event, Target, input, parse_key};
 use tokio::sync::mpsc;
 
 use super::moment::{ChoiceArgs, announce, blocking};
 use super::opened::{Opened, temporary_folder};
 use super::selection::SelectionArgs;
+use super::selection::objects::{Unmatched, hint};
 use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
 
@@ -41,7 +42,7 @@ pub(crate) struct HistoryArgs {
 }
 
 pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
-    let (_, selection) = args.selection.read()?;
+    let (mut selected, mut naming) = args.selection.read()?;
     let opened = Opened::new(&args.store, &args.scope).await?;
     let bound = async |verb, at: Option<Target>| {
         let Some(at) = at else { return anyhow::Ok(None) };
@@ -50,50 +51,74 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
         Ok(Some(plan))
     };
     let (from, to) = (bound("after", args.from).await?, bound("up to", args.to).await?);
+    if to.is_none() && !naming.is_complete() {
+        let latest = opened.plan(args.choice.lenient(Target::default())?).await?;
+        naming = naming.learn_at(&opened, &latest).await?;
+    }
+    for plan in to.iter().chain(&from) {
+        naming = naming.learn_at(&opened, plan).await?;
+    }
+    selected.named.extend(naming.finish()?);
+    let (selection, mut unmatched) = (selected.selection(), Unmatched(selected.named));
     let (folder, (events, received)) = (temporary_folder()?, mpsc::channel(WAITING));
     let bar = Arc::new(Bar::new("reading the history", opened.is_quiet));
     let (shown, is_json) = (bar.clone(), args.store.json);
-    let printing = tokio::spawn(blocking(move || print(received, &shown, is_json)));
+    let file = args.store.file.is_some().then(|| opened.reader.source().name());
+    let printing = tokio::spawn(blocking(move || {
+        let counts = print(received, &shown, is_json, file.as_deref(), &mut unmatched)?;
+        Ok((counts, unmatched))
+    }));
     let on_progress = |done, total| bar.bytes(done, total);
     let bounds = [from.as_ref(), to.as_ref()];
     let read = opened.reader.history(&selection, bounds, folder.path(), &on_progress, events).await;
     // A failed output stops the reading, so it is the cause.
-    let (changes, damaged) = printing.await??;
+    let ((changes, damaged), unmatched) = printing.await??;
     bar.clear();
     read?;
     ensure!(
         damaged == 0,
         "the history is incomplete, because the change log is damaged; see `verify`"
     );
-    if changes == 0 {
-        output::note(
-            "no change to these keys is stored in those revisions; for a prefix, pass --prefix",
-        );
+    unmatched.warn("among the changes in those revisions");
+    if changes == 0 && unmatched.0.is_empty() {
+        let hint = selected.keys.first().map_or("", |key| hint(key));
+        output::note(format!(
+            "no change to these keys is stored in those revisions; for a prefix, pass --prefix{hint}"
+        ));
     }
     Ok(())
 }
 
-/// Returns the number of changes, and that of damaged pieces.
+/// Returns the number of changes, and that of damaged pieces. `file` is the name of the file that is read in place
+/// of a store.
 fn print(
     mut events: mpsc::Receiver<Event>,
     bar: &Bar,
     is_json: bool,
+    file: Option<&str>,
+    unmatched: &mut Unmatched,
 ) -> anyhow::Result<(u64, u64)> {
     let (mut count, mut damaged, is_terminal) = (0, 0, std::io::stdout().is_terminal());
     let changes = std::iter::from_fn(|| events.blocking_recv()).filter_map(|event| {
         let note = match event {
             Event::Change(change) => {
                 count += 1;
+                if !unmatched.0.is_empty() {
+                    unmatched.see(&parse_key(change.key.key.as_bytes()));
+                }
                 return Some(change);
             }
             Event::Reading { source, revisions } => {
+                let source = file.unwrap_or(&source);
                 format!("reading revisions {} to {} from {source}", revisions.start(), revisions.end())
             }
             Event::Compacted(revisions) => format!(
-                "warning: etcd had compacted revisions {} to {} before that backup, so their deletions and overwritten \
-                 values are missing; `diff` between two backups shows deleted keys",
+                "warning: etcd had compacted revisions {} to {} before {}, so their deletions and overwritten values \
+                 are missing{}",
                 revisions.start(),
-                revisions.end()
+                revisions.end(),
+                if file.is_some() { "the file was written" } else { "that backup" },
+                if file.is_some() { "" } else { "; `diff` between two backups shows deleted keys" },
             ),
             Event::Damaged(problem) => {
                 damaged += 1;

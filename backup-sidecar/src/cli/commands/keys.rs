@@ -1,6 +1,6 @@
 //! `keys`: lists the keys at a moment.
 
-use std::ffi::OsString;
+use std::sync::Arc;
 
 use archive::layout::LATEST;
 use archive_reader::{KeyName, Target, input, show_key};
@@ -8,7 +8,8 @@ use serde::Serialize;
 use snapshot::Record;
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::{opened::Opened, selection};
+use super::opened::Opened;
+use super::selection::{FilterArgs, objects::Unmatched};
 use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
 
@@ -18,9 +19,8 @@ pub(crate) struct KeysArgs {
           allow_hyphen_values = true, help = moment::HELP)]
     pub at: Target,
 
-    #[arg(long, value_name = "PREFIX", default_value = "", help = selection::PREFIX_HELP)]
-    pub prefix: Vec<OsString>,
-
+    #[command(flatten)]
+    pub filter: FilterArgs,
     #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
@@ -49,23 +49,27 @@ impl From<&Record> for Key {
 }
 
 pub(super) async fn run(args: KeysArgs) -> anyhow::Result<()> {
+    let (mut selected, naming) = args.filter.read()?;
     let opened = Opened::new(&args.store, &args.scope).await?;
     let mut plan = opened.plan(args.choice.lenient(args.at)?).await?;
-    let keyspace = opened.keyspace(&mut plan).await?;
+    let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
     announce("using", &plan);
+    selected.named.extend(naming.learn(&keyspace).await?.finish()?);
+    let (selection, mut unmatched) = (selected.selection(), Unmatched(selected.named));
     let bar = Bar::new("sorting keys", opened.is_quiet);
-    let rows =
-        blocking(move || Ok(keyspace.rows(&selection::prefixes(&args.prefix), false)?)).await?;
+    let rows = blocking(move || Ok(keyspace.rows(&selection, false)?)).await?;
     drop(bar);
     blocking(move || {
         let records = rows.map(|row| row.map(|row| row.record));
         let live = records.filter(|record| !record.as_ref().is_ok_and(|it| it.is_deletion));
+        let live = live.inspect(|record| record.iter().for_each(|it| unmatched.see(&it.key)));
         if args.store.json {
-            return output::json(&output::Streamed::new(
-                live.map(|it| it.map(|it| Key::from(&it))),
-            ));
+            output::json(&output::Streamed::new(live.map(|it| it.map(|it| Key::from(&it)))))?;
+        } else {
+            output::lines(live.map(|record| record.map(|it| show_key(&it.key).into_owned())))?;
         }
-        output::lines(live.map(|record| record.map(|it| show_key(&it.key).into_owned())))
+        unmatched.warn(&format!("at revision {}", plan.revision));
+        Ok(())
     })
     .await
 }

@@ -9,6 +9,7 @@
 mod difference;
 mod preview;
 mod report;
+mod terminating;
 mod writing;
 
 use std::io::IsTerminal;
@@ -21,7 +22,8 @@ use archive_reader::{RestorePlan, Target, input, show_key};
 use etcd::{MemberClient, Window};
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::{opened::Opened, selection::SelectionArgs};
+use super::opened::Opened;
+use super::selection::{SelectionArgs, objects::hint};
 use crate::cli::args::{EtcdArgs, ScopeArgs, SourceArgs};
 use crate::cli::{config::own_cluster, output};
 use crate::members::EtcdConnection;
@@ -72,7 +74,7 @@ pub(crate) struct PutBackArgs {
 }
 
 pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
-    let (keys, selection) = args.selection.read()?;
+    let (mut selected, naming) = args.selection.read()?;
     let own = own_cluster(&args.etcd)?.map(|SidecarConfig { cluster, .. }| cluster);
     if let Some(own) = own.as_ref().filter(|_| args.scope.cluster.is_none()) {
         // The store may also hold backups of other clusters, whose keys do not belong into this one.
@@ -94,14 +96,16 @@ pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     }
     let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
     announce("using", &plan);
+    selected.named.extend(naming.learn(&keyspace).await?.finish()?);
+    let selection = selected.selection();
 
     let remembered = Remembered::of(&plan, cluster, &selection, args.no_delete);
     let token = args.preview.or_else(|| remembered.read().filter(|_| args.yes));
     // Log in again, because etcd expires an unused auth token after a few minutes.
     let client = reconnect(&members, cluster).await?;
     let live = compared_revision(&client, &plan, token).await?;
-    let mut request = Request::new(selection, live, args.no_delete, opened.is_quiet);
-    request.look_for(keys, &args.selection.prefix);
+    let mut request = Request::new(selection.clone(), live, args.no_delete, opened.is_quiet);
+    request.look_for(selected);
     let mut found = difference::find(keyspace.clone(), plan.revision, &client, request).await?;
     check_matches(&found, &plan)?;
     let own_token = Token::new(plan.revision, live, &mut found.differences)?;
@@ -121,7 +125,9 @@ pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
         doubt.iter().for_each(output::warn);
     }
 
-    let (mut differences, is_json) = (found.differences, args.store.json);
+    let (names, is_json) = (args.selection.objects.names()?, args.store.json);
+    let mut differences =
+        terminating::warn(keyspace.clone(), selection, names, found.differences).await?;
     if !is_json {
         let revision = plan.revision;
         differences = blocking(move || report::preview(differences, revision)).await?;
@@ -265,11 +271,17 @@ fn check_matches(found: &Comparison, plan: &RestorePlan) -> anyhow::Result<()> {
             "no key begins with \"{prefix}\", either at revision {revision} or now (prefixes do not take wildcards)"
         ));
     }
+    let when = format!("at revision {revision} or now");
+    if let Some(named) = found.unmatched_objects.0.iter().find(|named| named.is_required) {
+        bail!("{}", named.not_found(&when));
+    }
+    found.unmatched_objects.warn(&when);
     match found.unmatched_keys.first() {
         Some(key) => bail!(
             "there is no key \"{}\", either at revision {revision} or now; see `history`, or pass --prefix for a \
-             prefix",
-            show_key(key)
+             prefix{}",
+            show_key(key),
+            hint(key)
         ),
         None => Ok(()),
     }

@@ -6,6 +6,8 @@ mod gzip;
 mod log;
 #[cfg(any(test, feature = "all-targets"))]
 mod manifest;
+#[cfg(any(test, feature = "all-targets"))]
+mod object;
 mod snapshot;
 #[cfg(any(test, feature = "all-targets"))]
 mod text;
@@ -20,6 +22,8 @@ pub(crate) const ALL: &[(&str, Target)] = &[
     ("log", log::run),
     #[cfg(any(test, feature = "all-targets"))]
     ("manifest", manifest::run),
+    #[cfg(any(test, feature = "all-targets"))]
+    ("object", object::run),
     ("snapshot", snapshot::run),
     #[cfg(any(test, feature = "all-targets"))]
     ("text", text::run),

@@ -10,7 +10,8 @@ use archive::digest::Digest;
 use archive_reader::{KeyRow, Keyspace, Rows, Selection, Sorted, Sorter, show_key};
 use etcd::{KeyValue, MemberClient};
 
-use crate::cli::commands::{moment::blocking, selection};
+use crate::cli::commands::moment::blocking;
+use crate::cli::commands::selection::{self, Selected, objects::Unmatched};
 use crate::cli::progress::Bar;
 
 /// Leases whose state is remembered. With more, some are looked up twice.
@@ -76,9 +77,10 @@ pub(super) struct Request {
     live: u64,
     only_missing: bool,
     is_quiet: bool,
-    /// The keys and prefixes that nothing has matched so far.
+    /// The keys, prefixes and objects that nothing has matched so far.
     keys: BTreeSet<Vec<u8>>,
     prefixes: Vec<(String, Selection)>,
+    objects: Unmatched,
 }
 
 impl Request {
@@ -90,11 +92,13 @@ impl Request {
             is_quiet,
             keys: BTreeSet::new(),
             prefixes: Vec::new(),
+            objects: Unmatched(Vec::new()),
         }
     }
 
     /// Has the comparison report which of these arguments match no key.
-    pub fn look_for(&mut self, keys: Vec<Vec<u8>>, prefixes: &[OsString]) {
+    pub fn look_for(&mut self, Selected { keys, prefixes, named }: Selected) {
+        self.objects = Unmatched(named);
         self.keys = keys.into_iter().collect();
         let one = |it: &OsString| {
             (
@@ -113,6 +117,7 @@ pub(super) struct Comparison {
     pub has_other_history: bool,
     pub unmatched_keys: BTreeSet<Vec<u8>>,
     pub unmatched_prefixes: Vec<String>,
+    pub unmatched_objects: Unmatched,
 }
 
 /// `revision` is that of `keyspace`. A key that was rewritten with the same value and lease does not count.
@@ -144,7 +149,7 @@ pub(super) async fn find(
             pages.next_with_hint(join.then.page_end()?).await.map_err(unreadable)?
         {
             bar.add(page.len());
-            for now in page {
+            for now in page.into_iter().filter(|now| selection.contains(&now.key)) {
                 join.add(now).await?;
             }
         }
@@ -153,7 +158,13 @@ pub(super) async fn find(
     let Join { request, found, has_other_history, .. } = join;
     let unmatched_prefixes = request.prefixes.into_iter().map(|(shown, _)| shown).collect();
     let (differences, unmatched_keys) = (found.finish()?, request.keys);
-    Ok(Comparison { differences, has_other_history, unmatched_keys, unmatched_prefixes })
+    Ok(Comparison {
+        differences,
+        has_other_history,
+        unmatched_keys,
+        unmatched_prefixes,
+        unmatched_objects: request.objects,
+    })
 }
 
 fn unreadable(error: etcd::Error) -> anyhow::Error {
@@ -248,6 +259,7 @@ impl Join<'_> {
 
     fn matched(&mut self, key: &[u8]) {
         self.request.keys.remove(key);
+        self.request.objects.see(key);
         self.request.prefixes.retain(|(_, prefix)| !prefix.contains(key));
     }
 

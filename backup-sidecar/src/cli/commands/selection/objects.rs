@@ -1,0 +1,192 @@
+//! Kubernetes objects on the command line, named as kubectl names them.
+
+use std::ffi::OsString;
+use std::sync::Arc;
+
+use archive_reader::{Keyspace, RestorePlan, Selection};
+use kube_objects::{Keys, NameError, Names, Namespaces};
+
+use crate::cli::commands::{moment::blocking, opened::Opened};
+use crate::cli::output;
+use crate::error::Usage;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ObjectArgs {
+    /// The arguments are Kubernetes objects in this namespace, such as secret/db or deployments. Without arguments:
+    /// the namespace and everything in it
+    #[arg(short = 'n', long, value_name = "NAMESPACE")]
+    pub object_namespace: Option<String>,
+
+    /// The arguments are Kubernetes objects in any namespace
+    #[arg(short = 'A', long)]
+    pub all_namespaces: bool,
+
+    /// The --etcd-prefix of the API server that stored the objects
+    #[arg(long, value_name = "PREFIX", default_value = "/registry")]
+    pub etcd_prefix: String,
+}
+
+/// Names of objects, whose types may still have to be looked up in CRDs.
+#[derive(Debug)]
+pub(crate) struct Naming {
+    names: Names,
+    arguments: Vec<String>,
+}
+
+/// What one argument stands for.
+#[derive(Clone, Debug)]
+pub(crate) struct Named {
+    /// For messages.
+    pub text: String,
+    pub parts: Vec<Keys>,
+    /// Whether it names one object, so that no match is a typing error.
+    pub is_required: bool,
+    /// The argument itself, if it may also be a key.
+    pub key: Option<Vec<u8>>,
+}
+
+impl ObjectArgs {
+    /// Whether the arguments are objects and not keys.
+    pub fn is_used(&self) -> bool {
+        self.object_namespace.is_some() || self.all_namespaces
+    }
+
+    /// Fails for every mistake that shows without the data.
+    pub fn naming(&self, arguments: &[OsString]) -> Result<Naming, Usage> {
+        let mut all = Vec::new();
+        for argument in arguments.iter().map(|argument| argument.to_string_lossy()) {
+            if argument.contains('/') {
+                all.push(argument.into_owned());
+            } else {
+                all.extend(argument.split(',').map(str::to_owned));
+            }
+        }
+        let names = self.names()?;
+        if all.is_empty() && self.all_namespaces {
+            return Err(Usage(format!(
+                "-A needs a type, such as secrets; for all objects, pass --prefix {}",
+                names.prefix()
+            )));
+        }
+        for argument in &all {
+            match names.resolve(argument) {
+                Ok(_) | Err(NameError::UnknownType(_)) => {}
+                Err(error) => return Err(Usage(error.to_string())),
+            }
+        }
+        Ok(Naming { names, arguments: all })
+    }
+
+    /// Without -n and -A, an argument such as `node/n1` has two readings: a key, and built-in cluster-scoped objects.
+    pub fn second_reading(&self, key: &[u8]) -> Option<Named> {
+        let text = str::from_utf8(key).ok().filter(|text| !text.starts_with('/'))?;
+        let parts = vec![self.names().ok()?.resolve(text).ok()?];
+        Some(Named { text: text.to_owned(), parts, is_required: true, key: Some(key.to_vec()) })
+    }
+
+    pub fn names(&self) -> Result<Names, Usage> {
+        let namespaces = match (self.object_namespace.clone(), self.all_namespaces) {
+            (Some(_), true) => return Err(Usage("pass either -n or -A, not both".into())),
+            (Some(one), false) => Namespaces::One(one),
+            (None, true) => Namespaces::All,
+            (None, false) => Namespaces::Unspecified,
+        };
+        Names::new(&self.etcd_prefix, namespaces).map_err(|error| Usage(error.to_string()))
+    }
+}
+
+impl Naming {
+    /// Reads the CRDs in a database, including deleted ones that it still has, if a type is unknown so far.
+    pub async fn learn(mut self, keyspace: &Arc<Keyspace>) -> anyhow::Result<Self> {
+        if self.is_complete() {
+            return Ok(self);
+        }
+        let keyspace = keyspace.clone();
+        blocking(move || {
+            let prefix = self.names.definitions_prefix().into_bytes();
+            keyspace.records(&Selection::new(Vec::new(), vec![prefix]), |record| {
+                self.names.add_definition(&record.value);
+                Ok(())
+            })?;
+            Ok(self)
+        })
+        .await
+    }
+
+    /// Like [`Self::learn`], but downloads the database, and only if it is needed.
+    pub(in crate::cli::commands) async fn learn_at(
+        self,
+        opened: &Opened,
+        plan: &RestorePlan,
+    ) -> anyhow::Result<Self> {
+        if self.is_complete() {
+            return Ok(self);
+        }
+        self.learn(&Arc::new(opened.keyspace(&mut plan.clone()).await?)).await
+    }
+
+    /// Whether every type is known.
+    pub fn is_complete(&self) -> bool {
+        let is_unknown =
+            |it: &String| matches!(self.names.resolve(it), Err(NameError::UnknownType(_)));
+        !self.arguments.iter().any(is_unknown)
+    }
+
+    pub fn finish(self) -> Result<Vec<Named>, Usage> {
+        let Self { names, arguments } = self;
+        if let Some(whole) = names.whole_namespace().filter(|_| arguments.is_empty()) {
+            let text = "objects of that namespace".to_owned();
+            return Ok(vec![Named { text, parts: whole.into(), is_required: false, key: None }]);
+        }
+        let resolve = |text: String| {
+            let keys = match (names.resolve(&text), names.assume(&text)) {
+                (Ok(keys), _) => keys,
+                (Err(NameError::UnknownType(unknown)), Some(keys)) => {
+                    output::warn(format!(
+                        "found no CRD for {unknown:?}, so it is read as PLURAL.GROUP"
+                    ));
+                    keys
+                }
+                (Err(error), _) => return Err(Usage(error.to_string())),
+            };
+            Ok(Named { is_required: text.contains('/'), text, parts: vec![keys], key: None })
+        };
+        arguments.into_iter().map(resolve).collect()
+    }
+}
+
+impl Named {
+    pub fn contains(&self, key: &[u8]) -> bool {
+        self.key.as_deref() == Some(key) || self.parts.iter().any(|part| part.contains(key))
+    }
+
+    /// Says that nothing matches. `when` is such as `at revision 7`.
+    pub fn not_found(&self, when: &str) -> String {
+        let start = self.parts.last().map(Keys::start).unwrap_or_default();
+        let or_key = if self.key.is_some() { "key or object " } else { "" };
+        format!(
+            "found no {or_key}{} {when} (looked for {}); check the name, -n and --etcd-prefix",
+            archive_reader::show_key(self.text.as_bytes()),
+            archive_reader::show_key(start),
+        )
+    }
+}
+
+/// The arguments that no key has matched so far.
+pub(crate) struct Unmatched(pub Vec<Named>);
+
+impl Unmatched {
+    pub fn see(&mut self, key: &[u8]) {
+        self.0.retain(|named| !named.contains(key));
+    }
+
+    pub fn warn(&self, when: &str) {
+        self.0.iter().for_each(|named| output::warn(named.not_found(when)));
+    }
+}
+
+/// What to add to a message about a missing key that may have been meant as an object.
+pub(crate) fn hint(key: &[u8]) -> &'static str {
+    let may_be_a_name = key.first().is_some_and(u8::is_ascii_alphabetic);
+    if may_be_a_name { "; for Kubernetes objects, pass -n NAMESPACE or -A" } else { "" }
+}
