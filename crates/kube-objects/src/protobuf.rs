@@ -10,9 +10,9 @@ use crate::error::Error;
 use crate::schema::{Content, Field, MESSAGES, Shape};
 use crate::wire::{self, Wire, bytes_of, integer_of, numbered, text_of};
 
-/// Three times the depth of the deepest built-in kind.
+/// Bounds the stack if a later schema is recursive. No built-in kind has half this depth.
 const MAX_DEPTH: usize = 48;
-/// Two stored bytes can become a kilobyte of JSON. The largest real objects have a tenth of this number of messages.
+/// Two stored bytes can become a kilobyte of JSON. At etcd's default limit, this allows a message for every 16 bytes.
 const MAX_PARTS: usize = 100_000;
 /// `clusterName`, which Kubernetes wrote as an empty string up to 1.24.
 const CLUSTER_NAME: (&str, u64) = ("meta.k8s.io/v1.ObjectMeta", 15);
@@ -215,7 +215,7 @@ fn is_omitted(field: &Field, all: &[Wire<'_>], value: &Value) -> bool {
     }
 }
 
-/// A civil time, because `jiff::Timestamp` ends a day before 9999-12-31, which some controllers use for "never".
+/// A civil time, because `jiff::Timestamp` ends on 9999-12-30, and Kubernetes accepts the day after.
 fn time(bytes: &[u8], format: &str) -> Result<Value, Error> {
     if bytes.is_empty() {
         return Ok(Value::Null);

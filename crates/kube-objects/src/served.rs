@@ -1,4 +1,4 @@
-//! The conversions that the API server makes whenever it reads an object.
+//! The conversions and defaults that the API server applies whenever it reads an object.
 
 use serde_json::{Map, Value};
 
@@ -11,6 +11,8 @@ pub(crate) fn convert(object: &mut Value) {
     match (text("apiVersion"), text("kind")) {
         ("apiextensions.k8s.io/v1beta1", "CustomResourceDefinition") => definition(object),
         ("apps/v1", "StatefulSet") => stateful_set(object),
+        ("batch/v1", "Job") => job(object),
+        ("v1", "PersistentVolumeClaim") => claim(object),
         ("v1", "Service") => service(object),
         _ => {}
     }
@@ -51,9 +53,25 @@ fn definition(object: &mut Value) {
 
 /// Protobuf has no place for the kind of a nested object: <https://issue.k8s.io/87583>.
 fn stateful_set(object: &mut Value) {
-    for claim in items(object.pointer_mut("/spec/volumeClaimTemplates")) {
-        claim.insert("apiVersion".to_owned(), "v1".into());
-        claim.insert("kind".to_owned(), "PersistentVolumeClaim".into());
+    for template in items(object.pointer_mut("/spec/volumeClaimTemplates")) {
+        template.insert("apiVersion".to_owned(), "v1".into());
+        template.insert("kind".to_owned(), "PersistentVolumeClaim".into());
+    }
+}
+
+/// The default of a Job's labels is applied on reading, because the labels of its pods are generated after defaulting.
+fn job(object: &mut Value) {
+    if let Some(labels) = object.pointer("/spec/template/metadata/labels").cloned()
+        && let Some(Value::Object(metadata)) = object.get_mut("metadata")
+    {
+        metadata.entry("labels").or_insert(labels);
+    }
+}
+
+/// A new claim is stored with an empty status.
+fn claim(object: &mut Value) {
+    if let Some(Value::Object(status)) = object.get_mut("status") {
+        status.entry("phase").or_insert("Pending".into());
     }
 }
 

@@ -75,7 +75,7 @@ fn a_namespace_has_its_objects_of_any_type_and_nothing_that_only_shares_its_name
 }
 
 #[test]
-fn a_name_is_no_prefix() {
+fn a_name_is_not_a_prefix() {
     for names in [in_shops(), names(Namespaces::All)] {
         let keys = names.resolve("secret/db").unwrap();
         assert!(keys.contains(b"/registry/secrets/shops/db"));
