@@ -181,6 +181,12 @@
     watches after a restore: watches::a_watch_from_before_a_recovery_is_cancelled_as_compacted
     the etcd of kubeadm: kubeadm::the_etcd_of_kubeadm_is_backed_up_by_the_example_cron_job_restored_and_joined_by_a_node
 
+- area: Kubernetes objects
+  code: [backup-sidecar/src/cli, crates/kube-objects]
+  features:
+    decoding, and --for-apply: api_server::decoding::every_stored_kind_is_decoded_as_the_api_server_returns_it_and_can_be_applied_again
+    history, diff and put-back by kubectl's names: api_server::undoing::deleted_objects_are_found_and_put_back_by_their_names
+
 - area: TLS and users
   code:
     - backup-sidecar/src/server/tls.rs

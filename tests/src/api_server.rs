@@ -13,7 +13,7 @@ use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use serde_json::json;
 use tokio::process::Child;
 
-use crate::command::command;
+use crate::command::{command, run_with_input};
 use crate::localkube::cache;
 use crate::scenario::{Poll, TIMEOUT, until};
 
@@ -34,14 +34,34 @@ pub struct ApiServer {
 impl ApiServer {
     /// Starts an API server on this etcd. Its files are in the folder `name` below `folder`.
     pub async fn start(name: &'static str, folder: &Path, etcd: &str) -> Result<Self> {
+        Self::start_with(name, folder, etcd, &[]).await
+    }
+
+    /// Like [`Self::start`], with more flags.
+    pub async fn start_with(
+        name: &'static str,
+        folder: &Path,
+        etcd: &str,
+        flags: &[&str],
+    ) -> Result<Self> {
         let folder = folder.join(name);
         std::fs::create_dir(&folder)?;
         let address = free_address()?;
-        let args = args(&folder, etcd, address)?;
+        let mut args = args(&folder, etcd, address)?;
+        args.extend(flags.iter().map(|flag| (*flag).to_owned()));
+        std::fs::write(folder.join("kubeconfig"), kubeconfig(address).to_string())?;
         let child = spawn(&folder, &args)?;
         let server = Self { name, client: client(address).await?, folder, args, child };
         server.ready().await?;
         Ok(server)
+    }
+
+    /// Runs kubectl on this API server, and returns its output.
+    pub async fn kubectl(&self, args: &[&str], input: &str) -> Result<String> {
+        let mut kubectl = command(cache::folder()?.join("kubernetes").join("kubectl"));
+        kubectl.arg("--kubeconfig").arg(self.folder.join("kubeconfig"));
+        kubectl.arg("--cache-dir").arg(self.folder.join("cache")).args(args);
+        Ok(run_with_input(&mut kubectl, input, TIMEOUT).await?)
     }
 
     /// Kills the process.
@@ -106,14 +126,18 @@ fn spawn(folder: &Path, args: &[String]) -> Result<Child> {
 }
 
 /// The server's certificate is self-signed and used on loopback only.
-async fn client(address: std::net::SocketAddr) -> Result<Client> {
-    let config: Kubeconfig = serde_json::from_value(json!({
+fn kubeconfig(address: std::net::SocketAddr) -> serde_json::Value {
+    json!({
         "clusters": [{"name": "plane", "cluster": {
             "server": format!("https://{address}"), "insecure-skip-tls-verify": true}}],
         "users": [{"name": "admin", "user": {"token": TOKEN}}],
         "contexts": [{"name": "plane", "context": {"cluster": "plane", "user": "admin"}}],
         "current-context": "plane",
-    }))?;
+    })
+}
+
+async fn client(address: std::net::SocketAddr) -> Result<Client> {
+    let config: Kubeconfig = serde_json::from_value(kubeconfig(address))?;
     let options = KubeConfigOptions::default();
     Ok(Client::try_from(Config::from_custom_kubeconfig(config, &options).await?)?)
 }

@@ -12,7 +12,9 @@
 //! newer objects than the backup.
 
 mod control_plane;
+mod decoding;
 mod objects;
+mod undoing;
 mod watches;
 
 use std::time::Duration;

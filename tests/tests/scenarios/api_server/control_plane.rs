@@ -53,7 +53,37 @@ impl ControlPlane {
 
     /// Starts an API server on this etcd.
     pub(crate) async fn api_server(&self, name: &'static str) -> Result<ApiServer> {
-        ApiServer::start(name, self.folder.path(), &self.place.client_url).await
+        self.api_server_with(name, &[]).await
+    }
+
+    pub(crate) async fn api_server_with(
+        &self,
+        name: &'static str,
+        flags: &[&str],
+    ) -> Result<ApiServer> {
+        ApiServer::start_with(name, self.folder.path(), self.endpoint(), flags).await
+    }
+
+    /// The client URL of etcd.
+    pub(crate) fn endpoint(&self) -> &str {
+        &self.place.client_url
+    }
+
+    /// Writes a file that lasts as long as the control plane.
+    pub(crate) fn write(&self, name: &str, text: &str) -> Result<PathBuf> {
+        let file = self.folder.path().join(name);
+        std::fs::write(&file, text)?;
+        Ok(file)
+    }
+
+    /// Runs a command of the sidecar on the backups, and returns its output.
+    pub(crate) async fn sidecar(&self, args: &[&str]) -> Result<String> {
+        let mut sidecar = command(ours("etcd-backup-sidecar")?);
+        Ok(run(sidecar.args(args).args(["--store", &self.store()]), LIMIT).await?)
+    }
+
+    pub(crate) async fn sidecar_json(&self, args: &[&str]) -> Result<serde_json::Value> {
+        Ok(serde_json::from_str(&self.sidecar(args).await?)?)
     }
 
     /// The current revision of etcd.
@@ -65,10 +95,8 @@ impl ControlPlane {
 
     /// Takes a backup and returns its ID.
     pub(crate) async fn backup(&self) -> Result<String> {
-        let mut once = command(ours("etcd-backup-sidecar")?);
-        once.args(["once", "--cluster=plane", "--json"]);
-        once.args(["--endpoints", &self.place.client_url, "--store", &self.store()]);
-        let made: serde_json::Value = serde_json::from_str(&run(&mut once, LIMIT).await?)?;
+        let once = ["once", "--cluster=plane", "--json", "--endpoints", self.endpoint()];
+        let made = self.sidecar_json(&once).await?;
         let id = made.get("id").and_then(serde_json::Value::as_str);
         id.map(ToOwned::to_owned).with_context(|| format!("no ID in {made}"))
     }
