@@ -189,6 +189,12 @@
     the objects of a running API server: in_place::kubernetes::deleted_objects_come_back_by_put_back_and_by_a_restore_while_the_api_server_runs
     the plugin's commands and rights: plugin::the_documented_rights_are_enough_and_a_missing_one_is_named
 
+- area: Kubernetes objects
+  code: [backup-sidecar/src/cli, crates/kube-objects]
+  features:
+    decoding, and --for-apply: api_server::decoding::every_stored_kind_is_decoded_as_the_api_server_returns_it_and_can_be_applied_again
+    history, diff and put-back by kubectl's names: api_server::undoing::deleted_objects_are_found_and_put_back_by_their_names
+
 - area: TLS and users
   code:
     - backup-sidecar/src/server/tls.rs
