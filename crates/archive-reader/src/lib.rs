@@ -5,7 +5,8 @@
 //!                     ├────> RestorePlan ─> DatabaseFile      the data at a moment
 //!                     │                        └─> Keyspace   its keys
 //!                     ├────> Finding, LogFinding              whether all of it can be read
-//!                     └────> ranges, changes, history         what the change log holds
+//!                     ├────> ranges, changes, history         what the change log holds
+//!                     └────> Outline ─> Activity              how much changed when, and in which keys
 //! ```
 //!
 //! The crate prints nothing and reads no flags. It writes nothing into a store but pins, which keep retention away
@@ -46,11 +47,16 @@ pub use source::store::{Scope, StoreSource};
 pub use source::{ArchiveSource, Row};
 pub use verify::{Finding, hash};
 pub use verify_log::LogFinding;
+pub use views::activity::{Activity, Counted, Histogram};
 pub use views::changes::{Around, Change, Kind};
 pub use views::diff::{Difference, differences};
+pub use views::gaps::{Gap, GapKind};
 pub use views::history::Event;
 pub use views::keyspace::{KeyRow, Keyspace, Rows};
+pub use views::outline::{Outline, Point, Span};
+pub use views::prefixes::{ChangedKeys, KeyGroup, Tally};
 pub use views::ranges::Range;
+pub use views::versions::{Version, Versions};
 
 /// Gets the number of bytes that have arrived, and the number of all.
 pub type OnProgress<'a> = source::OnProgress<'a>;

@@ -77,6 +77,15 @@ impl Listed {
         self.is_disproven
     }
 
+    /// The time of each restore drill, and whether the backup passed it.
+    pub fn drills(&self) -> impl Iterator<Item = (Timestamp, bool)> {
+        self.others.iter().filter_map(|key| match ObjectPath::parse(key)?.kind {
+            Kind::Proven(time) => Some((time, true)),
+            Kind::Disproven(time) => Some((time, false)),
+            _ => None,
+        })
+    }
+
     /// Why the backup counts as damaged, judging by the listing. A restore uses such a backup only if its ID is given,
     /// and retention does not count it as a good one. `said` is the data size from the manifest.
     pub fn flaw(&self, said: Option<u64>) -> Option<String> {

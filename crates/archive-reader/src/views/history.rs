@@ -12,6 +12,7 @@ use tokio::sync::mpsc::Sender;
 
 use super::changes::Change;
 use super::keyspace::Keyspace;
+use super::scan::Wanted;
 use crate::catalog::one_cluster;
 use crate::database::destination::Destination;
 use crate::error::{Error, Result, blocking};
@@ -134,8 +135,10 @@ impl Reader {
                 let source = format!("the change log of {archive}");
                 send(Event::Reading { source, revisions: revisions.clone() }).await?;
                 let scan = self.scan(archive, etcd, runs(history), revisions, to.folder).await?;
-                for problem in blocking(move || scan.run(&selection, emit)).await?? {
-                    send(Event::Damaged(problem)).await?;
+                let wanted = Wanted { selection, with_values: false };
+                let emit = move |record, time| emit(Change::of(&record, Some(time)));
+                for damage in blocking(move || scan.run(&wanted, emit)).await?? {
+                    send(Event::Damaged(damage.problem)).await?;
                 }
                 Ok(())
             }
@@ -168,8 +171,14 @@ fn closed() -> Error {
     Error::Stopped("the history is no longer read".to_owned())
 }
 
-fn runs(history: &Timeline) -> &[Run] {
+pub(super) fn runs(history: &Timeline) -> &[Run] {
     history.logs.first().map_or(&[], |log| &log.runs)
+}
+
+/// The revisions that the change log has, oldest first.
+pub(super) fn logged(history: &Timeline) -> Vec<RangeInclusive<u64>> {
+    let of_log = |part| if let Part::Log(revisions) = part { Some(revisions) } else { None };
+    parts(history, None, u64::MAX).into_iter().filter_map(of_log).collect()
 }
 
 /// The first revision after `after` that a piece has.
