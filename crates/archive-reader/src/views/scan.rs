@@ -252,3 +252,6 @@ impl Scan {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;
