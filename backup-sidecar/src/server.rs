@@ -15,7 +15,7 @@
 mod api;
 mod client_name;
 mod health;
-mod listener;
+pub(crate) mod listener;
 mod log_task;
 mod protection;
 mod settings;

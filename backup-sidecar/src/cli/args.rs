@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use super::user::UserArgs;
 
-const STORE: &str = "Location of the backups: s3://BUCKET/PREFIX?endpoint=URL, a folder, gs://BUCKET/PREFIX or \
-                     az://ACCOUNT/CONTAINER/PREFIX. Credentials come from the environment, never from this URL";
+pub(crate) const STORE: &str = "Location of the backups: s3://BUCKET/PREFIX?endpoint=URL, a folder, gs://BUCKET/PREFIX or \
+                                az://ACCOUNT/CONTAINER/PREFIX. Credentials come from the environment, never from this URL";
 
 pub(crate) const FILE: &str = "The output of `etcdctl snapshot save` or a copy of member/snap/db, either plain or in gzip \
                                or zip; - for standard input";

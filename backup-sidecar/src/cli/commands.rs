@@ -18,6 +18,7 @@ mod put_back;
 mod selection;
 mod serve;
 mod show;
+mod ui;
 mod undelete;
 mod verify;
 
@@ -103,6 +104,8 @@ pub(crate) enum Command {
     History(history::HistoryArgs),
     /// Compare the keys of a running etcd with those at a revision or a time. With --yes, restore the earlier keys
     PutBack(put_back::PutBackArgs),
+    /// Serve a read-only page on localhost that shows writes and deletes over time, and the command to undo them
+    Ui(ui::UiArgs),
     /// Write every change of an etcd to the store, until stopped
     Follow(follow::FollowArgs),
     /// Copy backups and change logs to a second store, read them back, and repair damaged backups in either store
@@ -119,7 +122,7 @@ impl Command {
         match self {
             Self::Prune(args) => args.dry_run,
             Self::PutBack(args) => !args.yes,
-            Self::Verify(_) => false,
+            Self::Verify(_) | Self::Ui(_) => false,
             _ => true,
         }
     }
@@ -151,6 +154,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
                 "the keys that were already put back stay, and a new preview shows the rest";
             until_interrupted(Box::pin(put_back::run(args)), state).await
         }
+        Command::Ui(args) => Box::pin(ui::run(args)).await,
         Command::Copy(args) => {
             until_interrupted(Box::pin(copy::run(args)), "the next run continues the copy").await
         }

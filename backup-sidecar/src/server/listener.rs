@@ -75,6 +75,13 @@ pub(crate) struct Server {
 }
 
 impl Server {
+    /// Plain HTTP with the usual limits, and with metrics that nobody reads.
+    pub(crate) fn plain(listener: TcpListener, routes: Router) -> Self {
+        let metrics = Metrics::register(&mut prometheus_client::registry::Registry::default());
+        let limits = Limits::default();
+        Self { listener, routes, certificates: None, clients: None, limits, metrics }
+    }
+
     /// Serves until `stop` is cancelled, and then finishes the running answers within [`Limits::drain`].
     pub(crate) async fn run(self, stop: CancellationToken) {
         let places = Arc::new(Semaphore::new(self.limits.connections));

@@ -35,6 +35,7 @@ mod source;
 mod taking;
 mod tls;
 mod typing;
+mod ui;
 
 #[path = "../../../crates/snapshot/tests/support/restored.rs"]
 #[allow(dead_code, reason = "some of it is only for the other tests")]

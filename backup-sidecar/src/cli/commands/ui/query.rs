@@ -1,0 +1,35 @@
+//! The query parameters of a request.
+
+use std::str::FromStr;
+
+use archive_reader::{Point, parse_key};
+
+use crate::error::Usage;
+
+pub(super) struct Query(Vec<(String, String)>);
+
+impl Query {
+    pub fn of(query: Option<&str>) -> Self {
+        let pairs = url::form_urlencoded::parse(query.unwrap_or_default().as_bytes());
+        Self(pairs.into_owned().collect())
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        self.0.iter().any(|(key, _)| key == name)
+    }
+
+    pub fn get<T: FromStr>(&self, name: &str) -> Result<T, Usage> {
+        let found = self.0.iter().find(|(key, _)| key == name);
+        let parsed = found.and_then(|(_, value)| value.parse().ok());
+        parsed.ok_or_else(|| Usage(format!("missing or invalid parameter {name}; reload the page")))
+    }
+
+    /// A key or a prefix, with the escapes that the page shows.
+    pub fn key(&self, name: &str) -> Result<Vec<u8>, Usage> {
+        Ok(parse_key(self.get::<String>(name)?.as_bytes()))
+    }
+
+    pub fn point(&self) -> Result<Point, Usage> {
+        Ok(Point::new(&self.get::<String>("history")?, self.get("revision")?))
+    }
+}

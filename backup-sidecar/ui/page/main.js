@@ -1,0 +1,44 @@
+// Connects the parts of the page: a period leads to keys, a key to versions, and each of them to a command.
+
+import { ask } from "./api.js";
+import { Commands } from "./commands.js";
+import { Panel, byId } from "./dom.js";
+import { Keys } from "./keys.js";
+import { summarize } from "./summary.js";
+import { Timeline } from "./timeline.js";
+import { Versions } from "./versions.js";
+
+/** @type {Timeline | undefined} */
+let timeline;
+const notices = new Panel("notices");
+const commands = new Commands();
+const versions = new Versions((key, version) => commands.forVersion(key, version));
+const keys = new Keys(
+  (below) => {
+    versions.clear();
+    if (below) commands.forPrefix(below);
+    else commands.clear();
+  },
+  (key, first) => {
+    commands.clear();
+    versions.show(key, first, timeline?.hasHoles ?? false);
+  },
+);
+
+/** @param {import("./api.js").Backup} backup */
+const onBackup = (backup) => commands.forBackup(backup);
+
+function refresh() {
+  notices.load(timeline ? "" : "Listing the store…", async (signal) => {
+    const overview = await ask("overview", {}, signal);
+    commands.isPlugin = overview.isPlugin;
+    const shown = summarize(overview, onBackup);
+    byId("timeline").hidden = byId("details").hidden = !overview.logged;
+    if (timeline) timeline.update(overview);
+    else if (overview.logged) timeline = new Timeline(overview, keys.show.bind(keys), onBackup);
+    notices.show(...shown);
+  });
+}
+
+byId("refresh").addEventListener("click", refresh);
+refresh();

@@ -1,0 +1,65 @@
+// The facts in the page's header, and the list of backups.
+
+import { button, byId, element, fill, notice } from "./dom.js";
+import { MINUTE, bytes, duration, number, sentence, time } from "./format.js";
+
+/** @import { Backup, Overview } from "./api.js" */
+
+/** An active log is written at least once a minute. */
+const LONGEST_PAUSE = 2 * MINUTE;
+
+/**
+ * Returns the notices for the top of the page.
+ * @param {Overview} overview
+ * @param {(backup: Backup) => void} onBackup
+ */
+export function summarize(overview, onBackup) {
+  const { cluster, logged, backups, warnings } = overview;
+  if (cluster) {
+    // `_` is the namespace outside Kubernetes.
+    fill(byId("cluster"), cluster.namespace !== "_" && element("span", "quiet", `${cluster.namespace} / `), cluster.name);
+    document.title = `${cluster.name} · etcd history`;
+  }
+  fill(byId("store"), `Read from ${overview.store}.`);
+  fill(byId("facts"), ...(cluster ? facts(overview) : []));
+  byId("backups").hidden = backups.length === 0;
+  if (!logged) byId("backups").setAttribute("open", "");
+  fill(byId("backup-count"), number(backups.length));
+  fill(byId("backup-list"), element("div", "rows", ...backups.map((backup) => row(backup, onBackup))));
+
+  const advice = overview.isPlugin ? "set spec.backup.changeLog" : "run etcd-backup-sidecar follow";
+  const noLog = `This cluster has no change log, so only its backups are shown. To record every change, ${advice}.`;
+  return [...warnings.map(sentence), ...(logged || warnings.length > 0 ? [] : [noLog])].map(notice);
+}
+
+/** @param {Overview} overview */
+function facts({ logged, backups, now }) {
+  const ago = (/** @type {number} */ second) => `${duration(Math.max(now - second, 0))} ago`;
+  /** @type {(name: string, value: string, isBad?: boolean) => HTMLElement} */
+  const fact = (name, value, isBad) => element("div", "", element("dt", "", name), element("dd", isBad ? "bad" : "", value));
+  const good = backups.find(({ problem }) => problem === null);
+  const [drill] = backups.flatMap(({ drills }) => drills).sort((one, other) => other.time - one.time);
+  return [
+    logged ? fact("Log written", ago(logged[1]), now - logged[1] > LONGEST_PAUSE) : fact("Log", "none"),
+    fact("Last backup", good ? ago(good.time) : "none usable", !good),
+    fact("Last drill", drill ? `${drill.passed ? "passed" : "failed"} ${ago(drill.time)}` : "none", drill?.passed === false),
+  ];
+}
+
+/**
+ * @param {Backup} backup
+ * @param {(backup: Backup) => void} onBackup
+ */
+function row(backup, onBackup) {
+  const [drill] = [...backup.drills].sort((one, other) => other.time - one.time);
+  const state = backup.problem ?? (drill ? `drill ${drill.passed ? "passed" : "failed"}` : backup.reason);
+  const tone = backup.problem !== null || drill?.passed === false ? "bad" : drill ? "good" : "quiet";
+  return button(
+    "row backup",
+    () => onBackup(backup),
+    element("span", "", time(backup.time)),
+    element("span", `state ${tone}`, state),
+    element("span", "count quiet", `revision ${backup.revision}`),
+    element("span", "count quiet", bytes(backup.size)),
+  );
+}
