@@ -181,6 +181,12 @@
     watches after a restore: watches::a_watch_from_before_a_recovery_is_cancelled_as_compacted
     the etcd of kubeadm: kubeadm::the_etcd_of_kubeadm_is_backed_up_by_the_example_cron_job_restored_and_joined_by_a_node
 
+- area: the history page
+  code: []
+  features: {}
+  without_kubernetes:
+    from a spike to the command: backup-sidecar/tests/commands/ui.rs::a_spike_leads_to_commands_that_bring_the_deleted_keys_back
+
 - area: TLS and users
   code:
     - backup-sidecar/src/server/tls.rs

@@ -12,12 +12,14 @@ mod kube;
 #[cfg(test)]
 mod links;
 mod manifests;
+mod page;
 mod servers;
 mod soak;
 mod test;
 
 use std::process::ExitCode;
 
+use ::tests::progress::Progress;
 use clap::Parser;
 
 /// Work on the etcd operator: its local Kubernetes, images, tests.
@@ -52,6 +54,12 @@ enum Task {
         #[arg(long)]
         check: bool,
     },
+    /// Write the vendored files of the history page, and check the types, lints and unit tests of its scripts
+    Page {
+        /// Change nothing; fail if a vendored file is not what would be written
+        #[arg(long)]
+        check: bool,
+    },
 }
 
 #[tokio::main]
@@ -69,6 +77,7 @@ async fn main() -> ExitCode {
         Task::Fuzz(options) => Box::pin(fuzz::run(options)).await,
         Task::Test(options) => Box::pin(test::run(options)).await,
         Task::Manifests { check } => manifests::run_all(check).await.map(done),
+        Task::Page { check } => Box::pin(page::run(check, &Progress::new())).await.map(done),
     };
     result.unwrap_or_else(|error| {
         eprintln!("error: {error:#}");

@@ -21,6 +21,7 @@ mod lock;
 mod network;
 pub mod node;
 mod node_config;
+pub mod npm;
 pub mod packages;
 pub mod patroni;
 mod pki;

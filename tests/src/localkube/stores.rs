@@ -6,8 +6,8 @@ use std::time::Duration;
 use testbed::minio::TAG;
 
 use super::error::Error;
-use super::{cache, conda, files, lock, packages, workspace};
-use crate::command::{command, on_path, run};
+use super::{cache, conda, lock, npm, workspace};
+use crate::command::{command, run};
 use crate::progress::Progress;
 
 const LIMIT: Duration = Duration::from_hours(1);
@@ -41,28 +41,7 @@ async fn compile_minio(folder: PathBuf) -> Result<(), Error> {
 
 /// Installs Azurite with npm, as `tests/programs/azurite` pins it. Installs Debian's Node.js if there is none.
 pub async fn azurite(progress: &Progress) -> Result<(), Error> {
-    if on_path("npm").and(on_path("node")).is_none() {
-        packages::install(&["nodejs", "npm"], progress).await?;
-    }
     let source = workspace().join("tests/programs/azurite");
-    let names = ["package.json", "package-lock.json"];
-    let texts = names.map(|name| files::read(source.join(name)));
-    let texts = texts.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let hash: String =
-        cache::fingerprint(texts.iter().map(String::as_bytes)).chars().take(12).collect();
-    let folder = cache::folder()?.join(format!("tools/azurite-{hash}"));
-    if !folder.is_dir() {
-        let install = async |draft: PathBuf| {
-            for (name, text) in names.iter().zip(&texts) {
-                files::write(draft.join(name), text)?;
-            }
-            let mut npm = command("npm");
-            npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"]);
-            run(npm.current_dir(draft), LIMIT).await?;
-            Ok(())
-        };
-        let installing = Box::pin(cache::folder_made_once(folder.clone(), install));
-        progress.step("install Azurite", Duration::from_secs(90), installing).await?;
-    }
+    let folder = npm::install("azurite", &source, Duration::from_secs(90), progress).await?;
     cache::point_to(&cache::folder()?.join("azurite"), &folder)
 }

@@ -6,6 +6,7 @@
 mod backup;
 mod baseline;
 mod figure;
+mod history;
 mod idle_cost;
 mod inside;
 mod keys;
@@ -44,6 +45,8 @@ pub(crate) enum Bench {
     Log(log::Options),
     /// The time and memory of keys, diff, history and put-back with a million keys
     Keys(keys::Options),
+    /// With a day of change log: how soon the page shows its chart, and what `history` of one key costs
+    History(history::Options),
     /// What a restore costs, beside `etcdutl snapshot restore` alone, and how long a cluster does not serve
     Restore(restore::Options),
     /// What encryption costs, `copy` beside rclone, and a sidecar with keys, a copy and a drill
@@ -78,6 +81,9 @@ impl Bench {
             }
             Self::Keys(options) => {
                 return Box::pin(keys::run(&options)).await.map(|()| ExitCode::SUCCESS);
+            }
+            Self::History(options) => {
+                return Box::pin(history::run(&options)).await.map(|()| ExitCode::SUCCESS);
             }
             Self::Restore(options) => {
                 return Box::pin(restore::run(&options)).await.map(|()| ExitCode::SUCCESS);

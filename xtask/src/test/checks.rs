@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ::tests::command::{self, CommandError, command};
 use ::tests::localkube::workspace;
+use ::tests::progress::Progress;
 use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 
@@ -13,7 +14,7 @@ use super::stage::Stages;
 use super::tools::Tools;
 
 /// The number of stages in [`run`].
-pub(super) const STAGES: usize = 7;
+pub(super) const STAGES: usize = 8;
 /// The variable that `.ci/run` sets, and the script that it names.
 const WRAPPER: (&str, &str) = ("RUSTC_WORKSPACE_WRAPPER", ".ci/lint-and-compile");
 
@@ -27,6 +28,8 @@ pub(super) async fn run(stages: &mut Stages, tools: &Tools) -> Result<()> {
     stages.command("workflows", actionlint.args(files_in(&folder)?)).await?;
     let generated = async { crate::manifests::run(true) };
     stages.work("generated files", "cargo xtask manifests --check", generated).await?;
+    let page = crate::page::run(true, &Progress::Silent);
+    stages.work("the history page's scripts", "cargo xtask page --check", page).await?;
     let tree = "cargo tree --workspace --locked --invert ring";
     stages.work("one TLS provider", tree, check_tls_provider()).await?;
     let mut deny = command(&tools.cargo_deny);

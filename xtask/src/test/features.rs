@@ -16,6 +16,10 @@ pub(super) struct Area {
     code: Vec<PathBuf>,
     /// The scenario of each feature.
     pub(super) features: BTreeMap<String, String>,
+    /// The test of each feature that needs no Kubernetes, as `FILE::NAME`.
+    #[serde(default)]
+    #[cfg_attr(not(test), expect(dead_code, reason = "these tests are selected by their package"))]
+    without_kubernetes: BTreeMap<String, String>,
 }
 
 impl Area {
@@ -35,7 +39,7 @@ mod tests {
     use ::tests::localkube::workspace;
 
     use super::*;
-    use crate::test::sources::Sources;
+    use crate::test::sources::{Sources, tests_in};
 
     #[test]
     fn every_feature_has_a_scenario_that_is_not_ignored() {
@@ -46,6 +50,16 @@ mod tests {
         let untested: Vec<_> =
             features.iter().filter(|(_, name)| !running.contains(*name)).collect();
         assert!(untested.is_empty(), "missing or ignored; see tests/features.yaml: {untested:#?}");
+    }
+
+    #[test]
+    fn every_feature_without_kubernetes_has_a_test_that_is_not_ignored() {
+        let areas = read(&workspace()).unwrap();
+        for (feature, test) in areas.iter().flat_map(|area| &area.without_kubernetes) {
+            let (file, name) = test.split_once("::").unwrap();
+            let text = std::fs::read_to_string(workspace().join(file)).unwrap();
+            assert!(tests_in(&text).any(|it| it == name), "{feature}; see tests/features.yaml");
+        }
     }
 
     #[test]

@@ -127,6 +127,7 @@ impl Run {
         // The stage below waits for this build and reports its errors.
         tokio::spawn(async move { build_programs(has_scenarios, all, &Progress::Silent).await });
         let installing = async {
+            crate::page::install_browser(&Progress::Silent).await?;
             if has_scenarios {
                 kubernetes::install_packages(&Progress::Silent).await
             } else {

@@ -81,7 +81,7 @@ pub(super) fn module_of(file: &Path) -> Option<String> {
 }
 
 /// The tests of a file that are not ignored. rustfmt leaves no empty line between a function and its attributes.
-fn tests_in(text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn tests_in(text: &str) -> impl Iterator<Item = &str> {
     text.split("\n\n").filter_map(|item| {
         let (attributes, rest) = item.split_once("\nasync fn ").or(item.split_once("\nfn "))?;
         let has = |start: &str| attributes.lines().any(|line| line.starts_with(start));

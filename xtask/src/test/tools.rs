@@ -38,6 +38,7 @@ impl Tools {
         let actionlint = programs::actionlint(progress).await?;
         seaweedfs(progress).await?;
         packages::unpacked("prometheus", progress).await?;
+        crate::page::install_packages(progress).await?;
         Ok(Self { cargo_nextest, cargo_deny, actionlint })
     }
 }
