@@ -141,9 +141,9 @@ impl Reader {
         }
         let folder = tempfile::tempdir_in(scratch).map_err(Error::temporary)?;
         let History { archive, etcd, .. } = history;
-        let scan = self.scan(archive, *etcd, history.runs(), revisions, folder.path()).await?;
+        let pieces = self.scan(archive, *etcd, history.runs(), revisions, folder.path()).await?;
         blocking(move || {
-            let damaged = scan.run(&wanted, |record, time| {
+            let damaged = pieces.run(&wanted, |record, time| {
                 add(&mut state, record, time);
                 Ok(())
             })?;
