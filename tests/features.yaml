@@ -195,6 +195,12 @@
     decoding, and --for-apply: api_server::decoding::every_stored_kind_is_decoded_as_the_api_server_returns_it_and_can_be_applied_again
     history, diff and put-back by kubectl's names: api_server::undoing::deleted_objects_are_found_and_put_back_by_their_names
 
+- area: the history page
+  code: []
+  features: {}
+  without_kubernetes:
+    from a spike to the command: backup-sidecar/tests/commands/ui.rs::a_spike_leads_to_commands_that_bring_the_deleted_keys_back
+
 - area: TLS and users
   code:
     - backup-sidecar/src/server/tls.rs

@@ -74,6 +74,7 @@ async fn api_server(sandbox: &Sandbox, folder: &std::path::Path) -> Result<ApiSe
         flags.push(format!("--etcd-{flag}={}", folder.join(key).display()));
     }
     let url = format!("https://kv-client.{}.svc:2379", sandbox.namespace());
+    let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
     ApiServer::start_with("tenant", folder, &url, &flags).await
 }
 
