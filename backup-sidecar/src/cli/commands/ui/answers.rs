@@ -94,7 +94,7 @@ impl Answers {
         let (key, point) = (query.key("key")?, query.point()?);
         let (_turn, outline) = (self.readers.acquire().await?, self.reader.outline().await?);
         let found = self.reader.value(&outline, &key, &point, self.scratch()?).await?;
-        Ok(json!(found.map(|found| value::shown(&key, &found))))
+        Ok(json!(found.map(|found| value::shown(&found))))
     }
 
     pub async fn commands(&self, query: &Query) -> anyhow::Result<Value> {

@@ -17,16 +17,19 @@ pub(super) struct Shown {
     sha256: String,
 }
 
-pub(super) fn shown(key: &[u8], value: &[u8]) -> Shown {
-    let mut text = display_text(key, value);
+pub(super) fn shown(value: &[u8]) -> Shown {
+    let mut text = display_text(value);
     let is_cut = text.len() > LONGEST;
     text.truncate(text.floor_char_boundary(LONGEST));
     Shown { text, is_cut, size: value.len(), sha256: Digest::of(value).to_string() }
 }
 
-/// The page compares two such texts line by line.
-fn display_text(_key: &[u8], value: &[u8]) -> String {
-    printable(value)
+/// The page compares two such texts line by line. Kubernetes objects are YAML.
+fn display_text(value: &[u8]) -> String {
+    match kube_objects::decode(value) {
+        Err(kube_objects::Error::NotAnObject) => printable(value),
+        _ => printable(kube_objects::display(value).as_bytes()),
+    }
 }
 
 #[cfg(test)]
@@ -35,8 +38,15 @@ mod tests {
 
     #[test]
     fn a_long_value_is_cut_between_characters_and_says_so() {
-        let long = shown(b"k", "€".repeat(LONGEST).as_bytes());
+        let long = shown("€".repeat(LONGEST).as_bytes());
         assert_eq!((long.is_cut, long.text.len(), long.size), (true, LONGEST - 1, 3 * LONGEST));
-        assert!(!shown(b"k", b"short").is_cut);
+        assert!(!shown(b"short").is_cut);
+    }
+
+    #[test]
+    fn a_kubernetes_object_is_shown_as_yaml() {
+        let object =
+            br#"{"apiVersion":"example.com/v1","kind":"Widget","metadata":{"name":"red"}}"#;
+        assert!(shown(object).text.contains("\nkind: Widget\n"));
     }
 }
