@@ -196,8 +196,9 @@
     history, diff and put-back by kubectl's names: api_server::undoing::deleted_objects_are_found_and_put_back_by_their_names
 
 - area: the history page
-  code: []
-  features: {}
+  code: [backup-sidecar/src/cli/commands/ui]
+  features:
+    the page through the plugin: plugin::the_documented_rights_are_enough_and_a_missing_one_is_named
   without_kubernetes:
     from a spike to the command: backup-sidecar/tests/commands/ui.rs::a_spike_leads_to_commands_that_bring_the_deleted_keys_back
 

@@ -147,10 +147,14 @@ fn backups(service: &BackupServiceStatus, now: Timestamp) -> String {
         Some(next) => format!("; the next in {}", span(next.0.duration_since(now))),
         None => String::new(),
     };
+    let size = match service.backup_size {
+        size if size < 0.1 => "under 0.1".to_owned(),
+        size => format!("{size:.1}"),
+    };
     format!(
-        "{} stored ({:.1} MB); the newest {} at revision {}{next}",
+        "{} stored ({} MB); the newest {} at revision {}{next}",
         service.backups,
-        service.backup_size,
+        size,
         age.unwrap_or_else(|_: jiff::Error| recent.creation_time.clone()),
         recent.revision
     )
