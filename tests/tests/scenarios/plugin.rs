@@ -118,8 +118,9 @@ async fn a_protected_cluster_is_restored_under_a_new_name_and_from_a_local_file(
         Box::pin(cluster.client()).await?.put(b"mistake", b"1").await?;
 
         sandbox.plugin(&["restore", "kv", "--at", &revision, "--as", "before"]).await?;
-        let copy = sandbox.plugin(&["keys", "before"]).await;
-        ensure!(copy.is_ok_and(|keys| keys.lines().count() == good.len()), "the new cluster has other keys");
+        sandbox.plugin(&["backup", "before"]).await?;
+        let keys = sandbox.plugin(&["keys", "before"]).await?;
+        ensure!(keys.lines().count() == good.len(), "the new cluster has other keys: {keys}");
 
         sandbox.plugin(&["restore", "kv", "--from-file", &file, "--yes"]).await?;
         same(&good, &all_keys(&cluster).await?)?;
