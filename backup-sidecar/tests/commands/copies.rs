@@ -264,8 +264,11 @@ async fn the_same_store_named_twice_is_refused() {
     assert_eq!(contents(&archive), before);
 
     // Here only the store can tell.
-    let server = Server::start().await;
-    let bucket = Archive::on(&server, "far").await;
+    let (server, log) = tokio::join!(Server::start(), Followed::new(V, Archive::in_a_folder()));
+    let (archive, bucket) = (&log.archive, Archive::on(&server, "far").await);
+    for _ in 0..2 {
+        archive.take(&log.cluster, &[]).await;
+    }
     let copy = async |words: &[&str]| {
         let mut command = archive.command(&[&["copy", "--to", bucket.url()], words].concat());
         command.envs(server.environment()).env("AWS_ENDPOINT_URL", server.endpoint());

@@ -12,7 +12,7 @@ use kube::ResourceExt;
 use crate::args::RestoreArgs;
 use crate::kubernetes::{Kubernetes, Progress};
 use crate::output;
-use crate::restore::source::Source;
+use crate::restore::source::{Data, Source};
 
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &RestoreArgs) -> Result<()> {
     let cluster = kubernetes.backed_up(&args.cluster).await?;
@@ -45,6 +45,11 @@ async fn in_place(
         output::note(
             "Clients cannot read or write during the restore. The present data is backed up first, so you can undo it.",
         );
+        if matches!(source.data, Data::Revision(_)) && cluster.spec.auth.is_some() {
+            output::note(
+                "Users, roles and passwords come from the last backup before that moment.",
+            );
+        }
         if args.dry_run.is_some() {
             return Ok(());
         }
@@ -54,6 +59,9 @@ async fn in_place(
     output::note(&format!("created EtcdRestore {}", request.name_any()));
     if !args.no_wait {
         request = kubernetes.follow(&request, args.following.timeout, of_restore).await?;
+    }
+    if !args.no_wait {
+        warn_of_lockout(kubernetes.get(&name).await.ok().as_ref());
     }
     if let Some(format) = args.following.output {
         output::object(format, &request)?;
@@ -72,6 +80,14 @@ async fn in_place(
             ))
         }
         _ => bail!("{message}"),
+    }
+}
+
+/// The data of another cluster may lack the user of this one's clients.
+fn warn_of_lockout(cluster: Option<&Cluster>) {
+    let conditions = cluster.iter().flat_map(|it| &it.status).flat_map(|it| &it.conditions);
+    for refused in conditions.filter(|it| it.reason == condition::reason::CLIENTS_REFUSED) {
+        output::warn(&refused.message);
     }
 }
 
@@ -107,6 +123,7 @@ async fn as_new(
     if !args.no_wait {
         new = kubernetes.follow(&new, args.following.timeout, of_cluster).await?;
     }
+    warn_of_lockout(Some(&new));
     if let Some(format) = args.following.output {
         output::object(format, &new)?;
     }

@@ -115,8 +115,11 @@ fn table(members: &[MemberStatus]) -> Vec<String> {
 fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<(&'static str, String)> {
     let Some(policy) = &cluster.spec.backup else { return vec![("Backups", "none".into())] };
     let service = status.backup_service_status.clone().unwrap_or_default();
-    let mut facts =
-        vec![("Backups", backups(&service, now)), ("Restorable", restorable(&service, now))];
+    let restorable = match policy.change_log {
+        Some(_) => restorable(&service, now),
+        None => "only the backups; set spec.backup.changeLog".into(),
+    };
+    let mut facts = vec![("Backups", backups(&service, now)), ("Restorable", restorable)];
     facts.extend(service.copy.as_ref().map(|copy| {
         let behind = copy
             .behind_since
@@ -161,10 +164,8 @@ fn backups(service: &BackupServiceStatus, now: Timestamp) -> String {
 }
 
 fn restorable(service: &BackupServiceStatus, now: Timestamp) -> String {
-    let Some(log) = &service.change_log else {
-        return "only the backups; set spec.backup.changeLog".into();
-    };
-    let Some(since) = &log.since else {
+    let log = service.change_log.as_ref();
+    let Some((log, since)) = log.and_then(|log| Some((log, log.since.as_ref()?))) else {
         return "only the backups, until the change log has started".into();
     };
     let until = log.until.as_ref().map_or_else(|| "now".into(), |until| until.0.to_string());

@@ -15,6 +15,11 @@ use crate::spec::restore::{self, BackupQuery};
 /// A restore that could not begin within this time fails. Nobody expects a rollback hours after asking for it.
 pub const EXPIRES_AFTER: SignedDuration = SignedDuration::from_hours(1);
 
+/// How the message of `status.lastRestore` starts after this request has succeeded.
+pub fn restored_by(name: &str) -> String {
+    format!("restored in place, as EtcdRestore {name} asks: ")
+}
+
 /// The restore that is under way.
 pub fn running(cluster: &Cluster) -> Option<&InPlaceRestoreStatus> {
     cluster.status.as_ref()?.in_place_restores.last().filter(|row| row.finished.is_none())

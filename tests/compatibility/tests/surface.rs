@@ -76,6 +76,7 @@ impl Checkout {
             (BINARY, BINARY_CODE),
             ("backup-sidecar/src/main.rs", other),
             ("restore-init/src/main.rs", other),
+            ("crates/kubectl-etcd/src/main.rs", other),
             (PAGE, ""),
             (UNRELEASED, ""),
         ] {

@@ -230,9 +230,7 @@ fn conclude(
         )
     });
     let message = match (cause, in_place.filter(|_| has_slept)) {
-        (_, Some(row)) if row.has_succeeded() => {
-            format!("restored in place, as EtcdRestore {} asks: {what}", row.name)
-        }
+        (_, Some(row)) if row.has_succeeded() => spec::in_place::restored_by(&row.name) + &what,
         (_, Some(row)) => {
             format!("back at the data from before EtcdRestore {}: {what}{refused}", row.name)
         }

@@ -152,7 +152,10 @@ fn progress(
     let undo = row.undo.as_ref().map(|undo| objects::backup_record(&cluster.name_any(), &undo.id));
     status.undo_backup = undo;
     (status.start_time, status.finish_time) = (Some(row.began.clone()), row.finished.clone());
-    let restored = format!("restored {}", row.selected.message);
+    // Only the restore itself finds out, for example, that the users were different.
+    let last = cluster.status.as_ref().and_then(|it| it.last_restore.as_ref()?.message.as_deref());
+    let reported = last.and_then(|it| it.strip_prefix(&in_place::restored_by(&row.name)));
+    let restored = format!("restored {}", reported.unwrap_or(&row.selected.message));
     let (phase, message) = match (&row.finished, &row.failure) {
         (None, None) if row.undo.is_none() => (Phase::Saving, message_of(cluster)),
         (None, _) => (Phase::Restoring, message_of(cluster)),
