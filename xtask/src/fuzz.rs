@@ -172,6 +172,6 @@ mod tests {
     fn an_unknown_target_is_refused_with_the_list_of_targets() {
         assert_eq!(targets(Some("log")).unwrap(), ["log"]);
         let error = targets(Some("../log")).unwrap_err().to_string();
-        assert!(error.contains("gzip, log, manifest, snapshot, text"), "{error}");
+        assert!(error.contains("gzip, log, manifest, object, snapshot, text"), "{error}");
     }
 }
