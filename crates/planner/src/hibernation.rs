@@ -319,8 +319,9 @@ fn end(
     };
     let mut left = observed.pods.keys().chain(observed.record.members.keys().filter(is_away));
     if let Some(number) = left.next() {
-        let pod = observed.pods.get(number);
-        let advice = if pod.is_none_or(|pod| matches!(pod.node, NodeState::Away(_))) {
+        let seen = observed.record.members.get(number).map(|seen| &seen.node);
+        let node = observed.pods.get(number).map(|pod| &pod.node).or(seen);
+        let advice = if matches!(node, Some(NodeState::Away(_))) {
             "; if its node is permanently off, delete the Node or taint it node.kubernetes.io/out-of-service"
         } else {
             ""

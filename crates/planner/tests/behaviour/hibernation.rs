@@ -284,6 +284,9 @@ fn the_status_says_what_to_do_about_a_node_that_fails_while_its_member_ends() {
         let message = last.node_is(FIRST, NodeState::Away(now())).no_quorum().waits();
         assert!(message.contains("taint it node.kubernetes.io/out-of-service"), "{message}");
     }
+    let mut unreported = ending().ended(&ALL).no_quorum();
+    unreported.observed.still_running.insert(FIRST);
+    assert!(unreported.waits().ends_with("to stop"));
 }
 
 #[test]
