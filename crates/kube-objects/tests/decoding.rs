@@ -64,6 +64,12 @@ fn times_reach_the_end_of_the_year_9999() {
 }
 
 #[test]
+fn a_fraction_keeps_its_last_digit() {
+    let widget = br#"{"apiVersion":"example.com/v1","kind":"Widget","share":51.248178375505404}"#;
+    assert!(display(widget).ends_with("share: 51.248178375505404\n"), "{}", display(widget));
+}
+
+#[test]
 fn what_cannot_be_decoded_is_named() {
     let secret = stored("Secret", &[bytes(3, "Opaque")]);
     for (value, words) in [
