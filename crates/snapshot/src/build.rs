@@ -1,4 +1,4 @@
-//! Writes databases of etcd, and rebuilds one as it was at a revision.
+//! Writes databases of etcd: rebuilds one as it was at a revision, or continues one in its own file.
 //!
 //! ```text
 //! snapshot ─> its rows up to the revision ─┐
@@ -8,7 +8,11 @@
 //! Revisions only grow, so the log's rows simply follow the snapshot's rows. [`rebuild`] goes through each once, in
 //! order. Memory holds one page for each level of both trees, and a small fixed size for each *distinct* key in the log
 //! and for each lease. Rows and values are never collected in memory.
+//!
+//! [`append`] makes the same checks, but writes only the log's rows. [`NewCluster`] turns a database into the data
+//! directory of a member.
 
+mod appender;
 mod builder;
 mod changes;
 mod error;
@@ -16,7 +20,10 @@ mod keys;
 mod leases;
 mod level;
 mod merge;
+mod new_cluster;
+mod output;
 mod pages;
+mod raft;
 
 use std::fs::File;
 
@@ -24,9 +31,11 @@ pub use builder::Builder;
 pub use changes::{Change, Entry, LogError, no_log};
 pub use error::{Error, Result};
 pub use leases::UNKNOWN_TTL;
+pub use new_cluster::NewCluster;
 
 use crate::{Checked, Database, ReadAt};
-use merge::Merge;
+use appender::Appender;
+use merge::{Merge, Merged};
 
 /// How a database is rebuilt.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -48,6 +57,20 @@ pub struct Rebuilt {
     pub auth_revision: u64,
 }
 
+/// The database after [`append`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Appended {
+    /// The size of the file, which has no trailing digest.
+    pub size: u64,
+    /// See [`Rebuilt::unknown_leases`].
+    pub unknown_leases: u64,
+    /// See [`Rebuilt::auth_revision`].
+    pub auth_revision: u64,
+    /// Whether etcd's authentication is on.
+    pub auth_enabled: bool,
+}
+
 /// Writes the database as it was at the revision `target` into `file`, followed by its SHA-256, as `etcdutl snapshot
 /// restore` expects. `file` must be empty and also open for reading. The caller syncs the file.
 ///
@@ -67,5 +90,32 @@ pub fn rebuild<S: ReadAt, I: Iterator<Item = Result<Entry, LogError>>>(
 ) -> Result<Rebuilt> {
     let builder = Builder::new(file, snapshot.page_size())?;
     let merge = Merge::begin(snapshot, log, target, options, builder)?;
-    snapshot.walk(merge)?.finish()
+    let (builder, Merged { unknown_leases, auth_revision, .. }) = snapshot.walk(merge)?.finish()?;
+    Ok(Rebuilt { checked: builder.finish()?, unknown_leases, auth_revision })
+}
+
+/// Appends the log's rows up to `target`, and their leases, to the snapshot in its own `file`. The rows are those of a
+/// [`rebuild`] that keeps all revisions, and so are the errors. The caller syncs the file.
+///
+/// Returns `None` if only a rebuild will do: the snapshot has later revisions than `target`, or its rows would end beyond
+/// `max_size`. Then, and after any error but [`Error::Write`], the file still has the snapshot's pages, but perhaps
+/// other bytes in place of its digest.
+pub fn append<S: ReadAt, I: Iterator<Item = Result<Entry, LogError>>>(
+    snapshot: &Database<S>,
+    log: impl Fn() -> I,
+    target: u64,
+    max_size: u64,
+    file: File,
+) -> Result<Option<Appended>> {
+    if snapshot.size() > max_size {
+        return Ok(None);
+    }
+    let (appender, all) = (Appender::new(snapshot, file)?, Options { keep_revisions: true });
+    let merge = Merge::begin(snapshot, log, target, all, appender)?;
+    let (appender, merged) = snapshot.walk(merge)?.finish()?;
+    let Merged { unknown_leases, auth_revision, auth_enabled, last } = merged;
+    if last.main > target || appender.size() > max_size {
+        return Ok(None);
+    }
+    Ok(Some(Appended { size: appender.finish()?, unknown_leases, auth_revision, auth_enabled }))
 }

@@ -1,8 +1,9 @@
 //! Reads a snapshot by random access, from files and objects that do not change.
 
 mod alarms;
-mod crc32c;
+pub(crate) mod crc32c;
 mod difference;
+mod edge;
 mod walk;
 
 use std::collections::HashMap;
@@ -125,6 +126,15 @@ impl<S: ReadAt> Database<S> {
     /// Shows the visitor every entry of every bucket, in the order of their keys.
     pub(crate) fn walk<V: Visit>(&self, visitor: V) -> Result<V, V::Error> {
         Walk::new(self, visitor).run()
+    }
+
+    /// Like [`Self::walk`], but leaves out the pages before `first`, and all that is below them.
+    pub(crate) fn walk_from<V: Visit>(&self, first: u64, visitor: V) -> Result<V, V::Error> {
+        Walk::new(self, visitor).starting_at(first).run()
+    }
+
+    pub(crate) fn meta(&self) -> Meta {
+        self.meta
     }
 
     pub(crate) fn page_size(&self) -> u32 {

@@ -9,26 +9,21 @@
 
 mod support;
 
-use proptest::{collection::vec, option, prelude::*, sample::Index};
+use proptest::{collection::vec, prelude::*, sample::Index};
 use snapshot::{
-    Database, Record,
-    build::{self, Builder, Change, Entry, Options, Rebuilt, rebuild},
+    Record,
+    build::{self, Builder, Change, Options},
 };
 use support::{
+    cases::{Cut, branches_with_one_child, cut, hash, open, rebuilt, revisions, written},
     checked,
-    history::{self, History},
+    history::History,
     live,
     writer::{Buckets, Random, Writer},
 };
 
 const KEEP: Options = Options { keep_revisions: true };
 const COMPACT: Options = Options { keep_revisions: false };
-
-fn revisions() -> impl Strategy<Value = Vec<Vec<history::Change>>> {
-    let size = prop_oneof![8 => 0u16..60, 2 => 0u16..2000, 1 => 0u16..60000];
-    let one: BoxedStrategy<history::Change> = (0u8..30, option::weighted(0.8, size)).boxed();
-    vec(prop_oneof![5 => vec(one.clone(), 1), 1 => vec(one, 1..6)], 1..300)
-}
 
 /// Entries of very different sizes, sorted.
 fn buckets() -> impl Strategy<Value = Buckets> {
@@ -57,31 +52,6 @@ fn write(buckets: &Buckets, page_size: u32) -> Vec<u8> {
     }
     builder.finish().unwrap();
     std::fs::read(file.path()).unwrap()
-}
-
-fn open(bytes: &[u8]) -> Database<&[u8]> {
-    Database::open(bytes, bytes.len().try_into().unwrap()).unwrap()
-}
-
-/// etcdutl's hash, which covers all buckets, keys and values.
-fn hash(bytes: &[u8]) -> u32 {
-    open(bytes).status().unwrap().hash
-}
-
-fn rebuilt(
-    snapshot: &[u8],
-    log: &[Change],
-    target: u64,
-    options: Options,
-) -> build::Result<(Vec<u8>, Rebuilt)> {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    let log = || log.iter().cloned().map(|change| Ok(Entry::Change(change)));
-    let rebuilt = rebuild(&open(snapshot), log, target, options, file.reopen().unwrap())?;
-    Ok((std::fs::read(file.path()).unwrap(), rebuilt))
-}
-
-fn written(history: &History, seed: u64) -> Vec<u8> {
-    Writer::new(4096, 3).write(&history.buckets(), &mut Random(seed))
 }
 
 proptest! {
@@ -185,30 +155,6 @@ proptest! {
     }
 }
 
-/// A snapshot from the middle of a history, and a log that begins before its end.
-struct Cut {
-    snapshot: Vec<u8>,
-    log: Vec<Change>,
-    target: u64,
-    taken: u64,
-    compact: u64,
-}
-
-fn cut(revisions: &[Vec<history::Change>], cuts: &[Index; 4], seed: u64) -> Cut {
-    let whole = History::new(revisions, 0);
-    let among = |index: Index, from: u64, to: u64| {
-        from + u64::try_from(index.index(usize::try_from(to - from + 1).unwrap())).unwrap()
-    };
-    let taken = among(cuts[0], 1, whole.last);
-    let compact = among(cuts[1], 0, taken);
-    let target = among(cuts[2], compact.max(1), whole.last);
-    let begins = among(cuts[3], 1, taken + 1);
-    let mut log = whole.log();
-    log.retain(|change| change.revision >= begins);
-    let snapshot = written(&History::new_until(revisions, taken, compact), seed);
-    Cut { snapshot, log, target, taken, compact }
-}
-
 fn records(bytes: &[u8]) -> Vec<Record> {
     let mut records = Vec::new();
     open(bytes).records(|record| records.push(record)).unwrap();
@@ -227,21 +173,6 @@ fn is_superseded(row: &Record, log: &[Change], target: u64) -> bool {
 
 fn key(change: &Change) -> &[u8] {
     &change.value[2..7]
-}
-
-/// Counts the branch pages with only one child. bbolt cannot remove anything from such a branch.
-fn branches_with_one_child(bytes: &[u8], page_size: usize) -> usize {
-    let is_branch = |page: &&[u8]| page[8..12] == [1, 0, 1, 0];
-    let mut pages = bytes.chunks_exact(page_size);
-    let mut found = 0;
-    while let Some(page) = pages.next() {
-        found += usize::from(is_branch(&page));
-        let overflow = u32::from_le_bytes(page[12..16].try_into().unwrap());
-        for _ in 0..overflow {
-            pages.next();
-        }
-    }
-    found
 }
 
 #[test]

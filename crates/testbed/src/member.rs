@@ -49,15 +49,31 @@ pub struct Process {
     version: Version,
     folder: PathBuf,
     flags: Vec<String>,
+    verifies: bool,
     child: Option<Child>,
 }
 
 impl Process {
     /// Starts etcd with its data and log below `folder`.
     pub fn start(version: Version, place: &Place, folder: &Path, flags: &[&str]) -> Self {
-        let flags = flags.iter().map(ToString::to_string).collect();
+        Self::begin(version, place, folder, flags, false)
+    }
+
+    /// Like [`Self::start`], with etcd's own consistency checks, which end it if its WAL and database disagree.
+    pub fn start_verifying(version: Version, place: &Place, folder: &Path, flags: &[&str]) -> Self {
+        Self::begin(version, place, folder, flags, true)
+    }
+
+    fn begin(
+        version: Version,
+        place: &Place,
+        folder: &Path,
+        flags: &[&str],
+        verifies: bool,
+    ) -> Self {
+        let (place, flags) = (place.clone(), flags.iter().map(ToString::to_string).collect());
         let mut process =
-            Self { place: place.clone(), version, folder: folder.to_owned(), flags, child: None };
+            Self { place, version, folder: folder.to_owned(), flags, verifies, child: None };
         process.restart();
         process
     }
@@ -76,6 +92,7 @@ impl Process {
             .args(["--listen-peer-urls", &self.place.peer_listener])
             .args(["--initial-advertise-peer-urls", &self.place.peer_url])
             .args(&self.flags)
+            .envs(self.verifies.then_some(("ETCD_VERIFY", "all")))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)

@@ -33,6 +33,11 @@ impl Level {
         Self { kind, elements: Vec::new(), data: Vec::new(), above: None }
     }
 
+    /// The level that continues below the elements of `above`.
+    pub(super) fn below(above: Option<Self>, kind: Kind) -> Self {
+        Self { above: above.map(Box::new), ..Self::new(kind) }
+    }
+
     /// Adds an element; `child` is as in [`Element`].
     pub(super) fn add(
         &mut self,

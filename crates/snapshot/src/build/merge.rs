@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Builder, Entry, Error, LogError, Options, Rebuilt, Result, changes::Changes, keys::Keys,
-    leases::Leases,
+    Entry, Error, LogError, Options, Result, appender::KEY, changes::Changes, keys::Keys,
+    leases::Leases, output::Output,
 };
 use crate::{
     Database, ReadAt,
@@ -13,14 +13,23 @@ use crate::{
 };
 
 const AUTH: &[u8] = b"auth";
-const KEY: &[u8] = b"key";
 const LEASE: &[u8] = b"lease";
-const META: &[u8] = b"meta";
+pub(super) const META: &[u8] = b"meta";
 /// The keys in `meta` for the revisions of etcd's finished and scheduled compactions.
 const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
 
-pub(super) struct Merge<I> {
-    builder: Builder,
+/// What a merge has found.
+#[derive(Default)]
+pub(super) struct Merged {
+    pub(super) unknown_leases: u64,
+    pub(super) auth_revision: u64,
+    pub(super) auth_enabled: bool,
+    /// The snapshot's last row.
+    pub(super) last: Revision,
+}
+
+pub(super) struct Merge<I, O> {
+    output: O,
     target: u64,
     options: Options,
     log: Changes<I>,
@@ -28,26 +37,25 @@ pub(super) struct Merge<I> {
     log_begins: Option<u64>,
     keys: Keys,
     leases: Leases,
-    unknown_leases: u64,
-    auth_revision: u64,
+    found: Merged,
     /// The revision of the snapshot's last compaction.
     compacted: u64,
-    /// The snapshot's last row.
-    last: Revision,
     has_left_out: bool,
     bucket: Vec<u8>,
     /// Rows to add to the current bucket. They replace snapshot rows with the same key.
     own: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The name of the bucket that `own` is for.
+    own_bucket: &'static [u8],
 }
 
-impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
+impl<I: Iterator<Item = Result<Entry, LogError>>, O: Output> Merge<I, O> {
     /// Reads the log once to find each key's last change and each lease's TTL.
     pub(super) fn begin<S: ReadAt>(
         snapshot: &Database<S>,
         log: impl Fn() -> I,
         target: u64,
         options: Options,
-        builder: Builder,
+        output: O,
     ) -> Result<Self> {
         let Known { compacted, mut leases, .. } = snapshot.walk(Known::default())?;
         if target < compacted.max(1) {
@@ -61,20 +69,19 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
             keys.note(row.ok_or(Error::Unreadable(change.revision))?.key, change.at());
         }
         Ok(Self {
-            builder,
+            output,
             target,
             options,
             log: Changes::new(log(), target),
             log_begins,
             keys,
             leases,
-            unknown_leases: 0,
-            auth_revision: 0,
+            found: Merged::default(),
             compacted,
-            last: Revision::default(),
             has_left_out: false,
             bucket: Vec::new(),
             own: BTreeMap::new(),
+            own_bucket: LEASE,
         })
     }
 
@@ -120,8 +127,10 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
             && self.keys.is_needless(id, at, deletes)
         {
             self.has_left_out = true;
+        } else if at <= self.found.last {
+            self.output.keep(key, value)?;
         } else {
-            self.builder.row(key, value)?;
+            self.output.add(KEY, key, value)?;
         }
         Ok(follows)
     }
@@ -129,7 +138,7 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
     /// Appends the log's rows after the snapshot's last row.
     fn put_log(&mut self) -> Result<()> {
         // If the last revisions were deletions, a compaction has removed them.
-        let mut last = self.last.main.max(self.compacted).max(1);
+        let mut last = self.found.last.main.max(self.compacted).max(1);
         self.skip_compacted(Revision { main: last + 1, sub: 0 })?;
         while let Some(change) = self.log.next(|_, _| {})? {
             if change.revision > last + 1 {
@@ -152,37 +161,38 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Merge<I> {
             self.put_log()?;
         }
         for (key, value) in std::mem::take(&mut self.own) {
-            self.builder.row(&key, &value)?;
+            self.output.add(self.own_bucket, &key, &value)?;
         }
         Ok(())
     }
 
-    pub(super) fn finish(mut self) -> Result<Rebuilt> {
+    pub(super) fn finish(mut self) -> Result<(O, Merged)> {
         self.end_bucket()?;
-        let Self { builder, unknown_leases, auth_revision, .. } = self;
-        Ok(Rebuilt { checked: builder.finish()?, unknown_leases, auth_revision })
+        Ok((self.output, self.found))
     }
 }
 
-impl<I: Iterator<Item = Result<Entry, LogError>>> Visit for Merge<I> {
+impl<I: Iterator<Item = Result<Entry, LogError>>, O: Output> Visit for Merge<I, O> {
     type Error = Error;
 
     fn bucket(&mut self, name: &[u8]) -> Result<()> {
         self.end_bucket()?;
         name.clone_into(&mut self.bucket);
         if name == LEASE {
-            (self.own, self.unknown_leases) = self.leases.missing();
+            (self.own, self.found.unknown_leases) = self.leases.missing();
+            self.own_bucket = LEASE;
         } else if name == META && self.has_left_out {
             let compacted = Revision { main: self.target, sub: 0 }.to_key(false);
             self.own = COMPACTIONS.map(|key| (key.to_vec(), compacted.clone())).into();
+            self.own_bucket = META;
         }
-        self.builder.bucket(name)
+        self.output.begin(name)
     }
 
     fn entry(&mut self, key: &[u8], value: &[u8]) -> Result<(), Reason<Error>> {
         if self.bucket == KEY {
             let (at, deletes) = Revision::of(key).ok_or(Reason::Record)?;
-            self.last = at;
+            self.found.last = at;
             if at.main <= self.target {
                 self.compare(at, deletes, value)?;
                 self.put(at, deletes, key, value)?;
@@ -190,16 +200,18 @@ impl<I: Iterator<Item = Result<Entry, LogError>>> Visit for Merge<I> {
             return Ok(());
         }
         if self.bucket == AUTH && key == b"authRevision" {
-            self.auth_revision = value.try_into().map_or(0, u64::from_be_bytes);
+            self.found.auth_revision = value.try_into().map_or(0, u64::from_be_bytes);
+        } else if self.bucket == AUTH && key == b"authEnabled" {
+            self.found.auth_enabled = value == [1];
         }
         while let Some(own) = self.own.first_entry().filter(|own| own.key().as_slice() <= key) {
             let (own, value) = own.remove_entry();
-            self.builder.row(&own, &value)?;
+            self.output.add(self.own_bucket, &own, &value)?;
             if own == key {
                 return Ok(());
             }
         }
-        Ok(self.builder.row(key, value)?)
+        Ok(self.output.keep(key, value)?)
     }
 }
 

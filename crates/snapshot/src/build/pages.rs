@@ -11,9 +11,6 @@ use crate::{
 };
 
 const BUFFER: usize = 1 << 20;
-/// The transaction ID in meta page 0. The ID is even, because bbolt writes the meta of transaction `n` into page
-/// `n % 2`. So the next transaction overwrites page 1, which is the older page.
-const TRANSACTION: u64 = 2;
 
 #[derive(Debug)]
 pub(super) struct Pages {
@@ -21,14 +18,31 @@ pub(super) struct Pages {
     size: u32,
     /// The number of pages so far.
     count: u64,
+    /// The transaction ID in meta page 0. The ID is even, because bbolt writes the meta of transaction `n` into page
+    /// `n % 2`. So the next transaction overwrites page 1, which is the older page.
+    transaction: u64,
 }
 
 impl Pages {
     /// The file must be empty.
     pub(super) fn new(file: File, size: u32) -> io::Result<Self> {
+        Self::at(file, size, 2, 2)
+    }
+
+    /// Continues behind the last page of the database in the file.
+    pub(super) fn behind(file: File, meta: Meta) -> io::Result<Self> {
+        Self::at(file, meta.page_size, meta.pages.into(), meta.transaction.wrapping_add(3) & !1)
+    }
+
+    fn at(file: File, size: u32, count: u64, transaction: u64) -> io::Result<Self> {
         let mut file = BufWriter::with_capacity(BUFFER, file);
-        file.seek(SeekFrom::Start(2 * u64::from(size)))?;
-        Ok(Self { file, size, count: 2 })
+        file.seek(SeekFrom::Start(count * u64::from(size)))?;
+        Ok(Self { file, size, count, transaction })
+    }
+
+    /// The size of the database so far.
+    pub(super) fn bytes(&self) -> u64 {
+        self.count * u64::from(self.size)
     }
 
     pub(super) fn size(&self) -> usize {
@@ -62,8 +76,8 @@ impl Pages {
         self.file.seek(SeekFrom::Start(0))?;
         for id in 0..2 {
             // As in a snapshot of etcd: the first page is the newer one.
-            let meta =
-                Meta { page_size, root, freelist: None, pages, transaction: TRANSACTION - id };
+            let transaction = self.transaction.wrapping_sub(id);
+            let meta = Meta { page_size, root, freelist: None, pages, transaction };
             let mut page = meta.to_bytes(id);
             page.resize(usize::try_from(page_size).map_err(io::Error::other)?, 0);
             self.file.write_all(&page)?;

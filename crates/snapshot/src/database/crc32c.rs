@@ -1,11 +1,11 @@
-//! CRC-32C (Castagnoli), the hash in `etcdutl snapshot status`.
+//! CRC-32C (Castagnoli), the hash in `etcdutl snapshot status` and the checksum of raft's files.
 
 /// The polynomial, its bits reversed.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 const TABLES: [[u32; 256]; 8] = tables();
 
 #[derive(Debug, Clone)]
-pub(super) struct Crc32c(u32);
+pub(crate) struct Crc32c(u32);
 
 impl Default for Crc32c {
     fn default() -> Self {
@@ -15,7 +15,7 @@ impl Default for Crc32c {
 
 impl Crc32c {
     /// Takes eight bytes at a time, each with the table for its distance from the end.
-    pub(super) fn update(&mut self, bytes: &[u8]) {
+    pub(crate) fn update(&mut self, bytes: &[u8]) {
         let (eights, rest) = bytes.as_chunks::<8>();
         for eight in eights {
             let mixed = u64::from_le_bytes(*eight) ^ u64::from(self.0);
@@ -28,7 +28,7 @@ impl Crc32c {
         }
     }
 
-    pub(super) fn finish(&self) -> u32 {
+    pub(crate) fn finish(&self) -> u32 {
         !self.0
     }
 }

@@ -1,7 +1,5 @@
 //! Every entry of every bucket, in the order of their keys.
 
-use std::collections::HashSet;
-
 use super::Database;
 use crate::{
     Error, Flaw, ReadAt, Result,
@@ -9,7 +7,7 @@ use crate::{
 };
 
 /// bbolt's trees have at most a handful of levels, so a deeper tree is damaged.
-const MAX_DEPTH: usize = 64;
+pub(super) const MAX_DEPTH: usize = 64;
 /// The longest page. etcd limits a request to 1.5 MiB by default, and some clusters allow hundreds of MiB.
 const MAX_PAGE_SIZE: u64 = 1 << 30;
 
@@ -19,6 +17,8 @@ pub(crate) trait Visit {
     type Error: From<Error>;
     /// A bucket begins.
     fn bucket(&mut self, name: &[u8]) -> Result<(), Self::Error>;
+    /// The root's value for the bucket that has just begun.
+    fn bucket_value(&mut self, _name: &[u8], _value: &[u8]) {}
     /// Whether the visitor needs the entries of this bucket.
     fn is_wanted(&self, _name: &[u8]) -> bool {
         true
@@ -46,7 +46,10 @@ impl<E> From<E> for Reason<E> {
 pub(super) struct Walk<'a, S, V> {
     pub(super) database: &'a Database<S>,
     pub(super) visitor: V,
-    seen: HashSet<u64>,
+    /// A bit for each page.
+    seen: Vec<u64>,
+    /// Pages before this one are skipped.
+    first: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -59,7 +62,12 @@ struct Place {
 
 impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
     pub(super) fn new(database: &'a Database<S>, visitor: V) -> Self {
-        Self { database, visitor, seen: HashSet::new() }
+        let words = usize::try_from(database.meta.pages.div_ceil(64)).unwrap_or(0);
+        Self { database, visitor, seen: vec![0; words], first: 0 }
+    }
+
+    pub(super) fn starting_at(self, first: u64) -> Self {
+        Self { first, ..self }
     }
 
     pub(super) fn run(mut self) -> Result<V, V::Error> {
@@ -70,6 +78,9 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
 
     /// `last` is the key before this page's, in the same bucket.
     fn tree(&mut self, place: Place, last: &mut Vec<u8>) -> Result<(), V::Error> {
+        if (2..self.first).contains(&place.page) {
+            return Ok(());
+        }
         let (header, bytes) = self.load(place)?;
         let flawed = |flaw| self.database.flawed(place.page, flaw);
         let kind = header.kind().map_err(flawed)?;
@@ -101,6 +112,7 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
             }
             if place.in_root {
                 self.visitor.bucket(key)?;
+                self.visitor.bucket_value(key, value);
                 if self.visitor.is_wanted(key) {
                     let at = u64::try_from(slot.end() - value.len()).unwrap_or(u64::MAX);
                     self.bucket(place, slot.index, value, offset.saturating_add(at))?;
@@ -157,30 +169,43 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
 
     fn load(&mut self, place: Place) -> Result<(Header, Vec<u8>)> {
         let Place { page, parent, depth, .. } = place;
-        let meta = &self.database.meta;
-        let size = u64::from(meta.page_size);
         if depth > MAX_DEPTH {
             return Err(Error::TooDeep { page });
         }
-        if !(2..u64::from(meta.pages)).contains(&page) {
+        self.database.page(page, parent, |page| {
+            let word = usize::try_from(page / 64).ok().and_then(|word| self.seen.get_mut(word));
+            let bit = 1 << (page % 64);
+            word.is_some_and(|word| std::mem::replace(word, *word | bit) & bit == 0)
+        })
+    }
+}
+
+impl<S: ReadAt> Database<S> {
+    /// Reads a page with its overflow. `claim` returns false for a page that is already in use.
+    pub(super) fn page(
+        &self,
+        page: u64,
+        parent: u64,
+        mut claim: impl FnMut(u64) -> bool,
+    ) -> Result<(Header, Vec<u8>)> {
+        let size = u64::from(self.meta.page_size);
+        if !(2..u64::from(self.meta.pages)).contains(&page) {
             return Err(Error::Outside { page, parent });
         }
-        let mut bytes = self.database.read(page * size, meta.page_size.try_into().unwrap_or(0))?;
+        let mut bytes = self.read(page * size, self.meta.page_size.try_into().unwrap_or(0))?;
         let header = Header::of(&bytes).filter(|header| header.id == page);
-        let header = header.ok_or_else(|| self.database.flawed(page, Flaw::Absent))?;
+        let header = header.ok_or_else(|| self.flawed(page, Flaw::Absent))?;
         let pages = u64::from(header.overflow) + 1;
         let length = pages * size;
-        if page + pages > u64::from(meta.pages) || length > MAX_PAGE_SIZE {
-            return Err(self.database.flawed(page, Flaw::Overflow));
+        if page + pages > u64::from(self.meta.pages) || length > MAX_PAGE_SIZE {
+            return Err(self.flawed(page, Flaw::Overflow));
         }
-        // Mark the pages before reading them, because each damaged page may claim the whole file as its overflow.
-        for page in page..page + pages {
-            if !self.seen.insert(page) {
-                return Err(Error::Shared { page, parent });
-            }
+        // Claim the pages before reading them, because each damaged page may claim the whole file as its overflow.
+        if let Some(page) = (page..page + pages).find(|page| !claim(*page)) {
+            return Err(Error::Shared { page, parent });
         }
         if pages > 1 {
-            bytes = self.database.read(page * size, length.try_into().unwrap_or(usize::MAX))?;
+            bytes = self.read(page * size, length.try_into().unwrap_or(usize::MAX))?;
         }
         Ok((header, bytes))
     }

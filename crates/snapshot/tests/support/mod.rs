@@ -9,6 +9,7 @@
     reason = "this is a part of tests, of which each uses a part"
 )]
 
+pub mod cases;
 pub mod history;
 pub mod restored;
 pub mod writer;
