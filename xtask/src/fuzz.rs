@@ -45,6 +45,11 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode> {
         for target in &targets {
             let mut fuzzer = command(&binary);
             fuzzer.env("FUZZ_TARGET", target).args(LIMITS);
+            // The sanitizer is not the first library, and a long quarantine would exceed libFuzzer's memory limit.
+            fuzzer.env(
+                "ASAN_OPTIONS",
+                "verify_asan_link_order=0:detect_leaks=0:quarantine_size_mb=16",
+            );
             match &options.replay {
                 Some(input) => command::run_shown(fuzzer.arg(input), GRACE).await?,
                 None => has_passed &= fuzz(fuzzer, target, options.minutes).await?,
@@ -77,7 +82,7 @@ fn targets(only: Option<&str>) -> Result<Vec<String>> {
     }
 }
 
-/// Needs no nightly toolchain and no cargo-fuzz: our code has no `unsafe`, so it runs without a sanitizer.
+/// Needs no nightly toolchain and no cargo-fuzz: our code has no `unsafe`, so only C gets a sanitizer.
 async fn build() -> Result<PathBuf> {
     packages::install(&["g++"], &Progress::new()).await?;
     let folder = workspace().join("tests/fuzz");
@@ -85,6 +90,7 @@ async fn build() -> Result<PathBuf> {
     cargo.current_dir(&folder).args(["build", "--locked", "--target-dir"]).arg(output());
     // Replaces the flag for static linking, because libFuzzer looks up symbols at run time.
     cargo.env("CARGO_ENCODED_RUSTFLAGS", "").env("RUSTC_WRAPPER", folder.join("instrument.sh"));
+    cargo.env("CC", folder.join("sanitize.sh"));
     command::run_shown(&mut cargo, BUILD_LIMIT).await?;
     let host = command::run(command("rustc").args(["--print", "host-tuple"]), GRACE).await?;
     Ok(output().join(host.trim()).join("debug/fuzz"))
@@ -172,6 +178,6 @@ mod tests {
     fn an_unknown_target_is_refused_with_the_list_of_targets() {
         assert_eq!(targets(Some("log")).unwrap(), ["log"]);
         let error = targets(Some("../log")).unwrap_err().to_string();
-        assert!(error.contains("gzip, log, manifest, object, snapshot, text"), "{error}");
+        assert!(error.contains("gzip, inflate, log, manifest, object, snapshot, text"), "{error}");
     }
 }

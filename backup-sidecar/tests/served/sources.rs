@@ -13,7 +13,6 @@ async fn answer(reader: &Reader, at: &str, or_earlier: bool) -> String {
         let file = reader
             .write_database(&mut plan, &Destination::new(folder.path(), false, &|_, _| {}))
             .await?;
-        file.check().await?;
         let digest = archive::digest::Digest::of(&std::fs::read(file.path).unwrap());
         let inexact = plan.inexact.as_ref().map(|why| why.split(';').next());
         Ok::<_, archive_reader::Error>(format!("{plan} {inexact:?} {digest}"))

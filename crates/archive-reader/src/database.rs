@@ -1,20 +1,23 @@
 //! Writes the database of a [`RestorePlan`] into a file.
 //!
 //! ```text
-//! backup ─> SHA-256 ─> gunzip ─> snapshot.db ─┬─> check: raw digest, structure
-//! log pieces ─> log/ ─────────────────────────┴─> rebuilt.db, which replaces snapshot.db
+//! backup ─> SHA-256 ─> gunzip ─┬─> check: raw digest, structure
+//!                              └─> snapshot.db ─┬─> the log is appended, or
+//! log pieces ─> log/ ───────────────────────────┴─> rebuilt.db replaces snapshot.db
 //! ```
 //!
-//! Without a rebuild the check is left to the caller, who can do other work meanwhile. No file is synced.
+//! The caller syncs the file.
 
 pub(crate) mod destination;
 mod download;
 pub(crate) mod file;
 mod rebuild;
 pub(crate) mod stall;
+pub(crate) mod writer;
 
 use std::fs;
 use std::path::Path;
+use std::time::Instant;
 
 use archive::{
     download::Download,
@@ -32,7 +35,7 @@ use file::DatabaseFile;
 const RELISTS: usize = 3;
 
 impl Reader {
-    /// Downloads the backup and, for another revision than its last, rebuilds it. If the log is damaged and
+    /// Downloads the backup and checks it, and brings it to the revision of the plan. If the log is damaged and
     /// [`Target::or_earlier`] is set, `plan` is cut before the damage.
     pub async fn write_database(
         &self,
@@ -56,21 +59,19 @@ impl Reader {
         let pieces = async {
             match OptionFuture::from(is_other.then(|| self.pieces(plan, &log))).await {
                 Some(Err(error)) if !matches!(error, Error::Log { .. }) => Err(error),
-                pieces => Ok(pieces),
+                pieces => Ok((pieces, Instant::now())),
             }
         };
-        let (pieces, file) = tokio::try_join!(Box::pin(pieces), Box::pin(self.download(plan, to)))?;
+        let download = async { Ok((self.download(plan, to).await?, Instant::now())) };
+        let ((pieces, arrived), (mut file, downloaded)) =
+            tokio::try_join!(Box::pin(pieces), Box::pin(download))?;
+        file.store_wait += arrived.saturating_duration_since(downloaded);
         fault::point("downloaded");
         let Some(pieces) = pieces else { return Ok(file) };
-        let rebuilding = Box::pin(rebuild::up_to_damage(plan, pieces, to));
-        let rebuilt =
-            file.check_during(rebuilding, |error| matches!(error, Error::Stalled(_))).await?;
+        Box::pin(rebuild::up_to_damage(plan, pieces, to, &mut file)).await?;
         fault::point("mid-build");
         fs::remove_dir_all(&log).map_err(Error::disk(format!("removing {}", log.display())))?;
-        let Some((rebuilt, other_users)) = rebuilt else { return Ok(file.checked()) };
-        let renamed = fs::rename(to.folder.join(Destination::REBUILT), &file.path);
-        renamed.map_err(Error::disk("renaming the new database"))?;
-        Ok(file.rebuilt(&rebuilt, other_users))
+        Ok(file)
     }
 
     /// Whether the backup has no passwords although the log shows them after the plan's revision. A rebuild does not
@@ -91,10 +92,9 @@ impl Reader {
         let manifest = &plan.manifest;
         let download = Download::unproven(self.data.data(&plan.archive, manifest)?, manifest)?;
         let path = to.folder.join(Destination::SNAPSHOT);
-        match download::run(download, &path, to).await {
-            Ok(written) => Ok(DatabaseFile::downloaded(path, manifest, written)),
+        match download::run(download, manifest, &path, to).await {
             Err(Error::Store(archive::Error::NotFound(_))) => Err(Error::Vanished(manifest.id)),
-            Err(error) => Err(error),
+            written => written,
         }
     }
 

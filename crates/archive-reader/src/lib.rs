@@ -34,7 +34,9 @@ mod views;
 
 pub use backup::{Backup, State, object_url, reason_name};
 pub use catalog::Catalog;
-pub use database::{destination::Destination, file::DatabaseFile, stall::StallTimeout};
+pub use database::{
+    destination::Destination, file::DatabaseFile, stall::StallTimeout, writer::allocate,
+};
 pub use describe::describe;
 pub use error::{Error, Result};
 pub use key::{KeyName, Selection, parse_key, printable, show_key};

@@ -173,7 +173,6 @@ impl Reader {
         plan.pieces.clone_from(&choice.pieces);
         let to = Destination { pins: false, ..Destination::new(folder, true, on_progress) };
         let written = self.write_database(&mut plan, &to).await?;
-        written.check().await?;
         let file = File::open(&written.path).map_err(Error::temporary)?;
         Database::open(file, written.size).map_err(|error| Error::Stopped(error.to_string()))
     }

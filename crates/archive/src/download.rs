@@ -11,8 +11,9 @@
 //! [`None`]: then the sizes and digests of the stored and the raw bytes match the manifest. With [`Download::unproven`]
 //! the caller checks the digest of the raw bytes. Both channels are bounded, so a slow caller slows down the reading.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -33,10 +34,12 @@ use crate::{
 
 mod check;
 mod decrypt;
+mod inbox;
 mod resume;
 
 use check::{Decoding, Expected};
 use decrypt::Decryption;
+use inbox::Inbox;
 
 pub use resume::{persist, retry};
 
@@ -66,6 +69,7 @@ pub trait Origin: Send + Sync + 'static {
 pub struct Download {
     raw: mpsc::Receiver<Result<Option<Bytes>>>,
     received: Arc<AtomicU64>,
+    waited: Arc<Mutex<Duration>>,
     stored_size: u64,
     reading: AbortHandle,
 }
@@ -103,10 +107,12 @@ impl Download {
         let size = manifest.stored.size;
         let reading = resume::read(what.clone(), origin, size, received.clone(), send_stored);
         let reading = tokio::spawn(reading).abort_handle();
+        let waited = Arc::default();
+        let stored = Inbox { stored, waited: Arc::clone(&waited) };
         let checking = spawn_blocking(move || check::run(&what, &expected, stored, &send_raw));
         // The thread ends by itself when the channels are closed.
         drop(checking);
-        Ok(Self { raw, received, stored_size: size, reading })
+        Ok(Self { raw, received, waited, stored_size: size, reading })
     }
 
     /// The next raw bytes; `None` once all have arrived and match the manifest.
@@ -119,6 +125,11 @@ impl Download {
     /// The number of stored bytes that have arrived.
     pub fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
+    }
+
+    /// How long there was nothing to decode, because the bytes had not arrived.
+    pub fn waited(&self) -> Duration {
+        *self.waited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The number of all stored bytes.

@@ -38,7 +38,7 @@ pub use marks::time_of;
 pub use moment::Moment;
 pub use pieces::Pieces;
 pub use read::read;
-pub use rebuild::rebuild;
+pub use rebuild::{append, rebuild};
 pub use refusal::Refusal;
 pub use source::{Source, StoredLog};
 pub use users::{OtherUsers, last_auth};

@@ -80,9 +80,7 @@ impl Opened {
         let bar = Bar::new(&format!("reading revision {}", plan.revision), self.is_quiet);
         let on_progress = |done, total| bar.bytes(done, total);
         let to = Destination::new(folder, keep_revisions, &on_progress);
-        let file = self.reader.write_database(plan, &to).await?;
-        file.check().await?;
-        Ok(file)
+        Ok(self.reader.write_database(plan, &to).await?)
     }
 
     /// The keys of a plan, in a file that has no name any more.

@@ -17,6 +17,12 @@ pub struct Destination<'a> {
     pub pins: bool,
     /// How long the disk may stand still.
     pub stall_timeout: StallTimeout,
+    /// Whether the caller will sync the file. Then its space is allocated first, and it goes to the disk during the
+    /// download.
+    pub is_durable: bool,
+    /// If set, the log is appended to the snapshot, unless that makes it larger than this. That saves a copy, but the file
+    /// then lacks the trailing digest, without which etcdutl refuses it.
+    pub append_up_to: Option<u64>,
     /// Follows the download.
     pub on_progress: OnProgress<'a>,
 }
@@ -35,6 +41,8 @@ impl<'a> Destination<'a> {
             folder,
             keep_revisions,
             pins: true,
+            is_durable: false,
+            append_up_to: None,
             stall_timeout: StallTimeout::default(),
             on_progress,
         }

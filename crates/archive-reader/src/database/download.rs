@@ -1,77 +1,93 @@
-//! Downloads the snapshot into a file.
+//! Downloads the snapshot into a file, and checks it on the way.
 //!
-//! This checks the digest of the stored bytes, the sizes and the checksums of gzip. The raw bytes are checked when the
-//! file is read back. Its CRC-32 then shows whether the disk has damaged it.
+//! ```text
+//! raw bytes ─┬─> a thread: SHA-256, structure
+//!            └─> a thread: the file
+//! ```
 
-use std::{fs::File, io::Write, path::Path};
+use std::{path::Path, time::Duration};
 
-use archive::download::Download;
+use archive::{download::Download, manifest::Manifest};
 use bytes::Bytes;
+use snapshot::Checker;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::destination::{Destination, create};
+use super::file::DatabaseFile;
 use super::stall::StallTimeout;
+use super::writer;
+use crate::check;
 use crate::error::{Error, Result, blocking};
 
-/// Chunks that wait for the writing thread, with 256 KiB each.
-const MAX_WAITING: usize = 4;
+/// Chunks that wait for each thread, with 256 KiB each.
+const MAX_WAITING: usize = 16;
 
-/// Returns the CRC-32 of the written bytes.
-pub(super) async fn run(mut download: Download, path: &Path, to: &Destination<'_>) -> Result<u32> {
+pub(super) async fn run(
+    mut download: Download,
+    manifest: &Manifest,
+    path: &Path,
+    to: &Destination<'_>,
+) -> Result<DatabaseFile> {
     let writing = format!("writing {}", path.display());
-    let mut writer =
-        Writer::start(create(path).map_err(Error::disk(&writing))?, writing, to.stall_timeout);
+    let file = create(path).map_err(Error::disk(&writing))?;
+    let durable_size = to.is_durable.then_some(manifest.raw.size);
+    let write = move |chunks| writer::write_all(&file, durable_size, chunks);
+    let writer = Worker::start(to.stall_timeout, write);
+    let checker = Worker::start(to.stall_timeout, |mut chunks| {
+        let mut checker = Checker::new();
+        while let Some(chunk) = chunks.blocking_recv() {
+            checker.push(&chunk)?;
+        }
+        checker.finish()
+    });
     while let Some(bytes) = download.next().await? {
         let (received, size) = (download.received(), download.stored_size());
         (to.on_progress)(received, size);
         if received >= size / 2 {
             fault::point("downloading");
         }
-        if !writer.write(bytes).await? {
+        if !(checker.give(bytes.clone()).await? && writer.give(bytes).await?) {
             break;
         }
     }
-    writer.finish().await
+    let (written, found) = tokio::try_join!(writer.finish(), checker.finish())?;
+    // The writer comes first: if it has failed, the checker has seen only a part.
+    let disk_wait: Duration = written.map_err(Error::disk(writing))?;
+    check::for_restore(manifest, &found.map_err(|error| check::damaged(manifest, error))?)?;
+    Ok(DatabaseFile::new(path.to_owned(), manifest.raw.size, download.waited(), disk_wait))
 }
 
-/// Writes on another thread, and fails if the disk does not answer.
-struct Writer {
+/// A thread that consumes chunks. Waiting for it fails if it stands still, as it does when a disk does not answer.
+struct Worker<T> {
     chunks: Sender<Bytes>,
-    thread: tokio::task::JoinHandle<Result<Result<u32>>>,
+    thread: tokio::task::JoinHandle<Result<T>>,
     stall_timeout: StallTimeout,
 }
 
-impl Writer {
-    fn start(file: File, writing: String, stall_timeout: StallTimeout) -> Self {
+impl<T: Send + 'static> Worker<T> {
+    fn start(
+        stall_timeout: StallTimeout,
+        work: impl FnOnce(Receiver<Bytes>) -> T + Send + 'static,
+    ) -> Self {
         let (chunks, received) = channel(MAX_WAITING);
-        let thread = tokio::spawn(blocking(move || write_all(&writing, file, received)));
-        Self { chunks, thread, stall_timeout }
+        Self { chunks, thread: tokio::spawn(blocking(move || work(received))), stall_timeout }
     }
 
     /// Returns false if the thread has failed; [`Self::finish`] has its error.
-    async fn write(&mut self, bytes: Bytes) -> Result<bool> {
+    async fn give(&self, bytes: Bytes) -> Result<bool> {
         Ok(self.stall_timeout.wait(self.chunks.send(bytes)).await?.is_ok())
     }
 
-    async fn finish(self) -> Result<u32> {
+    async fn finish(self) -> Result<T> {
         drop(self.chunks);
         let ended = self.stall_timeout.wait(self.thread).await?;
-        ended.map_err(|error| Error::Stopped(error.to_string()))??
+        ended.map_err(|error| Error::Stopped(error.to_string()))?
     }
-}
-
-fn write_all(writing: &str, mut file: File, mut chunks: Receiver<Bytes>) -> Result<u32> {
-    let mut sum = crc32fast::Hasher::new();
-    while let Some(chunk) = chunks.blocking_recv() {
-        sum.update(&chunk);
-        file.write_all(&chunk).map_err(Error::disk(writing))?;
-    }
-    Ok(sum.finalize())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::{io::pipe, os::fd::OwnedFd, time::Duration};
+    use std::{fs::File, io::pipe, os::fd::OwnedFd};
 
     use super::*;
 
@@ -81,11 +97,11 @@ mod tests {
         let (reader, writer) = pipe().unwrap();
         let file = File::from(OwnedFd::from(writer));
         for chunks in [1, 100] {
-            let limit = Duration::from_millis(50).into();
-            let mut writer = Writer::start(file.try_clone().unwrap(), "x".into(), limit);
+            let (limit, file) = (Duration::from_millis(50).into(), file.try_clone().unwrap());
+            let writer = Worker::start(limit, move |all| writer::write_all(&file, None, all));
             let filling = async {
                 for _ in 0..chunks {
-                    writer.write(vec![7; 1 << 20].into()).await?;
+                    writer.give(vec![7; 1 << 20].into()).await?;
                 }
                 writer.finish().await
             };

@@ -153,7 +153,6 @@ impl Reader {
                 let committed = self.source.manifest(archive, snapshot.id).await?;
                 let mut plan = RestorePlan::alone(Target::default(), archive.clone(), committed);
                 let file = self.write_database(&mut plan, to).await?;
-                file.check().await?;
                 let visit = move |record: snapshot::Record| {
                     if revisions.contains(&record.mod_revision) {
                         emit(Change::of(&record, None))

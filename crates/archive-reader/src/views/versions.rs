@@ -132,7 +132,6 @@ impl Reader {
         let folder = tempfile::tempdir_in(scratch).map_err(Error::temporary)?;
         let to = Destination { pins: false, ..Destination::new(folder.path(), true, &|_, _| {}) };
         let file = self.write_database(&mut plan, &to).await?;
-        file.check().await?;
         let selection = Wanted::key(key, true).selection;
         blocking(move || {
             let mut last = None;

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
-use tokio::sync::mpsc::{Receiver, Sender};
+use tokio::sync::mpsc::Sender;
 
-use super::decrypt::Decryption;
+use super::{decrypt::Decryption, inbox::Inbox};
 use crate::{
     digest::Digest,
     error::{Error, Result},
@@ -41,7 +41,7 @@ impl Expected {
 pub(super) fn run(
     what: &str,
     expected: &Expected,
-    stored: Receiver<Result<Bytes>>,
+    stored: Inbox,
     raw: &Sender<Result<Option<Bytes>>>,
 ) {
     let last = decode(what, expected, stored, raw).map(|()| None);
@@ -52,7 +52,7 @@ pub(super) fn run(
 fn decode(
     what: &str,
     expected: &Expected,
-    mut stored: Receiver<Result<Bytes>>,
+    mut stored: Inbox,
     raw: &Sender<Result<Option<Bytes>>>,
 ) -> Result<()> {
     let mut raw_count = Count::new(expected.raw_sha256.is_some());
@@ -62,7 +62,7 @@ fn decode(
     };
     match &expected.decoding {
         Decoding::None => {
-            while let Some(bytes) = stored.blocking_recv() {
+            while let Some(bytes) = stored.next() {
                 pass_on(bytes?)?;
             }
         }
@@ -74,7 +74,7 @@ fn decode(
         Decoding::Gzip => {
             let mut decoder = Unpacker::new(what, expected.raw_size, pass_on);
             let mut stored_count = Count::new(true);
-            while let Some(bytes) = stored.blocking_recv() {
+            while let Some(bytes) = stored.next() {
                 let bytes = bytes?;
                 stored_count.add(&bytes);
                 decoder.push(&bytes)?;

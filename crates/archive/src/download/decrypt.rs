@@ -4,8 +4,8 @@ use std::io::{self, Read};
 
 use bytes::{Buf, Bytes};
 use encryption::{Keys, OpenError};
-use tokio::sync::mpsc::Receiver;
 
+use super::inbox::Inbox;
 use crate::{
     authenticity::NOT_AUTHENTIC,
     error::{Error, Result},
@@ -37,7 +37,7 @@ impl Decryption {
     pub(super) fn run(
         &self,
         what: &str,
-        stored: Receiver<Result<Bytes>>,
+        stored: Inbox,
         mut sink: impl FnMut(&[u8]) -> Result<()>,
     ) -> Result<()> {
         let mut arriving = Arriving { stored, rest: Bytes::new(), error: None };
@@ -60,7 +60,7 @@ impl Decryption {
 
 /// The stored bytes as a reader. Keeps the error of the store, which is no damage.
 struct Arriving {
-    stored: Receiver<Result<Bytes>>,
+    stored: Inbox,
     rest: Bytes,
     error: Option<Error>,
 }
@@ -68,7 +68,7 @@ struct Arriving {
 impl Read for Arriving {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.rest.is_empty() {
-            match self.stored.blocking_recv() {
+            match self.stored.next() {
                 None => return Ok(0),
                 Some(Ok(bytes)) => self.rest = bytes,
                 Some(Err(error)) => {

@@ -40,11 +40,9 @@ pub(super) fn length(header: &[u8]) -> Option<usize> {
     (length > HEADER + TRAILER).then_some(length)
 }
 
-/// CRC-32 and length of the raw bytes, from the end of a member.
-pub(super) fn trailer(member: &[u8]) -> Option<(u32, usize)> {
-    let (rest, length) = member.split_last_chunk()?;
-    let crc = rest.last_chunk()?;
-    Some((u32::from_le_bytes(*crc), usize::try_from(u32::from_le_bytes(*length)).ok()?))
+/// The length of the raw bytes, from the end of a member.
+pub(super) fn raw_length(member: &[u8]) -> Option<usize> {
+    usize::try_from(u32::from_le_bytes(*member.last_chunk()?)).ok()
 }
 
 #[cfg(test)]

@@ -2,80 +2,102 @@
 
 use std::collections::VecDeque;
 use std::num::NonZeroUsize;
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use std::thread::available_parallelism;
 
 use bytes::Bytes;
-use flate2::{Crc, Decompress, FlushDecompress, Status};
+use libdeflater::{DecompressionError, Decompressor};
 use tokio::{sync::oneshot, task::spawn_blocking};
 
-use super::header::{HEADER, TRAILER, trailer};
+use super::header::raw_length;
 
-/// Each member in flight needs memory for itself and its raw bytes, a little more than 1 MiB.
-const MAX_IN_FLIGHT: usize = 4;
+/// More threads would only wait for the SHA-256 of their output. Each member in flight needs memory for itself and its
+/// raw bytes, a little more than 1 MiB.
+const MAX_THREADS: usize = 8;
 /// The highest number of raw bytes in one member. Our members have a quarter of it, but a header may contain any
 /// number.
 pub(super) const LONGEST_RAW: usize = 4 << 20;
 
-type Decoded = Result<(Decompress, Bytes), String>;
+/// Asked once, because it reads the files of the cgroup.
+static THREADS: LazyLock<usize> =
+    LazyLock::new(|| available_parallelism().map_or(1, NonZeroUsize::get).min(MAX_THREADS));
+
+type Spare = Arc<Mutex<Vec<Vec<u8>>>>;
 
 #[derive(Debug, Default)]
 pub(super) struct Inflation {
-    in_flight: VecDeque<oneshot::Receiver<Decoded>>,
-    spare: Vec<Decompress>,
+    in_flight: VecDeque<oneshot::Receiver<Result<Bytes, &'static str>>>,
+    spare: Spare,
+}
+
+/// Raw bytes whose memory is reused, which saves clearing it and its page faults.
+struct Buffer {
+    bytes: Vec<u8>,
+    spare: Spare,
 }
 
 impl Inflation {
     /// Whether a member must be taken out before the next one can begin.
     pub(super) fn is_full(&self) -> bool {
-        let processors = available_parallelism().map_or(1, NonZeroUsize::get);
         // One more than there are threads, so that no thread waits for the next member.
-        self.in_flight.len() > processors.min(MAX_IN_FLIGHT - 1)
+        self.in_flight.len() > *THREADS
     }
 
     pub(super) fn begin(&mut self, member: Bytes) {
-        let inflate = self.spare.pop().unwrap_or_else(|| Decompress::new(false));
+        let bytes = self.spare.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let mut raw = Buffer { bytes: bytes.unwrap_or_default(), spare: self.spare.clone() };
         let (send, decoded) = oneshot::channel();
         self.in_flight.push_back(decoded);
-        // The result is dropped if reading has failed.
-        drop(spawn_blocking(move || drop(send.send(decode(inflate, &member)))));
+        drop(spawn_blocking(move || {
+            let decoded = decode(&member, &mut raw.bytes).map(|()| Bytes::from_owner(raw));
+            // The result is dropped if reading has failed.
+            drop(send.send(decoded));
+        }));
     }
 
     /// Waits for the raw bytes of the oldest member, or for its error. `None` if no member is left.
-    pub(super) fn next(&mut self) -> Option<Result<Bytes, String>> {
+    pub(super) fn next(&mut self) -> Option<Result<Bytes, &'static str>> {
         let decoded = self.in_flight.pop_front()?.blocking_recv();
-        let decoded = decoded.unwrap_or_else(|_| Err("decompression ended early".to_owned()));
-        Some(decoded.map(|(mut inflate, raw)| {
-            inflate.reset(false);
-            self.spare.push(inflate);
-            raw
-        }))
+        Some(decoded.unwrap_or(Err("decompression ended early")))
+    }
+}
+
+impl AsRef<[u8]> for Buffer {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for Buffer {
+    fn drop(&mut self) {
+        let mut spare = self.spare.lock().unwrap_or_else(PoisonError::into_inner);
+        spare.push(std::mem::take(&mut self.bytes));
     }
 }
 
 /// Whether the member is small enough, according to its trailer.
 pub(super) fn fits(member: &[u8]) -> bool {
-    trailer(member).is_some_and(|(_, length)| length <= LONGEST_RAW)
+    raw_length(member).is_some_and(|length| length <= LONGEST_RAW)
 }
 
-fn decode(mut inflate: Decompress, member: &[u8]) -> Decoded {
-    let bad = |what: &str| Err(what.to_owned());
-    let deflated = member.len().checked_sub(TRAILER).and_then(|end| member.get(HEADER..end));
-    let (Some(deflated), Some((crc, length))) = (deflated, trailer(member)) else {
-        return bad("a gzip member is too short");
+/// libdeflate is C, and these are stored bytes. It gets exactly as much room as the trailer announces.
+fn decode(member: &[u8], raw: &mut Vec<u8>) -> Result<(), &'static str> {
+    const WRONG_LENGTH: &str = "a gzip member has the wrong length";
+    let (Some(length), Some((_, shorter)), Some(field)) =
+        (raw_length(member), member.split_last(), member.last_chunk::<4>())
+    else {
+        return Err(WRONG_LENGTH);
     };
-    // One byte more than expected, so that a longer member is noticed.
-    let mut raw = Vec::with_capacity(length.saturating_add(1));
-    let status = inflate.decompress_vec(deflated, &mut raw, FlushDecompress::Finish);
-    let is_whole = status.map_err(|error| error.to_string())? == Status::StreamEnd
-        && usize::try_from(inflate.total_in()) == Ok(deflated.len());
-    if !is_whole || raw.len() != length {
-        return bad("a gzip member has the wrong length");
+    raw.resize(length, 0);
+    let mut inflate = Decompressor::new();
+    // libdeflate ignores what follows a trailer. A member can only end early where its length occurs a second time.
+    let may_end_early = memchr::memmem::find(shorter, field).is_some();
+    if may_end_early && inflate.gzip_decompress(shorter, raw).is_ok() {
+        return Err(WRONG_LENGTH);
     }
-    let mut sum = Crc::new();
-    sum.update(&raw);
-    if sum.sum() == crc {
-        Ok((inflate, raw.into()))
-    } else {
-        bad("a gzip checksum (CRC-32) is wrong")
+    match inflate.gzip_decompress(member, raw) {
+        Ok(written) if written == length => Ok(()),
+        Ok(_) | Err(DecompressionError::InsufficientSpace) => Err(WRONG_LENGTH),
+        Err(DecompressionError::BadData) => Err("a gzip member or its checksum is invalid"),
     }
 }

@@ -184,6 +184,26 @@ async fn a_member_that_lies_about_its_length_does_no_harm() {
 }
 
 #[tokio::test]
+async fn nothing_can_hide_between_the_trailer_of_a_member_and_its_announced_end() {
+    let member = compress(&text(3000), 4096, 1).await;
+    let length = &member[member.len() - 4..];
+    for hidden in [&b"plum"[..], length, &member] {
+        let mut longer = [&member, hidden].concat();
+        super::header::set_length(&mut longer);
+        assert_eq!(in_parallel(&longer, 4096, u64::MAX).unwrap_err().reason(), "Damaged");
+    }
+}
+
+#[tokio::test]
+async fn a_member_may_contain_its_own_length() {
+    // Random bytes are stored as they are.
+    let mut random = fastrand::Rng::with_seed(7);
+    let mut raw: Vec<u8> = (0..3000).map(|_| random.u8(..)).collect();
+    raw[100..104].copy_from_slice(&3000_u32.to_le_bytes());
+    assert!(decode(&compress(&raw, 4096, 1).await, 4096, u64::MAX).unwrap() == raw);
+}
+
+#[tokio::test]
 async fn a_file_that_decodes_to_more_than_it_should_is_stopped() {
     let bomb = compress(&vec![0; 16 * BLOCK], BLOCK, 2).await;
     let mut got = 0;

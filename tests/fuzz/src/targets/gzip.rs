@@ -11,7 +11,7 @@ use archive::gzip::{CHUNK, Decoder, Unpacker};
 use bytes::Bytes;
 use tokio::runtime::{Builder, Runtime};
 
-static RUNTIME: LazyLock<Runtime> =
+pub(super) static RUNTIME: LazyLock<Runtime> =
     LazyLock::new(|| Builder::new_current_thread().build().unwrap());
 
 pub(super) fn run(input: &[u8]) {
@@ -66,9 +66,9 @@ fn decode(gzip: &[u8], piece: usize, limit: usize) -> Option<Vec<u8>> {
     }
     // Only the unpacker reads the length in a member's header, so only it can refuse a wrong one.
     by_unpacker.ok()?;
-    assert_eq!(by_decoder, Ok(()), "only the decoder refuses");
-    assert!(serial == parallel, "the readers disagree");
-    Some(serial)
+    // libdeflate accepts a few invalid streams if their checksum is right; see the target `inflate`.
+    assert!(by_decoder.is_err() || serial == parallel, "the readers disagree");
+    Some(parallel)
 }
 
 /// A gzip member with one stored block (RFC 1951, section 3.2.4). The members of a backup have their length in the

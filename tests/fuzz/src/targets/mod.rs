@@ -3,6 +3,8 @@
 #[cfg(any(test, feature = "all-targets"))]
 mod gzip;
 #[cfg(any(test, feature = "all-targets"))]
+mod inflate;
+#[cfg(any(test, feature = "all-targets"))]
 mod log;
 #[cfg(any(test, feature = "all-targets"))]
 mod manifest;
@@ -18,6 +20,8 @@ pub(crate) type Target = fn(&[u8]);
 pub(crate) const ALL: &[(&str, Target)] = &[
     #[cfg(any(test, feature = "all-targets"))]
     ("gzip", gzip::run),
+    #[cfg(any(test, feature = "all-targets"))]
+    ("inflate", inflate::run),
     #[cfg(any(test, feature = "all-targets"))]
     ("log", log::run),
     #[cfg(any(test, feature = "all-targets"))]

@@ -1,8 +1,10 @@
-//! etcd's snapshot: the checker, the reader, the removal of alarms and the rebuild with a change log.
+//! etcd's snapshot: the checker, the reader, the removal of alarms, and rebuilding or appending with a change log.
 //!
 //! ```text
 //! piece size | target revision | options | change log, 61 bytes | database without its SHA-256
 //! ```
+
+use std::io::Write;
 
 use sha2::{Digest, Sha256};
 use snapshot::build::{self, Change, Entry, Options};
@@ -33,7 +35,7 @@ pub(super) fn run(input: &[u8]) {
             let target = (read.revision + u64::from(target % 8)).saturating_sub(3);
             let first = read.revision + 1 - u64::from(options >> 1 & 1);
             let options = Options { keep_revisions: options & 1 == 1 };
-            rebuild(&database, &changes(log, first), target, options);
+            rebuild(&bytes, &changes(log, first), target, options);
         }
         // The reader checks whole keys and values, and the checker only numbers.
         (Ok(_), Err(error)) => assert!(
@@ -129,8 +131,9 @@ fn changes(mut log: &[u8], first: u64) -> Vec<Change> {
     changes
 }
 
-/// A rebuilt database has the keys that replaying all records up to the target gives.
-fn rebuild(database: &Database<&[u8]>, log: &[Change], target: u64, options: Options) {
+/// A rebuilt or continued database has the keys that replaying all records up to the target gives.
+fn rebuild(bytes: &[u8], log: &[Change], target: u64, options: Options) {
+    let database = &open(bytes).unwrap();
     let file = tempfile::tempfile().unwrap();
     let entries = || log.iter().cloned().map(|change| Ok(Entry::Change(change)));
     let Ok(rebuilt) = build::rebuild(database, entries, target, options, file.try_clone().unwrap())
@@ -147,4 +150,12 @@ fn rebuild(database: &Database<&[u8]>, log: &[Change], target: u64, options: Opt
         expected.extend(Some(record).filter(|record| !record.is_deletion));
     }
     assert_eq!(live(&Database::open(file, rebuilt.checked.size).unwrap()), expected);
+
+    let mut own = tempfile::tempfile().unwrap();
+    own.write_all(bytes).unwrap();
+    if let Ok(Some(appended)) =
+        build::append(database, entries, target, u64::MAX, own.try_clone().unwrap())
+    {
+        assert_eq!(live(&Database::open(own, appended.size).unwrap()), expected);
+    }
 }
