@@ -33,7 +33,7 @@ pub(crate) enum Command {
     /// image.
     Install(InstallArgs),
 
-    /// Restore a backup into a new etcd data directory, using etcdutl.
+    /// Restore a backup into a new etcd data directory.
     #[command(after_help = restore::args::AFTER_HELP, help_template = restore::args::HELP_TEMPLATE)]
     Run(Box<RunArgs>),
 

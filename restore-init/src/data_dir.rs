@@ -2,37 +2,69 @@
 
 pub(crate) mod alarms;
 pub(crate) mod child_process;
+mod direct;
 pub(crate) mod etcdutl;
 mod fsync;
 pub(crate) mod marker;
 pub(crate) mod member;
+pub(crate) mod method;
+mod peers;
+pub(crate) mod program;
 pub(crate) mod workspace;
 
 use std::path::Path;
 
-use archive_reader::DatabaseFile;
+use snapshot::build::NewCluster;
 
 use crate::{problem::RestoreError, stop_signals::StopSignals};
 use etcdutl::Etcdutl;
 use member::Member;
+use method::Method;
 use workspace::Workspace;
 
-/// Makes [`Workspace::data`] from a database. etcdutl uses only one core, so the database is checked meanwhile.
-pub(crate) async fn create(
-    etcdutl: &Etcdutl,
-    workspace: &Workspace,
-    database: &DatabaseFile,
-    member: &Member,
-    bump: Option<u64>,
-    signals: &mut StopSignals,
-) -> Result<(), RestoreError> {
-    let restoring = etcdutl.restore(member, workspace, bump, database.size, signals);
-    let is_urgent = |problem: &RestoreError| {
-        matches!(problem, RestoreError::Stalled(_) | RestoreError::Signal(_))
-    };
-    database.check_during(restoring, is_urgent).await?;
-    fault::point("restored");
-    Ok(())
+/// A method, with the member whose directory it writes.
+pub(crate) enum Writer {
+    Direct(NewCluster),
+    Etcdutl(Etcdutl, Member),
+}
+
+/// How the revisions are raised.
+#[derive(Clone, Copy)]
+pub(crate) struct Raise {
+    pub by: u64,
+    pub to: u64,
+}
+
+impl Writer {
+    /// Checks the member, unless etcdutl will.
+    pub(crate) fn new(method: Method, member: Member) -> Result<Self, RestoreError> {
+        Ok(match method {
+            Method::Direct(_) => Self::Direct(peers::cluster(&member)?),
+            Method::Etcdutl(etcdutl) => Self::Etcdutl(etcdutl, member),
+        })
+    }
+
+    pub(crate) fn is_direct(&self) -> bool {
+        matches!(self, Self::Direct(_))
+    }
+
+    /// Makes [`Workspace::data`] from [`Workspace::snapshot`], which has `size` bytes.
+    pub(crate) async fn create(
+        &self,
+        workspace: &Workspace,
+        size: u64,
+        raise: Option<Raise>,
+        signals: &mut StopSignals,
+    ) -> Result<(), RestoreError> {
+        match self {
+            Self::Direct(cluster) => direct::create(workspace, cluster, raise.map(|it| it.to))?,
+            Self::Etcdutl(etcdutl, member) => {
+                etcdutl.restore(member, workspace, raise.map(|it| it.by), size, signals).await?;
+            }
+        }
+        fault::point("restored");
+        Ok(())
+    }
 }
 
 /// Syncs [`Workspace::data`] and gives it its final name.

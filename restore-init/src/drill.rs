@@ -22,10 +22,10 @@ use archive::manifest::Manifest;
 use archive_reader::RestorePlan;
 use etcd::MemberClient;
 
-use crate::data_dir::{etcdutl, member::MemberArgs};
+use crate::data_dir::{member::MemberArgs, program};
 use crate::output::{self, print};
 use crate::problem::RestoreError;
-use crate::restore::{self, args::RunArgs, config::Config, config::From, source};
+use crate::restore::{self, Waits, args::RunArgs, config::Config, config::From, source};
 use crate::stop_signals::StopSignals;
 use args::DrillArgs;
 use compare::{Reference, Restored};
@@ -73,10 +73,9 @@ pub(crate) async fn run(args: DrillArgs) -> (DrillReport, u8) {
 /// Returns a summary.
 async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Failure> {
     let config = config(args, Path::new("unused"), "unused")?;
-    let etcd = args
-        .etcd
-        .clone()
-        .unwrap_or_else(|| etcdutl::locate(config.etcdutl.as_deref()).with_file_name("etcd"));
+    let etcdutl = config.etcdutl.clone().unwrap_or_else(|| program::locate("etcdutl"));
+    let beside = Some(etcdutl.with_file_name("etcd")).filter(|it| it.is_file());
+    let etcd = args.etcd.clone().or(beside).unwrap_or_else(|| program::locate("etcd"));
     if !etcd.is_file() {
         return Err(Failure::Usage(format!(
             "{} does not exist; pass etcd with --etcd",
@@ -179,8 +178,10 @@ impl Trial<'_> {
             .map_err(Failure::undecided("cannot create a temporary folder; check --work-dir"))?;
         let ports = Ports::reserve().map_err(Failure::undecided("cannot reserve two ports"))?;
         let mut config = config(self.args, &folder.path().join("data"), &ports.peer_url)?;
+        config.etcd = Some(self.etcd.to_owned());
         let start = Instant::now();
-        let (revision, first) = Box::pin(self.restore(&mut config, with_log, report)).await?;
+        let (revision, first, waits) =
+            Box::pin(self.restore(&mut config, with_log, report)).await?;
         let quota = self.args.common.quota_backend_bytes;
         let server = Server::start(self.etcd, folder.path(), &config.data_dir, ports, quota);
         let mut server = server.map_err(Failure::undecided("cannot start etcd"))?;
@@ -197,7 +198,9 @@ impl Trial<'_> {
             check_authentication(&client, &self.plan.manifest).await?;
             let compared = Box::pin(self.compare(&client, revision, first, report)).await?;
             print(&compared);
-            Ok(format!("{written}; {compared}"))
+            let is_slow = self.args.rto.is_some_and(|rto| seconds > rto.as_secs_f64());
+            let why = is_slow.then(|| format!("the restore {waits}"));
+            Ok([written, compared].into_iter().chain(why).collect::<Vec<_>>().join("; "))
         };
         let checked = Box::pin(checking).await;
         // An exit explains the error of a call.
@@ -206,24 +209,24 @@ impl Trial<'_> {
         checked
     }
 
-    /// Returns the last restored revision, and the revision that the restored etcd has for it.
+    /// Returns the last restored revision, the revision that the restored etcd has for it, and where the time went.
     async fn restore(
         &self,
         config: &mut Config,
         with_log: bool,
         report: &mut DrillReport,
-    ) -> Result<(u64, u64), Failure> {
+    ) -> Result<(u64, u64, Waits), Failure> {
         let Manifest { id, cluster, .. } = &self.plan.manifest;
         (config.target.backup, config.manifest_digest) =
             (Some(*id), config.manifest_digest.or(Some(self.plan.digest)));
         (config.uid, config.target.moment) =
             (Some(cluster.uid.clone()), config.target.moment.filter(|_| with_log));
         config.without_passwords = !with_log;
-        let mut restored = restore::Report::default();
+        let (mut restored, start) = (restore::Report::default(), Instant::now());
         output::set_quiet(true);
         let ended = Box::pin(restore::restore(config, &mut restored)).await;
         output::set_quiet(false);
-        let restored = restored.known();
+        let (waits, restored) = (restored.waits.of_total(start.elapsed()), restored.known());
         report.revision = restored.revision;
         ended?;
         if let Some(why) = &restored.log_refused {
@@ -232,7 +235,7 @@ impl Trial<'_> {
         let revision = restored.revision.unwrap_or_default();
         let log = if revision > id.revision() { " and its change log" } else { "" };
         print(format_args!("restored backup {id}{log} up to revision {revision}"));
-        Ok((revision, restored.bumped_revision.unwrap_or(revision)))
+        Ok((revision, restored.bumped_revision.unwrap_or(revision), waits))
     }
 
     async fn compare(

@@ -46,10 +46,7 @@ pub(crate) enum RestoreError {
     DataDirNotEmpty(String),
     #[error("another restore is running in {}; wait until it has finished", .0.display())]
     Busy(PathBuf),
-    #[error(
-        "{needed} MB are needed at {} but only {free} MB are free; free up space: a restore temporarily needs twice \
-         the size of the database", .at.display()
-    )]
+    #[error("{needed} MB are needed at {} but only {free} MB are free; free up space", .at.display())]
     NoRoom { at: PathBuf, needed: u64, free: u64 },
     #[error("{doing}: {source}")]
     Disk { doing: String, source: io::Error },

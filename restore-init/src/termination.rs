@@ -8,13 +8,22 @@ use serde::Serialize;
 
 use crate::guard::Verdict;
 use crate::output::print;
-use crate::restore::Outcome;
+use crate::restore::{Outcome, Waits};
 
 /// The termination message of the guard. The operator reads `reason` and shows `message`.
 #[derive(Debug, Serialize)]
 struct Message<'a> {
     reason: &'a str,
     message: &'a str,
+}
+
+/// The termination message of a restore.
+#[derive(Debug, Serialize)]
+struct Restore<'a> {
+    #[serde(flatten)]
+    report: &'a RestoreReport,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waited: Option<Waits>,
 }
 
 /// Reports the decision of the guard, and gives the exit code from `guard --help`.
@@ -42,12 +51,13 @@ pub(crate) fn report_guard(outcome: anyhow::Result<Verdict>, log: &Path) -> Exit
 /// Reports the result of a restore, and gives the exit code from `run --help`.
 pub(crate) fn report_restore(outcome: &Outcome, log: &Path, json: bool) -> ExitCode {
     let RestoreReport { reason, message, .. } = &outcome.report;
+    outcome.waited.into_iter().for_each(print);
     if reason == RESTORED {
         print(format_args!("{reason}: {message}"));
     } else {
         eprintln!("{reason}: {message}");
     }
-    publish(&outcome.report, log, json);
+    publish(&Restore { report: &outcome.report, waited: outcome.waited }, log, json);
     ExitCode::from(outcome.exit)
 }
 

@@ -147,7 +147,7 @@ async fn use_programs(root: &Path) -> Result<()> {
     restore.args(["run", "--from", &store, "--cluster", "small", "--name", &place.name]);
     restore.args(["--initial-advertise-peer-urls", &place.peer_url]);
     restore.arg("--data-dir").arg(folder.path().join(&place.name));
-    run(restore.arg("--etcdutl").arg(VERSION.program("etcdutl")), LIMIT).await?;
+    run(&mut restore, LIMIT).await?;
     let value = Box::pin(servers::started(value_after(&place, folder.path()))).await?;
     ensure!(value == b"pear", "the restored etcd says {value:?}");
     Ok(())

@@ -31,6 +31,8 @@ pub struct Context {
     pub filled: CancellationToken,
     /// The image of the guard.
     pub init_image: String,
+    /// Whether etcdutl writes restored data directories.
+    pub restores_with_etcdutl: bool,
     /// The certificates of all clusters, as far as they are cached.
     pub certificates: cache::CertificateCache,
     /// What the backups of all clusters share.

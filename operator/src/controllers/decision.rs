@@ -119,6 +119,7 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
     let cluster = ValidatedCluster {
         tls: current.certificates.tls.clone(),
         sees_nodes: ctx.caches.nodes.is_some(),
+        restores_with_etcdutl: ctx.restores_with_etcdutl,
         problems: cluster.problems.iter().cloned().chain(problems).collect(),
         ..cluster
     };

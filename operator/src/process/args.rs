@@ -63,6 +63,11 @@ pub struct Args {
     #[arg(long, env = "CONCURRENT_DRILLS", default_value = "2", value_name = "N")]
     pub concurrent_drills: std::num::NonZeroUsize,
 
+    /// Let the etcdutl in etcd's image write the data directory in all restores and drills. That takes longer and twice
+    /// the disk space. It is a way out if a release of etcd does not start on what etcd-restore-init writes.
+    #[arg(long, env = "RESTORE_WITH_ETCDUTL")]
+    pub restore_with_etcdutl: bool,
+
     /// DNS domain of the Kubernetes cluster, for the names in certificates. Default: the domain in the search list of
     /// /etc/resolv.conf, or else cluster.local.
     #[arg(long, env = "CLUSTER_DOMAIN", default_value = "", value_name = "DOMAIN")]

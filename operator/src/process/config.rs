@@ -33,6 +33,8 @@ pub struct Config {
     pub backup: BackupDefaults,
     /// How many restore drills may run at the same time.
     pub concurrent_drills: usize,
+    /// Whether etcdutl writes restored data directories.
+    pub restores_with_etcdutl: bool,
     /// Address of probes and metrics; `None` for all addresses.
     pub listen: Option<SocketAddr>,
 }
@@ -65,6 +67,7 @@ impl Config {
             },
             backup: backup_flags::check(args)?,
             concurrent_drills: args.concurrent_drills.get(),
+            restores_with_etcdutl: args.restore_with_etcdutl,
             listen,
         })
     }

@@ -146,6 +146,7 @@ async fn lead(
         caches: caches.clone(),
         filled: filled.clone(),
         init_image: config.init_image.clone(),
+        restores_with_etcdutl: config.restores_with_etcdutl,
         certificates: cache::CertificateCache::new(config.cluster_domain.clone(), config.lives),
         backup: memory::BackupMemory::new(config.backup.clone(), links),
         drills: crate::apply::drill::turns::Turns::new(config.concurrent_drills),

@@ -68,7 +68,8 @@ pub fn pod(cluster: &ValidatedCluster, backup: &ValidatedBackup, run: &DrillRun<
     Pod { metadata: meta, spec: Some(spec), status: None }
 }
 
-/// Requests and limits the disk space for a database of this size. A restore needs it twice.
+/// Requests and limits the disk space for a database of this size. A restore needs it twice if it rebuilds the database or
+/// goes through etcdutl, which the operator cannot foresee.
 pub fn with_disk_space(mut pod: Pod, backup: &ValidatedBackup, database: u64) -> Pod {
     let request = database.saturating_mul(2).saturating_add(BASE_BYTES);
     // The database may grow until the drill starts. The log is stored once and is in both databases.
@@ -106,7 +107,7 @@ fn drill(cluster: &ValidatedCluster, backup: &ValidatedBackup, store: &str) -> C
         format!("--only={store}"),
         format!("--work-dir={DATA_MOUNT}"),
     ];
-    args.extend(restore_container::mount_args(backup.key.is_some()));
+    args.extend(restore_container::common_args(cluster, backup.key.is_some()));
     args.extend(
         backup.policy.drill.as_ref().and_then(|drill| drill.rto).map(|rto| format!("--rto={rto}")),
     );

@@ -1,5 +1,5 @@
-//! The init container that restores a backup in the first member: `etcd-restore-init run` in etcd's own image. The
-//! data directory must come from the etcdutl of the same version.
+//! The init container that restores a backup in the first member: `etcd-restore-init run` in etcd's own image, where
+//! it finds the version of etcd and, if it needs one, its etcdutl.
 //!
 //! The init container `guard` runs first and copies the program to the data volume.
 
@@ -25,7 +25,7 @@ pub fn container(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin
         command: Some(pre_stop::program([])),
         args: Some(args(cluster, number, origin)),
         env: Some(env(cluster)),
-        // etcdutl needs about as much memory as etcd, since it reads the whole database.
+        // No more than etcd gets, so the pod requests nothing extra. etcdutl would need about as much.
         resources: cluster.pod.resources.clone(),
         volume_mounts: Some(mounts(origin.key_secret.is_some())),
         security_context: Some(container_security()),
@@ -42,10 +42,14 @@ pub fn mounts(has_key: bool) -> Vec<VolumeMount> {
         .collect()
 }
 
-/// The flags for these mounts.
-pub fn mount_args(has_key: bool) -> impl Iterator<Item = String> {
+/// The flags of a container that restores.
+pub fn common_args(
+    cluster: &ValidatedCluster,
+    has_key: bool,
+) -> impl Iterator<Item = String> + use<> {
     let key = has_key.then(|| format!("--key-file={KEY_MOUNT}/{}", api::objects::KEY_FILE));
-    std::iter::once(format!("--tls-dir={TLS_MOUNT}")).chain(key)
+    let etcdutl = cluster.restores_with_etcdutl.then(|| "--etcdutl=etcdutl".to_owned());
+    std::iter::once(format!("--tls-dir={TLS_MOUNT}")).chain(key).chain(etcdutl)
 }
 
 /// The variables of a container that restores.
@@ -72,7 +76,7 @@ fn args(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin) -> Vec<
         format!("--name={member}"),
         format!("--initial-advertise-peer-urls={}", cluster.peer_url(number)),
     ];
-    args.extend(mount_args(origin.key_secret.is_some()));
+    args.extend(common_args(cluster, origin.key_secret.is_some()));
     args.extend([
         format!("--to={}", up_to(origin)),
         // This ID is stored in the data directory. After a restart of the pod, a directory with the same ID is used

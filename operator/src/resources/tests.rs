@@ -106,6 +106,15 @@ fn data_is_restored_without_its_passwords_only_on_request() {
 }
 
 #[test]
+fn etcdutl_is_named_only_with_the_operators_flag() {
+    for restores_with_etcdutl in [false, true] {
+        let cluster = ValidatedCluster { restores_with_etcdutl, ..cluster() };
+        let args = super::restore_container::container(&cluster, 4, &origin()).args.unwrap();
+        assert_eq!(args.contains(&"--etcdutl=etcdutl".into()), restores_with_etcdutl);
+    }
+}
+
+#[test]
 fn restored_pod() {
     let start = MemberStart::Restored(origin());
     insta::assert_yaml_snapshot!(member_pod(&cluster(), 4, &start, "guard:1"));

@@ -34,6 +34,7 @@ use crate::spec::tls::TlsSettings;
 
 /// The validated spec, with the defaults.
 #[derive(Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "these are independent settings")]
 pub struct ValidatedCluster {
     /// Its name.
     pub name: ClusterName,
@@ -61,6 +62,8 @@ pub struct ValidatedCluster {
     pub tls: TlsSettings,
     /// Whether the operator may read nodes.
     pub sees_nodes: bool,
+    /// Whether etcdutl writes a restored data directory.
+    pub restores_with_etcdutl: bool,
     /// Problems with the spec.
     pub problems: Vec<SpecProblem>,
 }
@@ -144,6 +147,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
         keeps_backups: keeps_backups(spec),
         tls: TlsSettings::default(),
         sees_nodes: true,
+        restores_with_etcdutl: false,
         problems,
     };
     validated.desired.template = template_hash(&validated.pod, &validated.etcd);

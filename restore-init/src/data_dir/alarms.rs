@@ -26,23 +26,27 @@ impl Quota {
         Self(if bytes == 0 { DEFAULT_QUOTA } else { u64::try_from(bytes).unwrap_or(u64::MAX) })
     }
 
+    /// The largest database that has enough space.
+    pub(crate) fn max_size(self) -> u64 {
+        u64::try_from(u128::from(self.0) * u128::from(MAX_FILL_PERCENT) / 100).unwrap_or(u64::MAX)
+    }
+
     fn has_room_for(self, size: u64) -> bool {
-        u128::from(size) * 100 <= u128::from(self.0) * u128::from(MAX_FILL_PERCENT)
+        size <= self.max_size()
     }
 }
 
 /// Removes the outdated alarms from the database. Gives remarks for users about each kind of alarm.
 pub(crate) fn remove_outdated(
-    data: &Path,
+    database_path: &Path,
     quota: Quota,
     backup: &Manifest,
 ) -> Result<Vec<String>, RestoreError> {
-    let database_path = data.join("member").join("snap").join("db");
     let doing = format!("looking for alarms in {}", database_path.display());
     let file = File::options()
         .read(true)
         .write(true)
-        .open(&database_path)
+        .open(database_path)
         .map_err(RestoreError::disk(&doing))?;
     let length = file.metadata().map_err(RestoreError::disk(&doing))?.len();
     let read = || {

@@ -1,27 +1,15 @@
-//! Runs the etcdutl of the image, which creates the data directory.
+//! Lets etcdutl create the data directory.
 
 mod watch;
 
-use std::{
-    env,
-    ffi::OsStr,
-    path::{Path, PathBuf},
-    process::{Output, Stdio},
-    time::Duration,
-};
-
-use tokio::{process::Command, time::timeout};
+use std::path::{Path, PathBuf};
 
 use super::child_process;
 use super::member::Member;
+use super::program::{self, with_pipes};
 use super::workspace::Workspace;
 use crate::problem::RestoreError;
 use crate::stop_signals::StopSignals;
-
-/// The path in the images of etcd.
-const DEFAULT_PATH: &str = "/usr/local/bin/etcdutl";
-/// Timeout for `version` and `--help`.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The remark for an etcdutl without `--bump-revision`.
 const NO_BUMP: &str = "this etcdutl cannot bump revisions, so a client that saw revisions later than the backup's \
@@ -42,16 +30,16 @@ pub(crate) struct Etcdutl {
 }
 
 impl Etcdutl {
-    /// Finds the program, unless its path is given, and reads its version and its flags.
-    pub(crate) async fn find(named: Option<&Path>) -> Result<Self, RestoreError> {
-        let program = locate(named);
+    /// Reads the version and the flags of the program.
+    pub(crate) async fn at(program: PathBuf) -> Result<Self, RestoreError> {
         let (version, help) = tokio::try_join!(
-            run_for_output(&program, &["version"]),
-            run_for_output(&program, &["snapshot", "restore", "--help"])
-        )?;
-        let version = version.lines().find_map(|line| line.strip_prefix("etcdutl version: "));
-        let unknown = || no_etcdutl(&program, "it does not report its version");
-        let version = version.ok_or_else(unknown)?.trim().to_owned();
+            program::output(&program, &["version"]),
+            program::output(&program, &["snapshot", "restore", "--help"])
+        )
+        .map_err(|what| no_etcdutl(&program, &what))?;
+        let version = program::version(&version, "etcdutl version: ");
+        let version =
+            version.ok_or_else(|| no_etcdutl(&program, "it does not report its version"))?;
         let can_bump_revision =
             help.contains("--bump-revision") && help.contains("--mark-compacted");
         Ok(Self { program, version, can_bump_revision })
@@ -90,44 +78,14 @@ impl Etcdutl {
             command.arg(format!("--bump-revision={bump}")).arg("--mark-compacted");
         }
         let child = with_pipes(&mut command).spawn().map_err(starting())?;
-        let database = workspace.data().join("member").join("snap").join("db");
-        watch::run(child, &database, size, signals).await
+        watch::run(child, &workspace.database(), size, signals).await
     }
 }
 
-/// The path of etcdutl, unless it is given.
-pub(crate) fn locate(named: Option<&Path>) -> PathBuf {
-    let found = || on_path(env::var_os("PATH").as_deref()).unwrap_or(DEFAULT_PATH.into());
-    named.map_or_else(found, Path::to_owned)
-}
-
-async fn run_for_output(program: &Path, args: &[&str]) -> Result<String, RestoreError> {
-    let mut command = Command::new(program);
-    let answer = timeout(TIMEOUT, with_pipes(command.args(args)).output()).await;
-    let answer = answer.map_err(|_| no_etcdutl(program, "it does not respond"))?;
-    match answer {
-        Ok(Output { status, stdout, .. }) if status.success() => {
-            Ok(String::from_utf8_lossy(&stdout).into_owned())
-        }
-        Ok(Output { status, .. }) => {
-            Err(no_etcdutl(program, format!("{args:?} exited with {status}")))
-        }
-        Err(error) => Err(no_etcdutl(program, error)),
-    }
-}
-
-fn with_pipes(command: &mut Command) -> &mut Command {
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true)
-}
-
-fn no_etcdutl(program: &Path, what: impl std::fmt::Display) -> RestoreError {
+fn no_etcdutl(program: &Path, what: &str) -> RestoreError {
     let shown = program.display();
     RestoreError::NoEtcdutl(format!(
         "{shown} cannot be used ({what}): run this in the image of the etcd version that you want, or pass its \
          etcdutl with --etcdutl"
     ))
-}
-
-fn on_path(path: Option<&OsStr>) -> Option<PathBuf> {
-    env::split_paths(path?).map(|folder| folder.join("etcdutl")).find(|program| program.is_file())
 }

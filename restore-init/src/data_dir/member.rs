@@ -1,13 +1,13 @@
-//! The member for which the data directory is restored, in the terms of etcdutl.
+//! The member for which the data directory is restored, in the terms of etcd's flags.
 //!
-//! etcdutl writes the peer URLs into the data, and etcd then ignores its own flags for them. So without flags the
+//! The peer URLs are part of the data, and etcd then ignores its own flags for them. So without flags the
 //! member gets the peer URLs that it had when the backup was taken.
 
 use archive::manifest;
 
 use crate::problem::RestoreError;
 
-/// The values for the flags of etcdutl.
+/// The values of the flags, with their defaults.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Member {
     pub name: String,
@@ -108,7 +108,7 @@ impl MemberFlags {
 }
 
 /// Names and URLs of `--initial-cluster`.
-fn entries(cluster: &str) -> impl Iterator<Item = (&str, &str)> {
+pub(super) fn entries(cluster: &str) -> impl Iterator<Item = (&str, &str)> {
     cluster.split(',').map(|entry| entry.split_once('=').unwrap_or((entry, "")))
 }
 

@@ -1,6 +1,6 @@
 //! The working folder beside the data directory, on the same file system: `<data dir>.restoring`.
 //!
-//! It contains the downloaded snapshot and the directory that etcdutl creates, and for a while the change log and the
+//! It contains the downloaded snapshot and the new data directory, and for a while the change log and the
 //! database as it was at another revision. A later run cannot use these files, so each run first empties a folder that
 //! an earlier run has left. A lock shows whether another process uses the folder; the kernel releases it when the
 //! process ends.
@@ -18,8 +18,6 @@ use rustix::fs::statvfs;
 use super::fsync;
 use crate::problem::RestoreError;
 
-/// The snapshot and the copy that etcdutl creates.
-const COPIES: u64 = 2;
 /// etcd allocates 64 MB for its WAL, and bbolt grows by 16 MB at a time; the rest is for changed pages.
 const MARGIN: u64 = 128 << 20;
 
@@ -106,12 +104,17 @@ impl Workspace {
         self.folder.join(DATA)
     }
 
-    /// Fails if there is too little space for a snapshot of this size.
-    pub(crate) fn check_space(&self, size: u64) -> Result<(), RestoreError> {
+    /// The path of the database in that directory.
+    pub(crate) fn database(&self) -> PathBuf {
+        self.data().join("member").join("snap").join("db")
+    }
+
+    /// Fails if there is too little space for so many copies of a snapshot of this size.
+    pub(crate) fn check_space(&self, size: u64, copies: u64) -> Result<(), RestoreError> {
         let space = statvfs(&self.folder).map_err(io::Error::from);
         let space = space.map_err(RestoreError::disk("reading the free space"))?;
         let free = space.f_bavail.saturating_mul(space.f_frsize);
-        let needed = size.saturating_mul(COPIES).saturating_add(MARGIN);
+        let needed = size.saturating_mul(copies).saturating_add(MARGIN);
         if free >= needed {
             return Ok(());
         }
@@ -189,11 +192,11 @@ mod tests {
     }
 
     #[test]
-    fn room_is_needed_twice_and_some_more() {
+    fn room_is_needed_for_each_copy_and_some_more() {
         let folder = tempfile::tempdir().unwrap();
         let workspace = Workspace::create(&folder.path().join("data")).unwrap();
-        workspace.check_space(1).unwrap();
-        let error = workspace.check_space(1 << 60).unwrap_err();
+        workspace.check_space(1, 1).unwrap();
+        let error = workspace.check_space(1 << 60, 2).unwrap_err();
         assert!(error.to_string().starts_with("23058430"), "{error}");
     }
 }

@@ -28,11 +28,11 @@ pub(crate) struct DrillArgs {
     #[arg(long, value_name = "TIME", value_parser = input::duration)]
     pub rto: Option<SignedDuration>,
 
-    /// The folder for the temporary data, which needs twice the size of the database. Default: TMPDIR
+    /// The folder for the temporary data, which needs the size of the database and 256 MiB. Default: TMPDIR
     #[arg(long, value_name = "DIR")]
     pub work_dir: Option<PathBuf>,
 
-    /// The etcd to start. Default: the one beside etcdutl
+    /// The etcd to start. Default: the one beside etcdutl, or from PATH or /usr/local/bin
     #[arg(long, value_name = "FILE")]
     pub etcd: Option<PathBuf>,
 

@@ -18,7 +18,8 @@ Exit codes:
 After a failure the data directory is unchanged and no temporary files are left; after a SIGKILL the next
 run starts over. Messages go to standard output, errors to standard error. The termination log, if the
 file exists, gets one line of JSON, and so does standard output with --json: reason, message, retryable,
-fault, backup, clusterUid, manifestDigest, revision, bumpedRevision, authEnabled, seconds, alreadyRestored.";
+fault, backup, clusterUid, manifestDigest, revision, bumpedRevision, authEnabled, seconds, waited,
+alreadyRestored.";
 
 /// The examples are part of the template, because clap wraps all other text, and wrapped commands cannot be pasted.
 pub(crate) const HELP_TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{all-args}{after-help}
@@ -140,7 +141,9 @@ pub(crate) struct CommonArgs {
     )]
     pub quota_backend_bytes: i64,
 
-    /// The etcdutl of the etcd version that will run. Default: from PATH or /usr/local/bin
+    /// Let this etcdutl write the data directory, which takes longer and twice the disk space. It must have the version
+    /// of the etcd that will run. Default: etcdutl is only used for versions other than 3.5.11 to 3.7, from PATH or
+    /// /usr/local/bin
     #[arg(long, value_name = "FILE")]
     pub etcdutl: Option<PathBuf>,
 }

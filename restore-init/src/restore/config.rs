@@ -31,7 +31,9 @@ pub(crate) struct Config {
     pub bump: Option<u64>,
     pub without_passwords: bool,
     pub quota: Quota,
-    /// `None`: searched on `PATH`.
+    /// The etcd that will run. `None`: searched on `PATH`.
+    pub etcd: Option<PathBuf>,
+    /// If set, it writes the data directory.
     pub etcdutl: Option<PathBuf>,
     pub restore_id: String,
     /// Read only when it is needed: a restored pod may restart after the Secret was deleted.
@@ -89,6 +91,7 @@ impl TryFrom<RunArgs> for Config {
             quota: Quota::of(args.common.quota_backend_bytes),
             bump: (!args.keep_revisions && args.bump_revision > 0).then_some(args.bump_revision),
             without_passwords: args.without_passwords,
+            etcd: None,
             etcdutl: args.common.etcdutl,
             restore_id: args.restore_id.unwrap_or_else(|| match at {
                 None => format!("{} of {source}", args.common.backup),

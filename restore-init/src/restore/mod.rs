@@ -3,20 +3,19 @@
 //! ```text
 //!  check the data dir ── has the marker of this restore ──> done
 //!          │ free              (anything else: refused)
-//!  find etcdutl and the backup ─> are the versions compatible? ─> is there space?
+//!  find etcd and the backup ─> are the versions compatible? ─> is there space?
 //!          │
-//!  download, stored digest ───────> <data dir>.restoring/snapshot.db
-//!          ├────────────────────────> check: raw digest, structure
-//!  etcdutl snapshot restore ──────> <data dir>.restoring/data
-//!          ├<──────────────────────── the snapshot is good
+//!  download and check ────────────> <data dir>.restoring/snapshot.db
+//!          │
+//!  append the change log, or rebuild the database for an earlier revision
+//!          │
+//!  new members, WAL, snap file ───> <data dir>.restoring/data
+//!          │
 //!  remove outdated alarms ─> marker, fsync ─> rename to <data dir> ─> remove <data dir>.restoring
 //! ```
 //!
-//! To restore another revision than the backup's last, the snapshot is rebuilt from its own history and the change log.
-//! The snapshot is checked during the rebuild.
-//!
-//! etcdutl reads the end of the snapshot first, so it cannot begin before the download ends. The check of the snapshot
-//! runs at the same time as etcdutl.
+//! The downloaded file becomes etcd's own. For an unknown version of etcd, and with `--etcdutl`, etcdutl copies it into
+//! the data directory instead.
 //!
 //! The data directory appears only when it is complete, because of the rename. After a failure the working folder is
 //! removed; after a kill the next run removes it and starts over. If a large backup is damaged, a note about the damage
@@ -28,6 +27,7 @@ pub(crate) mod config;
 mod refused;
 mod report;
 pub(crate) mod source;
+mod waits;
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
@@ -37,10 +37,11 @@ use archive_reader::{DatabaseFile, Destination, Reader, RestorePlan};
 use tokio::task::spawn_blocking;
 
 pub(crate) use report::{Outcome, Report};
+pub(crate) use waits::Waits;
 
 use self::{args::RunArgs, config::Config};
 use crate::data_dir::marker::{self, State};
-use crate::data_dir::{self, etcdutl::Etcdutl, workspace::Workspace};
+use crate::data_dir::{self, Writer, method::Method, workspace::Workspace};
 use crate::{
     output::print, problem::RestoreError, progress::Progress, stall_timeout,
     stop_signals::StopSignals,
@@ -64,7 +65,7 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
         report.was_restored_before(*earlier, remarks);
         return Ok(());
     }
-    let (etcdutl, reader, mut plan) = tokio::select! {
+    let (writer, reader, mut plan) = tokio::select! {
         biased;
         problem = signals.next() => return Err(problem),
         prepared = Box::pin(prepare(config, report)) => prepared?,
@@ -74,25 +75,21 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
     let database = tokio::select! {
         biased;
         problem = signals.next() => Err(problem),
-        written = Box::pin(database(config, &workspace, &reader, &mut plan, report)) => written,
+        written = Box::pin(database(config, &workspace, &writer, &reader, &mut plan, report)) => written,
     };
     let made = async {
-        let (database, manifest) = (database?, &plan.manifest);
-        let machine = rustix::system::uname();
-        let member = config.member.member(&manifest.members, &machine.nodename().to_string_lossy());
-        print(format_args!(
-            "for the member {} with the peer URLs {}",
-            member.name, member.peer_urls
-        ));
-        data_dir::create(&etcdutl, &workspace, &database, &member, report.bump(), &mut signals)
-            .await?;
-        report.add_remarks(data_dir::alarms::remove_outdated(
-            &workspace.data(),
-            config.quota,
-            manifest,
-        )?);
+        let (size, start) = (database?.size, Instant::now());
+        writer.create(&workspace, size, report.raise(), &mut signals).await?;
+        if !writer.is_direct() {
+            report.waits.etcdutl = start.elapsed();
+        }
+        let (database, quota) = (workspace.database(), config.quota);
+        report.add_remarks(data_dir::alarms::remove_outdated(&database, quota, &plan.manifest)?);
         marker::mark(&workspace.data(), &config.restore_id, report.known(), report.remarks())?;
-        data_dir::publish(&workspace, &config.data_dir)
+        let start = Instant::now();
+        data_dir::publish(&workspace, &config.data_dir)?;
+        report.waits.disk += start.elapsed();
+        Ok(())
     };
     let made = Box::pin(made).await;
     // Remove the folder after a failure too, to free a full disk. If the disk hangs or a second signal arrives, the
@@ -112,35 +109,49 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
     made.and(removed)
 }
 
-/// Finds the backup and etcdutl, and checks them. Changes nothing.
+/// Finds the backup and the version of etcd, and checks them. Changes nothing.
 async fn prepare(
     config: &Config,
     report: &mut Report,
-) -> Result<(Etcdutl, Reader, RestorePlan), RestoreError> {
-    // Concurrently, because each takes at least a tenth of a second.
-    let (etcdutl, (reader, plan)) =
-        tokio::try_join!(Etcdutl::find(config.etcdutl.as_deref()), source::select(config))?;
-    report.planned(&plan, etcdutl.bump(config.bump))?;
-    compatibility::check(&plan.manifest, &etcdutl.version)?;
+) -> Result<(Writer, Reader, RestorePlan), RestoreError> {
+    let start = Instant::now();
+    let selecting = async { Ok((source::select(config).await?, start.elapsed())) };
+    // Concurrently, because each can take a tenth of a second.
+    let (method, ((reader, plan), took)) = tokio::try_join!(
+        Method::find(config.etcd.as_deref(), config.etcdutl.as_deref()),
+        selecting
+    )?;
+    report.waits.store += took;
+    let method = method.map_or_else(|| Method::of_backup(&plan.manifest), Ok)?;
+    report.planned(&plan, method.bump(config.bump))?;
+    compatibility::check(&plan.manifest, method.version())?;
+    let machine = rustix::system::uname();
+    let member =
+        config.member.member(&plan.manifest.members, &machine.nodename().to_string_lossy());
+    print(format_args!("for the member {} with the peer URLs {}", member.name, member.peer_urls));
+    let writer = Writer::new(method, member)?;
     refused::check(&config.data_dir, &reader, &plan).await?;
-    Ok((etcdutl, reader, plan))
+    Ok((writer, reader, plan))
 }
 
 /// Writes the database into the workspace. Damage in the log may shorten the plan.
 async fn database(
     config: &Config,
     workspace: &Workspace,
+    writer: &Writer,
     reader: &Reader,
     plan: &mut RestorePlan,
     report: &mut Report,
 ) -> Result<DatabaseFile, RestoreError> {
-    workspace.check_space(plan.manifest.raw.size)?;
+    let is_in_place = writer.is_direct() && plan.revision >= plan.manifest.revision;
+    workspace.check_space(plan.manifest.raw.size, if is_in_place { 1 } else { 2 })?;
     check_passwords(config, reader, plan, None).await?;
     let progress = Mutex::new(Progress::new("download", plan.manifest.stored.size));
     let on_progress =
         |done, _| progress.lock().unwrap_or_else(PoisonError::into_inner).update(done);
     let mut to = Destination::new(workspace.folder(), config.bump.is_none(), &on_progress);
     (to.stall_timeout, to.pins) = (stall_timeout::limit(), config.pins);
+    (to.is_durable, to.append_up_to) = (is_in_place, is_in_place.then(|| config.quota.max_size()));
     let (planned, warned) = (plan.revision, plan.warnings.len());
     let mut written = reader.write_database(plan, &to).await.map_err(RestoreError::from);
     if let Err(problem) = &written
@@ -156,6 +167,8 @@ async fn database(
     }
     plan.warnings.iter().skip(warned).for_each(|warning| eprintln!("{warning}"));
     let database = written?;
+    report.waits.store += database.store_wait;
+    report.waits.disk += database.disk_wait;
     if plan.revision != planned {
         report.shortened(plan)?;
     }
@@ -163,7 +176,7 @@ async fn database(
         check_passwords(config, reader, plan, database.other_users).await?;
     }
     if plan.revision != plan.manifest.revision {
-        print(format_args!("rebuilt it as it was at revision {}", plan.revision));
+        print(format_args!("the database is as it was at revision {}", plan.revision));
     }
     report.add_remarks(database.remarks());
     Ok(database)

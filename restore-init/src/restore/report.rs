@@ -6,7 +6,8 @@ use api::restore::{EXIT_AGAIN, EXIT_REFUSED, EXIT_USAGE, Fault, RESTORED, Restor
 use archive::manifest::Manifest;
 use archive_reader::RestorePlan;
 
-use crate::data_dir::etcdutl::Bump;
+use super::waits::{Waits, rounded};
+use crate::data_dir::{Raise, etcdutl::Bump};
 use crate::output::print;
 use crate::problem::RestoreError;
 
@@ -16,6 +17,8 @@ const MAX_MESSAGE: usize = 2048;
 #[derive(Debug)]
 pub(crate) struct Outcome {
     pub report: RestoreReport,
+    /// Only if this run has restored the data.
+    pub waited: Option<Waits>,
     pub exit: u8,
 }
 
@@ -24,6 +27,7 @@ pub(crate) struct Report {
     known: RestoreReport,
     bump: Option<u64>,
     remarks: Vec<String>,
+    pub waits: Waits,
 }
 
 impl Report {
@@ -79,8 +83,8 @@ impl Report {
         &self.remarks
     }
 
-    pub(crate) fn bump(&self) -> Option<u64> {
-        self.bump
+    pub(crate) fn raise(&self) -> Option<Raise> {
+        Some(Raise { by: self.bump?, to: self.known.bumped_revision? })
     }
 
     /// Takes the report of an earlier run from the marker.
@@ -96,8 +100,15 @@ impl Report {
     pub(crate) fn finish(self, result: Result<(), RestoreError>, took: Duration) -> Outcome {
         let known = RestoreReport { seconds: Some(rounded(took)), ..self.known };
         match result {
-            Ok(()) => Outcome { report: success(known, &self.remarks), exit: 0 },
-            Err(problem) => Outcome { exit: exit_code(&problem), report: failure(known, &problem) },
+            Ok(()) => {
+                let waited = (!known.already_restored).then(|| self.waits.of_total(took));
+                Outcome { report: success(known, &self.remarks), waited, exit: 0 }
+            }
+            Err(problem) => Outcome {
+                exit: exit_code(&problem),
+                report: failure(known, &problem),
+                waited: None,
+            },
         }
     }
 }
@@ -168,9 +179,4 @@ fn exit_code(problem: &RestoreError) -> u8 {
         _ if problem.is_retryable() => EXIT_AGAIN,
         _ => EXIT_REFUSED,
     }
-}
-
-/// In seconds, rounded to milliseconds.
-fn rounded(took: Duration) -> f64 {
-    (took.as_secs_f64() * 1e3).round() / 1e3
 }

@@ -8,7 +8,7 @@ use etcd::{Endpoint, MemberClient, Tls};
 use testbed::{TIMEOUT, cluster::TIMEOUTS, on_each_version, programs::Version, until};
 use tokio::{process::Command, time::timeout};
 
-use crate::{backup::Stored, logged::Logged, original::Original};
+use crate::{backup::Stored, logged::Logged, original::Original, program::path_with};
 
 const V: Version = Version::V3_6;
 
@@ -24,7 +24,7 @@ fn command(backup: &Stored, original: &Original) -> Command {
         "--from",
         &backup.url(),
     ]);
-    command.arg("--etcdutl").arg(original.version.program("etcdutl"));
+    command.env("PATH", path_with(original.version));
     command.env("ETCDCTL_ENDPOINTS", &original.place().client_url);
     command.stdin(Stdio::null()).kill_on_drop(true);
     command
@@ -60,6 +60,7 @@ async fn a_backup_with_its_log_is_proven(version: Version) {
 
     client.compact(later, TIMEOUT).await.unwrap();
     let report = run(drill.arg("--rto=1ms"), DrillResult::TooSlow).await;
+    assert!(report.message.contains("; the restore waited "), "{}", report.message);
     assert_eq!(report.compared, keys.map(|keys: u64| keys - 1));
 }
 

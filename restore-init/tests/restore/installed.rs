@@ -20,7 +20,7 @@ fn install(to: &Path, certificates: &Path) -> std::process::Output {
 }
 
 #[tokio::test]
-async fn the_installed_program_restores_with_the_etcdutl_on_path() {
+async fn the_installed_program_restores_for_the_etcd_on_path() {
     let shared = tempfile::tempdir().unwrap();
     let (to, certificates) = (shared.path().join("bin"), shared.path().join("bundle"));
     std::fs::write(&certificates, "certificates").unwrap();

@@ -13,26 +13,31 @@ use crate::{
 
 const V: Version = Version::V3_6;
 
+/// With and without etcdutl.
 async fn a_kill_at(stage: &str, leaves_a_data_dir: bool) {
     let original = Original::start(V).await;
     let expected: Contents = contents(V, original.place(), &[]);
-    let (backup, target) = (Stored::of(&original).await, Target::new());
-    let mut program = Program::new(&backup, &target, V).dying_at(stage);
-    let status = program.start().wait().await.unwrap();
-    assert_eq!(status.signal(), Some(6), "it goes through the stage {stage}");
-    assert_eq!(target.data_dir().exists(), leaves_a_data_dir);
-    let working = format!("{}.restoring", target.data_dir().display());
-    assert!(std::path::Path::new(&working).exists());
-    for folder in [Path::new(&working), &target.data_dir()] {
-        assert_eq!(open_to_others(folder), [""; 0].map(PathBuf::from));
+    let backup = Stored::of(&original).await;
+    for etcdutl in [None, Some(V.program("etcdutl"))] {
+        let target = Target::new();
+        let program = || Program::new(&backup, &target, V).through(etcdutl.as_deref());
+        let status = program().dying_at(stage).start().wait().await.unwrap();
+        assert_eq!(status.signal(), Some(6), "it goes through the stage {stage}");
+        assert_eq!(target.data_dir().exists(), leaves_a_data_dir);
+        let working = format!("{}.restoring", target.data_dir().display());
+        assert!(Path::new(&working).exists());
+        for folder in [Path::new(&working), &target.data_dir()] {
+            assert_eq!(open_to_others(folder), [""; 0].map(PathBuf::from));
+        }
+        let has_ended = async || (!is_in_a_command_line(&working)).then_some(());
+        until("no etcdutl outlives it", has_ended).await;
+
+        let report = program().run().await.restored();
+
+        assert_eq!(report.already_restored, leaves_a_data_dir);
+        assert!(!Path::new(&working).exists());
+        target.check(V, &expected).await;
     }
-    until("no etcdutl outlives it", async || (!is_in_a_command_line(&working)).then_some(())).await;
-
-    let report = Program::new(&backup, &target, V).run().await.restored();
-
-    assert_eq!(report.already_restored, leaves_a_data_dir);
-    assert!(!std::path::Path::new(&working).exists());
-    target.check(V, &expected).await;
 }
 
 /// All paths below `path` that another user could read or change.
@@ -68,12 +73,12 @@ async fn a_kill_after_the_download_is_made_good() {
 }
 
 #[tokio::test]
-async fn a_kill_while_etcdutl_works_is_made_good() {
+async fn a_kill_while_the_directory_is_written_is_made_good() {
     a_kill_at("restoring", false).await;
 }
 
 #[tokio::test]
-async fn a_kill_after_etcdutl_is_made_good() {
+async fn a_kill_after_the_directory_is_written_is_made_good() {
     a_kill_at("restored", false).await;
 }
 

@@ -14,7 +14,7 @@ use testbed::{on_each_version, programs::Version};
 use crate::{
     backup::{Stored, archive},
     moments::keys,
-    original::{Original, Target},
+    original::{Original, Target, contents},
     program::Program,
     sidecar::Sidecar,
     space::Disk,
@@ -277,4 +277,24 @@ async fn after_a_kill_within_the_build_the_next_run_restores_all() {
 
     let _restored = target.start(V, &[]).await;
     assert_eq!(keys(V, &target.place, &[]), logged.then(V, logged.last));
+}
+
+/// Only a rebuild leaves out the rows that the log supersedes.
+#[tokio::test]
+async fn the_log_is_appended_unless_the_result_would_fill_the_quota() {
+    let logged = Logged::start(V).await;
+    let mut rows = Vec::new();
+    for quota in ["0", "1000000"] {
+        let target = Target::new();
+        let program = Program::new(&logged.backup, &target, V);
+        program.args(["--quota-backend-bytes", quota]).run().await.restored();
+        let bytes = std::fs::read(target.data_dir().join("member/snap/db")).unwrap();
+        let database = Database::open(&bytes, bytes.len().try_into().unwrap()).unwrap();
+        rows.push(database.contents().unwrap().buckets["key"]);
+        target.check(V, &contents(V, logged.original.place(), &[])).await;
+    }
+    assert!(
+        rows[0] > logged.backup.manifest.counts.buckets["key"] && rows[1] < rows[0],
+        "{rows:?}"
+    );
 }

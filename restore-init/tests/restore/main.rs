@@ -1,4 +1,4 @@
-//! The real program with the etcdutl of each version, with good and damaged backups of real etcd.
+//! The real program for each version of etcd, with good and damaged backups of real etcd.
 
 #![allow(
     clippy::unwrap_used,
@@ -12,6 +12,7 @@
 mod alarms;
 mod backup;
 mod clients;
+mod direct;
 mod drills;
 mod etcdutls;
 mod files;
@@ -27,4 +28,5 @@ mod released;
 mod s3;
 mod sidecar;
 mod space;
+mod versions;
 mod whole;

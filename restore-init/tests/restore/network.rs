@@ -1,6 +1,6 @@
 //! Backups from a sidecar, with connections that break.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use api::restore::Fault;
 use testbed::{member::send_signal, programs::Version};
@@ -74,6 +74,27 @@ async fn a_fault_before_the_first_byte_is_waited_out() {
     program(&sidecar, &target).args(["--backup", &backup.id()]).run().await.restored();
     let manifest = format!("/v1/backups/{}/manifest", backup.id());
     assert_eq!(sidecar.asked(), [manifest.clone(), manifest.clone(), manifest, data(&backup, 0)]);
+}
+
+#[tokio::test]
+async fn a_store_that_holds_the_download_up_is_named_in_the_report() {
+    let (backup, target) = (stored().await, Target::new());
+    let [waits, go_on] = [(); 2].map(|()| Arc::new(Notify::new()));
+    let sidecar =
+        Sidecar::start(&backup, [Answer::Waiting(500_000, waits.clone(), go_on.clone())]).await;
+    let mut slow = program(&sidecar, &target);
+    let child = slow.start();
+    waits.notified().await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    go_on.notify_one();
+
+    let ended = slow.end(child).await;
+
+    let [store, cpu, disk] = ["store", "cpu", "disk"].map(|it| ended.waited[it].as_f64().unwrap());
+    // A lower bound, which a busy machine cannot break.
+    assert!(store > 2.0, "{ended:?}");
+    assert!((store + cpu + disk - ended.restored().seconds.unwrap()).abs() < 0.01);
+    assert!(program(&sidecar, &target).run().await.waited.is_null(), "a second run does nothing");
 }
 
 #[tokio::test]

@@ -16,6 +16,12 @@ use tokio::{
 
 use crate::{backup::Stored, original::Target};
 
+/// `PATH`, with the programs of this version first.
+pub(crate) fn path_with(version: Version) -> String {
+    let etcd = version.program("etcd");
+    format!("{}:{}", etcd.parent().unwrap().display(), std::env::var("PATH").unwrap())
+}
+
 /// The arguments of a run.
 pub(crate) struct Program {
     command: Command,
@@ -28,36 +34,48 @@ pub(crate) struct Ended {
     pub(crate) code: Option<i32>,
     /// The report in the termination message, which is the same as on standard output.
     pub(crate) report: Option<RestoreReport>,
+    /// The seconds for which it waited, by cause.
+    pub(crate) waited: serde_json::Value,
     pub(crate) stderr: String,
 }
 
 impl Program {
-    /// Restores the newest backup of this store with the etcdutl of this version.
+    /// Restores the newest backup of this store, with the programs of this version on `PATH`.
     pub(crate) fn new(backup: &Stored, target: &Target, version: Version) -> Self {
         Self::from(&backup.url(), target, version).args(["--namespace=orchard", "--cluster=quince"])
     }
 
     /// Like [`Self::new`], with any URL and without `--namespace` and `--cluster`.
     pub(crate) fn from(url: &str, target: &Target, version: Version) -> Self {
-        Self::with_etcdutl(url, target, &version.program("etcdutl"))
-    }
-
-    /// Like [`Self::from`], with any etcdutl.
-    pub(crate) fn with_etcdutl(url: &str, target: &Target, etcdutl: &Path) -> Self {
         let name = format!("--name={}", target.place.name);
         let url_of_peers = format!("--initial-advertise-peer-urls={}", target.place.peer_url);
-        Self::for_anybody(url, target, etcdutl).args([name, url_of_peers])
+        Self::for_anybody(url, target, version).args([name, url_of_peers])
     }
 
-    /// Like [`Self::with_etcdutl`], without the flags for the member's name and peer URL.
-    pub(crate) fn for_anybody(url: &str, target: &Target, etcdutl: &Path) -> Self {
+    /// Like [`Self::from`], through any etcdutl.
+    pub(crate) fn with_etcdutl(url: &str, target: &Target, etcdutl: &Path) -> Self {
+        Self::from(url, target, Version::V3_6).through(Some(etcdutl))
+    }
+
+    /// Passes `--etcdutl`.
+    pub(crate) fn through(self, etcdutl: Option<&Path>) -> Self {
+        self.args(etcdutl.map(|path| format!("--etcdutl={}", path.display())))
+    }
+
+    /// Makes this the only folder on `PATH`.
+    pub(crate) fn only_with(self, folder: &Path) -> Self {
+        self.env("PATH", folder.to_str().unwrap())
+    }
+
+    /// Like [`Self::from`], without the flags for the member's name and peer URL.
+    pub(crate) fn for_anybody(url: &str, target: &Target, version: Version) -> Self {
         // The termination log is outside the target's folder, because tests check that the folder is empty after a
         // failure.
         let termination_log = NamedTempFile::new().unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_etcd-restore-init"));
         command.args(["run", "--from", url, "--json"]);
         command.arg("--data-dir").arg(target.data_dir());
-        command.arg("--etcdutl").arg(etcdutl);
+        command.env("PATH", path_with(version));
         command.arg("--termination-log").arg(termination_log.path());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.kill_on_drop(true);
@@ -68,6 +86,9 @@ impl Program {
     pub(crate) async fn output_texts(mut self) -> [String; 2] {
         let words: Vec<_> = self.command.as_std().get_args().map(OsStr::to_owned).collect();
         let mut command = Command::new(self.command.as_std().get_program());
+        command.envs(
+            self.command.as_std().get_envs().filter_map(|(name, value)| Some((name, value?))),
+        );
         command.args(words.iter().filter(|word| *word != "--json")).stdin(Stdio::null());
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         self.command = command;
@@ -110,7 +131,14 @@ impl Program {
         assert_eq!(String::from_utf8(stdout).unwrap(), message);
         assert!(message.len() < 4096 && message.matches('\n').count() <= 1, "{message}");
         let report = (!message.is_empty()).then(|| serde_json::from_str(&message).unwrap());
-        Ended { code: status.code(), report, stderr: String::from_utf8(stderr).unwrap() }
+        let waited =
+            serde_json::from_str(&message).map(|mut it: serde_json::Value| it["waited"].take());
+        Ended {
+            code: status.code(),
+            report,
+            waited: waited.unwrap_or_default(),
+            stderr: String::from_utf8(stderr).unwrap(),
+        }
     }
 
     pub(crate) async fn run(mut self) -> Ended {

@@ -9,6 +9,7 @@ use std::{
 };
 
 use api::restore::Fault;
+use sha2::{Digest, Sha256};
 use testbed::programs::Version;
 use tokio::sync::Notify;
 
@@ -72,6 +73,36 @@ async fn a_disk_that_is_too_small_is_found_before_the_first_byte() {
     disk.resize(400);
     Program::new(&backup, &target, V).run().await.restored();
     target.check(V, &expected).await;
+}
+
+#[tokio::test]
+async fn one_copy_of_the_database_is_enough() {
+    let (mut original, target) = (Original::start(V).await.snapshot(), Target::new());
+    let _disk = Disk::new(target.folder.path(), 128 + 150);
+    grow(&mut original, 149 << 20);
+    let backup = Stored::of_bytes(&original, "3.6.0", |_| {}).await;
+    let program = || Program::new(&backup, &target, V);
+
+    program().through(Some(&V.program("etcdutl"))).run().await.failed(1, "NoSpace");
+    program().only_with(Path::new("/nowhere")).run().await.restored();
+
+    let _restored = target.start(V, &[]).await;
+    assert_eq!(contents(V, &target.place, &[]).0.as_array().unwrap().len(), 105);
+}
+
+/// Adds free pages to a snapshot.
+fn grow(snapshot: &mut Vec<u8>, size: usize) {
+    snapshot.truncate(snapshot.len() - 32);
+    snapshot.resize(size, 0);
+    let page_size = u32::from_le_bytes(snapshot[24..28].try_into().unwrap()).try_into().unwrap();
+    for meta in snapshot.chunks_mut(page_size).take(2) {
+        meta[56..64].copy_from_slice(&u64::try_from(size / page_size).unwrap().to_le_bytes());
+        let fnv1a = meta[16..72].iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, &byte| {
+            (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+        });
+        meta[72..80].copy_from_slice(&fnv1a.to_le_bytes());
+    }
+    snapshot.extend(Sha256::digest(&snapshot));
 }
 
 #[tokio::test]

@@ -91,7 +91,12 @@ async fn what_it_does_is_printed_on_standard_output_and_standard_error_is_for_wh
     let original = Original::start(Version::V3_6).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
     let [printed, wrong] = Program::new(&backup, &target, Version::V3_6).output_texts().await;
-    for words in ["(the newest) of orchard/quince", "download: 100 %", "Restored: backup 0"] {
+    for words in [
+        "(the newest) of orchard/quince",
+        "download: 100 %",
+        " s for the store, ",
+        "Restored: backup 0",
+    ] {
         assert!(printed.contains(words), "{words}: {printed}");
     }
     assert!(printed.contains("using revision ") && !printed.contains("etcdutl: "), "{printed}");
@@ -102,8 +107,7 @@ async fn what_it_does_is_printed_on_standard_output_and_standard_error_is_for_wh
 async fn others_reach_a_restored_member_where_they_did_before() {
     let original = Original::start(Version::V3_6).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
-    let etcdutl = Version::V3_6.program("etcdutl");
-    let program = Program::for_anybody(&backup.url(), &target, &etcdutl);
+    let program = Program::for_anybody(&backup.url(), &target, Version::V3_6);
     let flags = ["--namespace=orchard", "--cluster=quince", "--name=quince-0"];
     program.args(flags).run().await.restored();
     let _restored = target.start(Version::V3_6, &[]).await;

@@ -187,7 +187,6 @@ impl<'a> Member<'a> {
                 "file:///var/backups/etcd" => {
                     restore.arg(format!("file://{}", self.folder.join("backups").display()))
                 }
-                _ if word.ends_with("/etcdutl") => restore.arg(Version::V3_6.program("etcdutl")),
                 _ if word.contains('/') => bail!("the manual has a new path: {word}"),
                 _ => restore.arg(word),
             };

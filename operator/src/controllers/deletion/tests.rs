@@ -166,6 +166,7 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
         caches,
         filled: CancellationToken::new(),
         init_image: "guard:1".into(),
+        restores_with_etcdutl: false,
         certificates: cache::CertificateCache::for_tests(),
         backup: BackupMemory::new(defaults, watches),
         drills: crate::apply::drill::turns::Turns::new(2),

@@ -112,7 +112,6 @@ impl ControlPlane {
         let mut restore = command(ours("etcd-restore-init")?);
         restore.args(["run", "--cluster=plane", "--backup", backup, "--from", &self.store()]);
         restore.arg("--data-dir").arg(self.data_dir());
-        restore.arg("--etcdutl").arg(V.program("etcdutl"));
         restore.arg(format!("--name={}", self.place.name));
         restore.arg(format!("--initial-advertise-peer-urls={}", self.place.peer_url));
         if revisions == Revisions::Kept {
