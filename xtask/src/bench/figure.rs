@@ -76,8 +76,9 @@ impl fmt::Display for Figures {
         writeln!(f, "{:<width$}  {title:>14}  {:>8}  {:>13}  compared with", "", "goal", "range")?;
         for figure in &self.figures {
             let goal = figure.goal.map_or_else(|| "-".to_owned(), |goal| format!("≤ {goal}"));
-            let median = format!("{:.1} {}", figure.median, figure.unit);
-            let range = format!("{:.1}–{:.1}", figure.least, figure.most);
+            let digits = if figure.unit == "×" { 2 } else { 1 };
+            let median = format!("{:.digits$} {}", figure.median, figure.unit);
+            let range = format!("{:.digits$}–{:.digits$}", figure.least, figure.most);
             write!(f, "{:<width$}  {median:>14}  {goal:>8}  {range:>13}", figure.name)?;
             if let Some(Baseline { name, median, ratio, .. }) = &figure.baseline {
                 write!(f, "  {ratio:.2} × {name} ({median:.1})")?;

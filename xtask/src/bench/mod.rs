@@ -47,7 +47,7 @@ pub(crate) enum Bench {
     Keys(keys::Options),
     /// With a day of change log: how soon the page shows its chart, and what `history` of one key costs
     History(history::Options),
-    /// What a restore costs, beside `etcdutl snapshot restore` alone, and how long a cluster does not serve
+    /// What a restore costs, beside `etcdutl snapshot restore`, and how long a cluster does not serve
     Restore(restore::Options),
     /// What encryption costs, `copy` beside rclone, and a sidecar with keys, a copy and a drill
     Protection(protection::Options),

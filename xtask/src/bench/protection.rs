@@ -154,7 +154,7 @@ impl Bench {
         restore
             .args(["run", "--cluster=bench", "--from", &self.store(prefix), "--data-dir"])
             .arg(to.path().join("data"));
-        cost::measure(restore.arg("--etcdutl").arg(VERSION.program("etcdutl"))).await
+        cost::measure(&mut restore).await
     }
 
     async fn stored(&self, prefix: &str) -> Result<f64> {

@@ -18,7 +18,7 @@ pub(in crate::bench) struct Cost {
     pub(in crate::bench) seconds: f64,
     /// Processor time in seconds.
     pub(in crate::bench) processor: f64,
-    /// The peak of resident memory in MiB.
+    /// The peak of resident memory in MiB, with that of its child processes.
     pub(in crate::bench) peak_mib: f64,
 }
 
@@ -34,7 +34,7 @@ pub(in crate::bench) async fn measure(what: &mut Command) -> Result<Cost> {
     let id = child.id().context("the program has no process id")?;
     let mut peak_mib: f64 = 0.0;
     let status = loop {
-        peak_mib = peak_mib.max(memory(id, "VmHWM:").unwrap_or_default());
+        peak_mib = peak_mib.max(memory(id, "VmHWM:").unwrap_or_default()).max(resident_mib(id));
         tokio::select! {
             status = child.wait() => break status.context("waiting for the program")?,
             () = tokio::time::sleep(INTERVAL) => {}
@@ -44,6 +44,14 @@ pub(in crate::bench) async fn measure(what: &mut Command) -> Result<Cost> {
     ensure!(status.success(), "{:?} ended with {status}", what.as_std());
     let seconds = start.elapsed().as_secs_f64();
     Ok(Cost { seconds, processor: cpu_seconds_of_exited_children()? - before, peak_mib })
+}
+
+/// The present memory of a process and its descendants.
+fn resident_mib(id: u32) -> f64 {
+    let children =
+        std::fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap_or_default();
+    let children = children.split_whitespace().filter_map(|child| child.parse().ok());
+    memory(id, "VmRSS:").unwrap_or_default() + children.map(resident_mib).sum::<f64>()
 }
 
 /// Processor time of all ended child processes in seconds: `cutime` and `cstime` of `proc_pid_stat(5)`, in

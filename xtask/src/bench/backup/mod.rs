@@ -7,7 +7,7 @@ pub(super) mod data;
 mod idle;
 mod latency;
 mod measure;
-mod objects;
+pub(super) mod objects;
 mod programs;
 
 pub(super) use programs::Programs;

@@ -34,7 +34,7 @@ const AT_ONCE: usize = 32;
 
 /// The encoding of objects in etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Form {
+pub(in crate::bench) enum Form {
     /// As the API server stores its own kinds
     Protobuf,
     /// As the API server stores custom resources
@@ -51,19 +51,19 @@ impl fmt::Display for Form {
 }
 
 /// Keys and values in both encodings, in the order in which they were written.
-pub(super) struct Objects {
+pub(in crate::bench) struct Objects {
     protobuf: Vec<(String, Vec<u8>)>,
     json: Vec<(String, Vec<u8>)>,
 }
 
 impl Objects {
-    pub(super) async fn make(progress: &Progress) -> Result<Self> {
+    pub(in crate::bench) async fn make(progress: &Progress) -> Result<Self> {
         let made = progress.step("write Kubernetes objects", Duration::from_mins(1), make());
         Box::pin(made).await
     }
 
     /// Writes the objects repeatedly until about `bytes` of keys and values are written.
-    pub(super) async fn fill(&self, form: Form, url: &str, bytes: u64) -> Result<()> {
+    pub(in crate::bench) async fn fill(&self, form: Form, url: &str, bytes: u64) -> Result<()> {
         let objects = match form {
             Form::Protobuf => &self.protobuf,
             Form::Json => &self.json,

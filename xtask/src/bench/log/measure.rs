@@ -238,7 +238,7 @@ impl<'a> Bench<'a> {
         let (mut restore, to) = (command(&self.programs.restore_init), revision.to_string());
         restore.args(["run", "--from", &self.store(), "--cluster", "kv", "--backup", backup]);
         restore.args(["--to", &to]).arg("--data-dir").arg(self.folder.path().join(&to));
-        restore.arg("--etcdutl").arg(VERSION.program("etcdutl")).envs(self.s3.environment());
+        restore.envs(self.s3.environment());
         Ok(cost::measure(&mut restore).await?.seconds)
     }
 }

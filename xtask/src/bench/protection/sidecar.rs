@@ -112,7 +112,7 @@ impl Bench {
         let mut drill = self.ours(&self.programs.restore_init, "encrypted-served").await?;
         drill.args(["drill", "--only=first", "--from", sidecar]);
         drill.arg("--tls-dir").arg(self.folder.path()).arg("--work-dir").arg(self.folder.path());
-        drill.arg("--etcdutl").arg(VERSION.program("etcdutl"));
+        drill.arg("--etcd").arg(VERSION.program("etcd"));
         let mut child = drill.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
         let mut lines = BufReader::new(child.stdout.take().context("no output")?).lines();
         let mut read_until = async |words: &str| {

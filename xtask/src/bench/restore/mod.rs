@@ -1,16 +1,18 @@
 //! `cargo xtask bench restore`: measures a restore by `etcd-restore-init`, beside `etcdutl snapshot restore` of
-//! a local snapshot, which is a part of it; and how long a cluster on the local Kubernetes does not serve after
+//! a local snapshot; and how long a cluster on the local Kubernetes does not serve after
 //! it has lost a majority, or while it is restored in place.
 
 mod alone;
 mod in_place;
 mod prepared;
 mod recovery;
+mod stored;
 
 use ::tests::progress::Progress;
 use anyhow::Result;
 
-use super::{backup::Programs, figure::Figures, on_the_local_kubernetes};
+use super::backup::{Programs, objects::Objects};
+use super::{figure::Figures, on_the_local_kubernetes};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -77,9 +79,10 @@ pub(super) async fn run(options: &Options) -> Result<()> {
 
 async fn alone(options: &Options, progress: &Progress) -> Result<()> {
     let programs = Programs::get(options.as_built, progress).await?;
+    let objects = Objects::make(progress).await?;
     for &megabytes in &options.megabytes {
         progress.say(&format!("        a database of {megabytes} MB"));
-        let figures = alone::size(megabytes, options.runs, &programs, progress);
+        let figures = alone::size(megabytes, options.runs, &objects, &programs, progress);
         let figures = Figures { runs: options.runs, figures: Box::pin(figures).await? };
         if options.json {
             println!("{}", serde_json::to_string_pretty(&figures)?);
