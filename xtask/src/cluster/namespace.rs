@@ -1,5 +1,6 @@
 //! A namespace of this program, and the clusters in it.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -20,6 +21,9 @@ const MADE_BY: &str = "etcd.coreos.com/made-by";
 const MANAGER: &str = "etcd-operator-xtask";
 /// Time limit of a deletion. Members end within seconds, unless their node is away.
 const REMOVAL: Duration = Duration::from_mins(4);
+/// The annotation that is changed during a deletion, and how often.
+const ROUND: &str = "etcd.coreos.com/deletion-round";
+const CHECK_AGAIN: Duration = Duration::from_secs(3);
 
 /// A namespace that this program has created.
 #[derive(Clone)]
@@ -178,11 +182,30 @@ impl Namespace {
         let now = DeleteParams::default();
         within("deleting the namespace", all.delete(&self.name, &now)).await?;
         let uid = there.uid().unwrap_or_default();
-        let gone = await_condition(all, &self.name, is_deleted(&uid));
+        let gone = async {
+            tokio::select! {
+                gone = await_condition(all.clone(), &self.name, is_deleted(&uid)) => gone,
+                never = keep_changing(&all, &self.name) => match never {},
+            }
+        };
         let waited = Box::pin(tokio::time::timeout(REMOVAL, gone)).await;
         waited.with_context(|| {
             format!("namespace {} is not gone after {REMOVAL:?}; see what is left in it", self.name)
         })??;
         Ok(())
+    }
+}
+
+/// Kubernetes checks a namespace that is being deleted again after half of its pods' longest grace period, which is
+/// minutes for a sidecar, or when the namespace changes.
+async fn keep_changing(all: &Api<Object>, name: &str) -> Infallible {
+    let params = PatchParams::default();
+    let mut round = 0_u32;
+    loop {
+        tokio::time::sleep(CHECK_AGAIN).await;
+        round += 1;
+        let change = Patch::Merge(json!({"metadata": {"annotations": {ROUND: round.to_string()}}}));
+        // The namespace may be gone by now.
+        drop(within("annotating the namespace", all.patch(name, &params, &change)).await);
     }
 }
