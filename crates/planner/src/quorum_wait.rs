@@ -39,7 +39,12 @@ pub(crate) fn wait_for_quorum(
     } else if let Some(advice) = loss.unmanaged.advice(desired, &loss.gone) {
         message = format!("{message}; {advice}");
     }
-    Plan::wait(Phase::NoQuorum, Requeue::Later, message)
+    // No event says that a node has sent a heartbeat, or that a process without a pod has ended.
+    let is_missed = |number: &u32| {
+        !observed.pods.contains_key(number) && !observed.volumes.contains_key(number)
+    };
+    let requeue = if loss.left.iter().any(is_missed) { Requeue::Soon } else { Requeue::Later };
+    Plan::wait(Phase::NoQuorum, requeue, message)
 }
 
 /// The voters that may come back, with the state of each.

@@ -1,6 +1,6 @@
 //! No quorum answers: nothing is changed, and the message says whether the quorum may come back.
 
-use planner::{NodeState, Phase, PodState};
+use planner::{NodeState, Phase, PodState, Requeue};
 
 use crate::builder::{Cluster, cluster, long_ago};
 
@@ -75,6 +75,14 @@ fn a_pod_that_vanished_from_an_unreachable_node_is_not_lost() {
     let (phase, message) = phase_and_message(&vanished);
     assert_eq!(phase, Phase::NoQuorum);
     assert!(message.contains("it may still be running there"), "{message}");
+}
+
+#[test]
+fn only_evidence_about_a_member_without_a_pod_is_polled_often() {
+    let mut ending = cluster(3).without_pod(5).without_pod(6).no_quorum();
+    ending.observed.still_running = [5].into();
+    assert_eq!(ending.plan().requeue, Requeue::Soon);
+    assert_eq!(cluster(3).without_pod(5).no_quorum().plan().requeue, Requeue::Later);
 }
 
 /// The container runtime of the node hangs: the node reports, and ends no process.
