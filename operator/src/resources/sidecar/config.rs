@@ -23,6 +23,7 @@ pub fn config_map(
     cluster: &ValidatedCluster,
     backup: &ValidatedBackup,
 ) -> (ConfigMap, String) {
+    let (id, is_another) = etcd_cluster_id(object);
     let mut config = SidecarConfig {
         cluster: ClusterIdentity {
             namespace: cluster.name.namespace.clone(),
@@ -32,7 +33,7 @@ pub fn config_map(
         // Drills are the operator's business, so a change of them must not restart the sidecar.
         policy: BackupPolicy { drill: None, ..backup.policy.clone() },
         store: backup.store.clone(),
-        endpoints: vec![cluster.tls.clients.url(&headless(cluster), ports::CLIENT)],
+        endpoints: endpoints(cluster, is_another),
         // The Service leads to any member.
         etcd_server_name: cluster
             .tls
@@ -43,7 +44,6 @@ pub fn config_map(
         etcd_cluster_id: None,
         spec: serde_json::Value::Null,
     };
-    let (id, is_another) = etcd_cluster_id(object);
     config.etcd_cluster_id = id.clone().filter(|_| is_another);
     let hash = hash(&text(&config));
     config.etcd_cluster_id = id;
@@ -83,9 +83,14 @@ fn map(cluster: &ValidatedCluster, mode: &SidecarMode, config: &SidecarConfig) -
     }
 }
 
-fn headless(cluster: &ValidatedCluster) -> String {
-    let service = objects::headless_service(&cluster.name.name);
-    format!("{service}.{}.svc", cluster.name.namespace)
+/// The headless Service leads to members also without a quorum. But after a recovery, DNS answers for 30 seconds with
+/// the addresses of the lost members, while the address of the Service for clients stays the same.
+fn endpoints(cluster: &ValidatedCluster, is_recovered: bool) -> Vec<String> {
+    let (name, namespace) = (&cluster.name.name, &cluster.name.namespace);
+    let url =
+        |service| cluster.tls.clients.url(&format!("{service}.{namespace}.svc"), ports::CLIENT);
+    let for_clients = is_recovered.then(|| objects::client_service(name));
+    std::iter::once(objects::headless_service(name)).chain(for_clients).map(url).collect()
 }
 
 /// etcd's own ID of the cluster, and whether a recovery has changed it.

@@ -328,6 +328,20 @@ fn single_keys_become_variables_and_an_authority_a_file() {
 }
 
 #[test]
+fn after_a_recovery_the_sidecar_also_calls_the_service_for_clients() {
+    let (mut object, cluster, backup) = read(&on_volume());
+    let status = json!({"lastRestore": {
+        "cause": "Recovery", "revision": 7, "time": "2026-11-24T03:00:09Z", "backup": {
+            "id": "b", "manifestDigest": "ab", "location": "file:///x", "revision": 7,
+            "finishTime": "2026-11-24T03:00:09Z"}}});
+    object.status = Some(serde_json::from_value(status).unwrap());
+    let text = config_map(&object, &cluster, &backup).0.data.unwrap().into_values().next().unwrap();
+    let config: api::sidecar::SidecarConfig = serde_json::from_str(&text).unwrap();
+    let both = ["http://orders.shop.svc:2379", "http://orders-client.shop.svc:2379"];
+    assert_eq!(config.endpoints, both);
+}
+
+#[test]
 fn etcd_s_own_id_is_handed_over_and_restarts_the_sidecar_only_after_a_recovery() {
     let (mut object, cluster, backup) = read(&on_volume());
     let mut with = |status: Value| {
