@@ -46,6 +46,14 @@ impl Loss {
         format!("bench-restore-{what}-{run}")
     }
 
+    /// Seconds until the first put, with 100 MB.
+    fn goal(self) -> f64 {
+        match self {
+            Self::All => 10.0,
+            Self::AllButOne => 14.0,
+        }
+    }
+
     fn in_words(self) -> &'static str {
         match self {
             Self::All => "all three members lost: the first put",
@@ -108,7 +116,7 @@ async fn measure(
             took.push(one?);
         }
         let each = |of: fn(&Times) -> f64| took.iter().map(of).collect();
-        figures.push(Figure::new(loss.in_words(), "s", Some(30.0), each(|it| it.first_put)));
+        figures.push(Figure::new(loss.in_words(), "s", Some(loss.goal()), each(|it| it.first_put)));
         if matches!(loss, Loss::All) {
             let drill = Figure::new(
                 "the restore time that a drill published",
@@ -181,7 +189,7 @@ async fn one(
             ended = following => ended.and_then(|_| bail!("the watch ended")),
         }
     };
-    progress.step(loss.in_words(), Duration::from_secs(20), Box::pin(waiting)).await
+    progress.step(loss.in_words(), Duration::from_secs(12), Box::pin(waiting)).await
 }
 
 /// The time of the first line that the restore has printed. The pod's status has only whole seconds.
