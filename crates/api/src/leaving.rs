@@ -11,8 +11,9 @@ pub const STAY: &str = "";
 /// The service in the single health check when the member may stop. etcd has no such service.
 pub const END: &str = "etcd-operator/end";
 
-/// How often [`END`] is asked for at one moment when the cluster of the member is deleted. A member that may end is asked
-/// once each second until its hook reads that. With a critical priority class that takes up to two minutes.
+/// How often [`END`] is asked for at one moment when the cluster of the member is deleted, or a recovery has stored its
+/// data. A member that may end is asked once each second until its hook reads that. With a critical priority class that
+/// takes up to two minutes.
 pub const AT_ONCE: u32 = 150;
 
 /// The code under which etcd counts answers about [`STAY`].

@@ -4,9 +4,9 @@
 //! its metrics, and this program reads the counters ([`api::leaving`]). Without an operator the member would not be
 //! replaced. So the hook ends if no signal comes within [`FIRST_SIGNAL`], or no further signal within [`NEXT_SIGNAL`].
 //!
-//! A member of a deleted cluster ends at once. A normal shutdown of etcd takes seven seconds while a client watches. It
-//! also takes seven seconds if a leader and its followers stop together (`stopServers` and
-//! `TryTransferLeadershipOnShutdown` of etcd 3.6).
+//! A member of a deleted cluster ends at once, and so does a survivor whose data a recovery has stored. A normal
+//! shutdown of etcd takes seven seconds while a client watches. It also takes seven seconds if a leader and its
+//! followers stop together (`stopServers` and `TryTransferLeadershipOnShutdown` of etcd 3.6).
 
 use std::{process::Stdio, time::Duration};
 
