@@ -49,6 +49,9 @@ pub const COMPONENT_TRIAL: &str = "image-trial";
 /// Value of [`COMPONENT`] on the pod of a restore drill.
 pub const COMPONENT_DRILL: &str = "drill";
 
+/// Value of [`COMPONENT`] on a pod that makes a node report.
+pub const COMPONENT_NODE_PROBE: &str = "node-probe";
+
 /// Recommended label: what manages the object.
 pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
@@ -136,6 +139,13 @@ pub fn of_trial(cluster: &str, uid: &str, member: &str) -> BTreeMap<String, Stri
 pub fn of_drill(cluster: &str, uid: &str) -> BTreeMap<String, String> {
     let mut labels = of_cluster(cluster, uid);
     labels.extend(pairs([(COMPONENT, COMPONENT_DRILL)]));
+    labels
+}
+
+/// The labels of a pod that makes a node report. The operator watches it together with the members.
+pub fn of_node_probe(cluster: &str, uid: &str) -> BTreeMap<String, String> {
+    let mut labels = of_cluster(cluster, uid);
+    labels.extend(pairs([(COMPONENT, COMPONENT_NODE_PROBE)]));
     labels
 }
 

@@ -24,6 +24,11 @@ pub fn image_trial(member: &str) -> String {
     format!("{member}-trial")
 }
 
+/// How the name of a pod begins that makes the node of this member report.
+pub fn node_probe_prefix(member: &str) -> String {
+    format!("{member}-probe-")
+}
+
 /// The pod of a restore drill.
 pub fn drill(cluster: &str) -> String {
     format!("{cluster}-drill")

@@ -9,6 +9,7 @@ pub mod end_members;
 pub mod fault_points;
 pub mod image_pull;
 pub mod leave_adopted;
+pub mod node_probes;
 pub mod objects;
 pub mod pod_metadata;
 pub mod restore_server;

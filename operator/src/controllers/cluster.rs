@@ -11,8 +11,8 @@ use planner::{Phase, Requeue, Step};
 use crate::apply::drill::DrillRunner;
 use crate::apply::step::StepRunner;
 use crate::apply::{
-    authentication, end_members, image_pull, leave_adopted, objects, pod_metadata, restore_source,
-    takeover, volume_sizes,
+    authentication, end_members, image_pull, leave_adopted, node_probes, objects, pod_metadata,
+    restore_source, takeover, volume_sizes,
 };
 use crate::clock::now;
 use crate::controllers::context::Context;
@@ -25,7 +25,7 @@ use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::k8s::{finalizer, is_namespace_ending};
 use crate::metrics::{StepResult, step_name};
 use crate::observe::history::History;
-use crate::observe::{in_place, name_clash};
+use crate::observe::{self, in_place, name_clash};
 use crate::sidecar::state::BackupState;
 use crate::status::drills::DrillState;
 use crate::status::outcome::StepOutcome;
@@ -126,6 +126,7 @@ async fn one_step(
         }
         surroundings => {
             let (decided, attempt) = Box::pin(step(decided, key, ctx, history)).await?;
+            Box::pin(probe_nodes(&decided, ctx, history)).await;
             (decided, surroundings.and(attempt))
         }
     };
@@ -310,6 +311,15 @@ async fn step(
             Ok((decided.after_refusal(why), Ok(None)))
         }
         attempt => Ok((decided, attempt.map(Some))),
+    }
+}
+
+/// Makes the nodes of missed members report. Follows [`step`], which has read their pods by name.
+async fn probe_nodes(decided: &Decision, ctx: &Context, history: &mut History) {
+    if !decided.cluster.desired.paused {
+        let there = observe::node_probes::pods(&ctx.caches, &decided.cluster.uid);
+        let probes = &mut history.missing_pods.probes;
+        node_probes::follow(&ctx.client, &decided.cluster, probes, &there).await;
     }
 }
 

@@ -21,7 +21,7 @@ use crate::observe::backups::archive;
 use crate::observe::history::History;
 use crate::observe::missing_pods::with_unconfirmed;
 use crate::observe::state::ClusterState;
-use crate::observe::{adoption, earlier_cluster, in_place, name_clash, read};
+use crate::observe::{adoption, earlier_cluster, in_place, name_clash, node_probes, read};
 use crate::spec::pod_template::PodTemplate;
 use crate::spec::{SpecProblem, ValidatedCluster, pitfalls, validate};
 use crate::status::root_user;
@@ -85,6 +85,7 @@ pub async fn decide(
 
     let nodes = caches.nodes.as_ref().map(Store::state);
     let sharing = history.volume_nodes.sharing(client, nodes.as_deref(), &current, now()).await?;
+    history.missing_pods.probes.note_answers(&node_probes::pods(caches, &cluster.uid));
     let may_run = Box::pin(history.missing_pods.check(&current, client)).await?;
     let observed = Observed {
         record: with_unconfirmed(current.observed.record, &may_run.unconfirmed, now()),

@@ -1,10 +1,11 @@
 //! Whether the containers of a pod that does not exist any more have ended.
 //!
 //! A pod that was deleted by force may run on, and a node that was just cut off counts as Ready for
-//! most of a minute. So without a quorum a member counts as gone only after its node has sent a
-//! heartbeat since the pod was missed. Then the kubelet has seen the deletion, and kills the pod.
-//! Nodes send heartbeats every ten seconds, by a Lease each. A node whose container runtime hangs
-//! sends heartbeats and kills nothing, so the operator also calls the member at its last address
+//! most of a minute. So without a quorum a member counts as gone only after its node has
+//! reported since the pod was missed. Then the kubelet has seen the deletion, and kills the pod.
+//! Nodes send heartbeats every ten seconds, by a Lease each, and report at once on a
+//! [probe](crate::observe::node_probes). Either counts. A node whose container runtime hangs may
+//! report and kill nothing, so the operator then calls the member at its last address
 //! ([`crate::observe::last_address`]).
 //!
 //! A pod that is deleted normally exists until its kubelet has reported the end of its containers.
@@ -28,6 +29,7 @@ use crate::error::Error;
 use crate::k8s::with_timeout;
 use crate::observe::last_address::LastAddress;
 use crate::observe::last_address::answering;
+use crate::observe::node_probes::NodeProbes;
 use crate::observe::state::ClusterState;
 
 /// Where Kubernetes keeps the Leases of nodes.
@@ -45,6 +47,8 @@ pub struct MissingPods {
     unreachable: HashSet<u32>,
     /// Members whose pods were being deleted, and had ended when they were last read.
     ended: HashSet<u32>,
+    /// The probes of members whose nodes had not reported.
+    pub probes: NodeProbes,
 }
 
 /// Members without a pod that may still run.
@@ -74,11 +78,20 @@ impl MissingPods {
         missed.retain(|number| !self.ended.contains(number));
         let mut unconfirmed = BTreeSet::new();
         for (number, node) in on_ready_nodes(current, &missed) {
+            if self.probes.is_answered(number) {
+                continue;
+            }
             let leases: Api<Lease> = Api::namespaced(client.clone(), NODE_LEASES);
             let lease = with_timeout("reading a node's Lease", leases.get_opt(&node)).await?;
             let heartbeat = lease.and_then(|lease| lease.spec?.renew_time);
-            if !self.has_reported_since(number, heartbeat.as_ref()) {
+            if self.has_reported_since(number, heartbeat.as_ref()) {
+                self.probes.give_up(number);
+            } else {
                 unconfirmed.insert(number);
+                // The data on a volume is there, whatever the node reports.
+                if !current.observed.volumes.contains_key(&number) {
+                    self.probes.want(number, node);
+                }
             }
         }
         missed.retain(|number| !unconfirmed.contains(number));
@@ -112,10 +125,11 @@ impl MissingPods {
     }
 
     /// Forgets members that have a pod again: a cache lagged, or the pod was found by its name. If
-    /// such a pod disappears again, its node has to send a new heartbeat.
+    /// such a pod disappears again, its node has to report again.
     fn forget_returned(&mut self, missed: &BTreeSet<u32>) {
         self.missed.retain(|number, _| missed.contains(number));
         self.unreachable.retain(|number| missed.contains(number));
+        self.probes.retain(missed);
     }
 
     /// Whether the node has sent a heartbeat since the member was first missed.

@@ -30,6 +30,7 @@ pub mod member_answer;
 pub mod member_timeout;
 pub mod missing_pods;
 pub mod name_clash;
+pub mod node_probes;
 pub mod nodes;
 pub mod old_etcd;
 pub mod old_members;

@@ -8,6 +8,7 @@ pub mod etcd_container;
 pub mod image_pull;
 pub mod member_start;
 pub mod mounts;
+pub mod node_probe;
 pub mod owner;
 pub mod pod;
 pub mod pod_settings;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use api::labels;
 use api::v1beta1::{Cluster, ClusterStatus, Phase, Role};
 use etcd::{Endpoint, MemberClient, MemberList, Timeouts, Tls};
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -143,9 +144,11 @@ impl TestCluster {
         request(self.api.delete(&self.name, &params)).await.map(drop)
     }
 
-    /// The pods that the cluster owns, in the order of their names. Pods that are being deleted are among them.
+    /// The pods that the cluster owns, in the order of their names. Pods that are being deleted are among them, but
+    /// node probes are not, since they never run.
     pub async fn pods(&self) -> Result<Vec<Pod>> {
-        let listed = request(self.pods.list(&ListParams::default())).await?;
+        let no_probes = format!("{}!={}", labels::COMPONENT, labels::COMPONENT_NODE_PROBE);
+        let listed = request(self.pods.list(&ListParams::default().labels(&no_probes))).await?;
         let owned = |pod: &Pod| pod.owner_references().iter().any(|owner| owner.uid == self.uid);
         let mut pods: Vec<Pod> = listed.items.into_iter().filter(owned).collect();
         pods.sort_by_key(ResourceExt::name_any);

@@ -4,10 +4,13 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use api::labels;
 use api::v1beta1::Phase;
-use kube::ResourceExt;
+use k8s_openapi::api::core::v1::{Event, Pod};
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
 use serde_json::json;
-use tests::scenario::{Sandbox, holds_for};
+use tests::scenario::{Poll, Sandbox, TIMEOUT, holds_for, request, until};
 
 #[tokio::test]
 async fn without_quorum_nothing_is_deleted_and_nothing_starts_empty() -> Result<()> {
@@ -25,6 +28,7 @@ async fn without_quorum_nothing_is_deleted_and_nothing_starts_empty() -> Result<
         for words in [&one.name_any(), &other.name_any(), "snapshot save"] {
             ensure!(message.contains(words), "the message does not say {words:?}: {message}");
         }
+        probes_are_answered_and_deleted(sandbox).await?;
         holds_for("the survivor alone", Duration::from_secs(15), async || {
             let pods = cluster.pods().await?;
             let uids: Vec<_> = pods.iter().map(ResourceExt::uid).collect();
@@ -35,6 +39,20 @@ async fn without_quorum_nothing_is_deleted_and_nothing_starts_empty() -> Result<
         let kept = cluster.connect(survivor).await?.member_list_serializable().await?;
         ensure!(kept.members == ready.list.members, "the survivor's members changed");
         Ok(())
+    })
+    .await
+}
+
+/// A kubelet has refused a node probe, which is how it reports without waiting for its next heartbeat.
+async fn probes_are_answered_and_deleted(sandbox: &Sandbox) -> Result<()> {
+    let (events, pods): (Api<Event>, Api<Pod>) = (sandbox.api(), sandbox.api());
+    let refusals = ListParams::default().fields("reason=NodeAffinity");
+    let probes = format!("{}={}", labels::COMPONENT, labels::COMPONENT_NODE_PROBE);
+    let probes = ListParams::default().labels(&probes);
+    until("node probes that were refused and deleted", TIMEOUT, async || {
+        let refused = request(events.list(&refusals)).await?.items.len();
+        let left = request(pods.list(&probes)).await?.items.len();
+        Ok(Poll::ready_if(refused > 0 && left == 0, || format!("{refused} refused, {left} left")))
     })
     .await
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use api::v1beta1::Cluster;
 use etcd::MemberId;
 use planner::names::ClusterName;
-use planner::{Observed, Record, RecordedMember};
+use planner::{MemberVolume, Observed, Record, RecordedMember};
 use serde_json::json;
 use testbed::cluster::{TIMEOUTS, connect};
 use testbed::member::{Place, Process};
@@ -15,6 +15,7 @@ use testbed::until;
 use super::*;
 use crate::certificates::cache::Certificates;
 use crate::certificates::connections::EtcdConnections;
+use crate::k8s::fake_api_server::FakeApiServer;
 use crate::observe::etcd::EtcdState;
 use crate::{clock, spec, status};
 
@@ -174,6 +175,71 @@ async fn a_member_that_cannot_be_asked_may_still_run() {
     current.certificates = Arc::default();
     let may_run = MissingPods::default().ask(&current, [2].into()).await;
     assert_eq!(may_run, MayRun { unconfirmed: [2].into(), answering: BTreeSet::new() });
+}
+
+/// Whether nothing shows that member 2 has ended. Its node sends no heartbeat, and its last address is unknown.
+async fn is_unconfirmed(missing: &mut MissingPods, current: &ClusterState) -> bool {
+    let (client, _serving) = FakeApiServer::default().serve();
+    missing.check(current, &client).await.unwrap().unconfirmed.contains(&2)
+}
+
+fn without_address() -> ClusterState {
+    let mut current = current("", 0xc, None);
+    let status = Arc::make_mut(&mut current.cluster).status.as_mut().unwrap();
+    status.member_statuses[0].address = None;
+    current
+}
+
+fn probe(uid: &str, status: &serde_json::Value) -> [Arc<Pod>; 1] {
+    [Arc::new(serde_json::from_value(json!({"metadata": {"uid": uid}, "status": status})).unwrap())]
+}
+
+fn refused_by_kubelet() -> serde_json::Value {
+    json!({"phase": "Failed", "reason": "NodeAffinity", "startTime": "2026-11-24T03:00:09Z"})
+}
+
+#[tokio::test]
+async fn a_member_is_gone_once_its_kubelet_has_reported_on_a_probe_that_followed_the_miss() {
+    let (mut missing, current) = (MissingPods::default(), without_address());
+    assert!(is_unconfirmed(&mut missing, &current).await);
+    assert_eq!(missing.probes.wanted(), [(2, "rack-7".to_owned())]);
+    missing.probes.note_created(2, Some("new".into()));
+    for (pod, why) in [
+        (probe("new", &json!({"phase": "Pending"})), "the node is cut off"),
+        (probe("new", &json!({"phase": "Failed"})), "no kubelet has written that"),
+        (probe("old", &refused_by_kubelet()), "it may be older than the deletion"),
+    ] {
+        missing.probes.note_answers(&pod);
+        assert!(is_unconfirmed(&mut missing, &current).await, "{why}");
+    }
+    missing.probes.note_answers(&probe("new", &refused_by_kubelet()));
+    assert!(!is_unconfirmed(&mut missing, &current).await);
+
+    missing.forget_returned(&BTreeSet::new());
+    missing.probes.note_answers(&probe("new", &refused_by_kubelet()));
+    assert!(is_unconfirmed(&mut missing, &current).await, "its pod was back in between");
+}
+
+#[tokio::test]
+async fn a_heartbeat_counts_while_the_probe_is_pending_and_ends_the_wait_for_it() {
+    let (mut missing, current) = (MissingPods::default(), without_address());
+    assert!(is_unconfirmed(&mut missing, &current).await);
+    missing.probes.note_created(2, Some("new".into()));
+    let lease = json!({"metadata": {}, "spec": {"renewTime": "2026-11-24T03:00:09.000000Z"}});
+    let path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/rack-7";
+    let (client, _serving) = FakeApiServer::with(&[(path, lease)]).serve();
+    assert_eq!(missing.check(&current, &client).await.unwrap(), MayRun::default());
+    assert!(!missing.probes.awaits(&probe("new", &json!({}))[0]));
+}
+
+#[tokio::test]
+async fn the_node_of_a_member_with_a_volume_is_not_probed() {
+    let (mut missing, mut current) = (MissingPods::default(), without_address());
+    let volume =
+        MemberVolume { terminating: false, holds: Some(0xc), node_away: None, is_closed: false };
+    current.observed.volumes.insert(2, volume);
+    assert!(is_unconfirmed(&mut missing, &current).await);
+    assert_eq!(missing.probes.wanted(), []);
 }
 
 /// The operator calls the member there once its pod is gone.
