@@ -14,6 +14,7 @@ mod results;
 mod run;
 mod running;
 mod shared_log;
+mod spread;
 mod state;
 mod status;
 mod task_times;
@@ -25,5 +26,6 @@ mod work;
 
 pub(crate) use messages::{Command, Refusal};
 pub(crate) use shared_log::SharedLog;
+pub(crate) use spread::Spread;
 pub(crate) use state::{Open, Scheduler, SchedulerContext, SharedState};
 pub(crate) use status::PublishedStatus;

@@ -42,7 +42,7 @@ use crate::error::Usage;
 use crate::members::{EtcdConnection, cluster_info::ClusterInfoSource};
 use crate::metrics::{self, Metrics};
 use crate::scheduler::SharedLog;
-use crate::scheduler::{Scheduler, SchedulerContext, SharedState};
+use crate::scheduler::{Scheduler, SchedulerContext, SharedState, Spread};
 use crate::server::api::{Api, LiveEtcd};
 use crate::server::client_name::ClientName;
 use crate::server::health::Health;
@@ -69,6 +69,7 @@ pub(crate) struct Options {
     /// The URL of the second store.
     pub copy_to: Option<String>,
     pub rate: Option<Rate>,
+    pub spread: Option<jiff::SignedDuration>,
     pub user: Option<etcd::User>,
 }
 
@@ -110,6 +111,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     let mut registry = telemetry::Metrics::new(metrics::PREFIX, env!("CARGO_PKG_VERSION"));
     let context = SchedulerContext {
         schedule: settings.schedule,
+        spread: Spread::new(args.spread.unwrap_or_default(), &settings.config.cluster.uid),
         is_suspended: settings.config.policy.suspend,
         retention: settings.retention,
         archive: settings.archive,

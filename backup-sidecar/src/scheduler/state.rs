@@ -19,6 +19,7 @@ use super::messages::{Command, Refusal};
 use super::queue::QueuedBackup;
 use super::running::Running;
 use super::shared_log::SharedLog;
+use super::spread::Spread;
 use super::status::PublishedStatus;
 use super::tasks::{self, Task};
 use super::timer::Timer;
@@ -37,6 +38,7 @@ pub(crate) type Open =
 /// The settings of the scheduler and what it calls.
 pub(crate) struct SchedulerContext {
     pub(crate) schedule: Schedule,
+    pub(crate) spread: Spread,
     /// Only ordered backups are taken.
     pub(crate) is_suspended: bool,
     pub(crate) retention: retention::Policy,
@@ -158,6 +160,7 @@ impl Scheduler {
             return;
         }
         let now = self.context.clock.now();
-        self.set_timer(Timer::new(&self.context.schedule, self.last, now));
+        let SchedulerContext { schedule, spread, .. } = &self.context;
+        self.set_timer(Timer::new(schedule, *spread, self.last, now));
     }
 }

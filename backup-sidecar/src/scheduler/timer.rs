@@ -7,8 +7,10 @@
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use schedule::{Due, Last, Schedule};
+use schedule::{Last, Schedule};
 use tokio::time::Instant;
+
+use super::spread::Spread;
 
 /// Clocks drift apart by less than this; more is a jump.
 const DRIFT: SignedDuration = SignedDuration::from_secs(60);
@@ -21,19 +23,23 @@ pub(super) struct Timer {
     /// By the uptime, if the wall clock does not jump.
     deadline: Instant,
     is_interval: bool,
+    spread: Spread,
 }
 
 impl Timer {
     /// The timer for the next backup after `last`.
-    pub(super) fn new(schedule: &Schedule, last: Option<Last>, now: Timestamp) -> Self {
-        let time = match schedule.due(last, now) {
-            Due::Now => now,
-            Due::At(time) => time,
-        };
+    pub(super) fn new(
+        schedule: &Schedule,
+        spread: Spread,
+        last: Option<Last>,
+        now: Timestamp,
+    ) -> Self {
+        let time = spread.next(schedule, last, now);
         let wait = Duration::try_from(time.duration_since(now)).unwrap_or_default();
         Self {
             time,
             deadline: Instant::now() + wait.min(Duration::from_hours(24 * 366)),
+            spread,
             is_interval: matches!(schedule, Schedule::Interval(_)),
         }
     }
@@ -66,6 +72,6 @@ impl Timer {
         if self.is_interval {
             return Self { time: now.checked_add(left).unwrap_or(self.time), ..self };
         }
-        Self::new(schedule, last, now)
+        Self::new(schedule, self.spread, last, now)
     }
 }

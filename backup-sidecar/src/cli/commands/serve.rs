@@ -35,6 +35,11 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "MB", env = "ETCD_BACKUP_RATE", default_value_t = 100)]
     pub rate: u32,
 
+    /// Delay scheduled backups by a share of this time, which follows from the cluster's UID. The delay is at most half
+    /// the schedule's period.
+    #[arg(long, value_name = "TIME", value_parser = archive_reader::input::duration)]
+    pub spread: Option<jiff::SignedDuration>,
+
     /// A second store, to which backups and the change log are copied. Reads use both stores.
     #[arg(long, value_name = "URL", value_parser = credentials::argument)]
     pub copy_to: Option<String>,
@@ -47,8 +52,18 @@ pub(crate) struct ServeArgs {
 }
 
 pub(super) async fn run(args: ServeArgs) -> anyhow::Result<()> {
-    let ServeArgs { config, listen, health_listen, tls_dir, read_only, rate, copy_to, key, user } =
-        args;
+    let ServeArgs {
+        config,
+        listen,
+        health_listen,
+        tls_dir,
+        read_only,
+        rate,
+        spread,
+        copy_to,
+        key,
+        user,
+    } = args;
     let keys = keys(&key, &[])?;
     let (rate, user) = (Rate::from_megabytes(rate), user.try_into()?);
     server::run(Options {
@@ -60,6 +75,7 @@ pub(super) async fn run(args: ServeArgs) -> anyhow::Result<()> {
         keys,
         copy_to,
         rate,
+        spread,
         user,
     })
     .await

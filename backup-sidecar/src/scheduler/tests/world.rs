@@ -278,6 +278,7 @@ impl World {
         let context = SchedulerContext {
             keys: encryption::Keys::default(),
             schedule: self.schedule.clone(),
+            spread: crate::scheduler::Spread::default(),
             is_suspended: self.is_suspended,
             retention: policy,
             archive: self.archive.clone(),
