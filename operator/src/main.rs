@@ -14,6 +14,7 @@ pub mod error;
 pub mod k8s;
 pub mod metrics;
 pub mod observe;
+pub mod pace;
 pub mod process;
 pub mod record;
 pub mod resources;

@@ -17,6 +17,7 @@ use syn::{Attribute, Item, ItemMod, ItemUse, UseTree};
 /// From the lowest to the highest: each imports only what stands before it.
 const OPERATOR: &[&str] = &[
     "clock",
+    "pace",
     "error",
     "metrics",
     "k8s",

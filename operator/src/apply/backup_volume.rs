@@ -10,11 +10,12 @@ pub(crate) mod tests;
 use api::quantity::bytes;
 use api::{annotations, labels, objects};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::reflector::ObjectRef;
 use kube::{Client, ResourceExt};
 
 use crate::apply::volume_sizes::request_size;
 use crate::error::Error;
+use crate::k8s::cache::Cache;
 use crate::k8s::objects::Objects;
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::resources::sidecar::volume;
@@ -41,7 +42,7 @@ impl<'a> BackupClaim<'a> {
     /// earlier cluster's backups are on it.
     pub async fn ensure(
         &self,
-        cache: &Store<PersistentVolumeClaim>,
+        cache: &Cache<PersistentVolumeClaim>,
         volume: &BackupVolume,
         refusals: &mut RefusedSizes,
     ) -> Result<(), Error> {

@@ -122,9 +122,10 @@ impl DrillRunner<'_> {
         };
         let next = drills.stores.iter().filter_map(due_in).min_by_key(|(due, _)| *due);
         let Some((due, store)) = next.filter(|(due, _)| *due <= now()) else { return Ok(()) };
-        let pods = self.at.caches.pods.state_filter(drill::is_running);
+        let pods = self.at.caches.pods.anywhere(|head| head.is_component(labels::COMPONENT_DRILL));
+        let running = pods.iter().filter(|pod| drill::is_running(pod));
         let running =
-            pods.iter().filter_map(|pod| pod.labels().get(labels::CLUSTER_UID).cloned()).collect();
+            running.filter_map(|pod| pod.labels().get(labels::CLUSTER_UID).cloned()).collect();
         if !self.turns.take(&self.at.cluster.uid, due, running, now()) {
             return Ok(());
         }

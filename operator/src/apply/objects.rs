@@ -11,12 +11,13 @@ use api::labels::{self, COMPONENT_MEMBER as MEMBER};
 use api::v1beta1::Cluster;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::reflector::ObjectRef;
 use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::error::Error;
+use crate::k8s::cache::{Cache, Cached};
 use crate::k8s::is_another;
 use crate::k8s::objects::{Namespaced, Objects};
 #[cfg(test)]
@@ -55,7 +56,7 @@ pub async fn apply_all(
 /// change in one write, and the load balancer is never open to everyone.
 async fn end_load_balancer(
     client: &Client,
-    cache: &Store<Service>,
+    cache: &Cache<Service>,
     cluster: &ValidatedCluster,
     wanted: &Service,
 ) -> Result<(), Error> {
@@ -101,9 +102,9 @@ pub async fn add_service_labels(
 }
 
 /// Applies one object of the cluster.
-pub async fn apply_one<K: Namespaced + Serialize + 'static>(
+pub async fn apply_one<K: Namespaced + Serialize + Cached>(
     client: &Client,
-    cache: &Store<K>,
+    cache: &Cache<K>,
     cluster: &ValidatedCluster,
     wanted: K,
 ) -> Result<(), Error> {
@@ -241,7 +242,7 @@ mod tests {
     async fn applied(there: Option<Value>) -> Result<Value, Error> {
         let (service, mut server) = mock::pair::<Request<Body>, Response<Body>>();
         let client = Client::new(service, "shop");
-        let (store, _writer) = kube::runtime::reflector::store();
+        let store = Cache::default();
         let cluster: Cluster = serde_json::from_value(json!({
             "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"}, "spec": {"size": 3}
         }))
@@ -325,7 +326,7 @@ mod tests {
     async fn refusing(there: Value) -> (Result<(), Error>, Vec<(Method, Value)>) {
         let (service, mut server) = mock::pair::<Request<Body>, Response<Body>>();
         let client = Client::new(service, "shop");
-        let (store, _writer) = kube::runtime::reflector::store();
+        let store = Cache::default();
         let cluster: Cluster = serde_json::from_value(json!({
             "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"}, "spec": {"size": 3}
         }))

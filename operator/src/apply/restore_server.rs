@@ -106,15 +106,13 @@ impl RestoreServer<'_> {
     /// The cluster whose sidecar has the volume, unless that is `source`. Imported snapshots have a name of their own.
     fn other_owner(&self, source: &str, claim: &str) -> Option<String> {
         let at = self.backups;
-        let sidecars = at.caches.deployments.state_filter(|it| {
-            it.metadata.namespace.as_ref() == Some(&at.cluster.name.namespace)
-                && it
-                    .labels()
-                    .get(labels::CLUSTER)
-                    .is_some_and(|of| it.name_any() == objects::backup_sidecar(of))
+        let all = at.caches.deployments.in_namespace(&at.cluster.name.namespace, |_| true);
+        let sidecars = all.iter().filter(|it| {
+            let cluster = it.labels().get(labels::CLUSTER);
+            cluster.is_some_and(|of| it.name_any() == objects::backup_sidecar(of))
                 && mounts(it, claim)
         });
-        let owners = sidecars.iter().filter_map(|it| it.labels().get(labels::CLUSTER));
+        let owners = sidecars.filter_map(|it| it.labels().get(labels::CLUSTER));
         owners
             .min_by_key(|owner| (*owner != source, *owner))
             .filter(|owner| *owner != source)
@@ -230,11 +228,12 @@ impl RestoreServer<'_> {
     fn pods(&self) -> Vec<Arc<Pod>> {
         let cluster = self.backups.cluster;
         let selector = labels::reader_selector(&cluster.name.name, &cluster.uid);
-        self.backups.caches.pods.state_filter(|pod| {
-            pod.metadata.namespace.as_ref() == Some(&cluster.name.namespace)
-                && selector.iter().all(|(key, value)| pod.labels().get(key) == Some(value))
+        let mut pods = self.backups.caches.pods.of_cluster(&cluster.name);
+        pods.retain(|pod| {
+            selector.iter().all(|(key, value)| pod.labels().get(key) == Some(value))
                 && !has_ended(pod)
-        })
+        });
+        pods
     }
 
     /// The pods without those whose node does not answer: the Service does not lead there.

@@ -19,6 +19,7 @@ use crate::certificates::secrets::SecretContent;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::watches::{Caches, ReadFrom};
+use crate::pace::Pace;
 use crate::spec::tls::TlsSettings;
 use crate::spec::{keeps_backups, validate};
 
@@ -155,19 +156,19 @@ impl LastRead {
         if !self.certificates.problems.is_empty() || self.certificates.connections.is_none() {
             REREAD_WITH_PROBLEM
         } else if !is_of_user {
-            REREAD.min(settings.validity.leaf / 10)
+            Pace::now().stretch(REREAD).min(settings.validity.leaf / 10)
         } else if freshness == ReadFrom::Fresh {
             // A pod may be created next. Its annotation says which authorities the Secrets hold at that moment.
             REREAD_WITH_PROBLEM
         } else {
-            REREAD_OF_USER
+            Pace::now().stretch(REREAD_OF_USER)
         }
     }
 
     /// The certificates as they were read last, while Kubernetes does not answer. Nothing is renewed meanwhile, so the
     /// user has to know if this lasts.
     fn without_renewal(&self, error: &Error, now: Timestamp) -> Arc<Certificates> {
-        if now.duration_since(self.at) < REREAD + REPORTED_AFTER {
+        if now.duration_since(self.at) < Pace::now().stretch(REREAD) + REPORTED_AFTER {
             return Arc::clone(&self.certificates);
         }
         let since = self.at.strftime("%Y-%m-%d at %H:%M UTC");

@@ -1,7 +1,7 @@
 //! Reads what the Secrets of a cluster hold. With `TLS: {auto: {}}`, certificates that are missing or due are issued.
 
 use api::v1beta1::{AuthPolicy, Cluster, StaticTls};
-use api::{annotations, labels, objects};
+use api::{annotations, objects};
 use etcd::User;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
@@ -193,7 +193,7 @@ impl SecretLoader<'_> {
 
     /// What the pods of the members say of the authorities that they trust.
     fn trusts(&self) -> Vec<String> {
-        let pods = self.caches.pods.state();
+        let pods = self.caches.pods.of_cluster(&self.validated.name);
         // A pod that is being deleted may stay for as long as its node does not answer.
         let stays = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
         let ours = stays.filter(|pod| is_owned(&pod.metadata, &self.validated.uid));
@@ -203,10 +203,9 @@ impl SecretLoader<'_> {
 
     /// Whether a member runs, or can return on its volume. Otherwise no member trusts the authorities any more.
     fn has_members(&self, trusts: &[String]) -> bool {
-        let claims = self.caches.claims.state();
-        let is_ours = |uid: &String| *uid == self.validated.uid;
+        let (namespace, uid) = (&self.validated.name.namespace, &self.validated.uid);
         let has_volumes =
-            claims.iter().any(|claim| claim.labels().get(labels::CLUSTER_UID).is_some_and(is_ours));
+            !self.caches.claims.in_namespace(namespace, |head| head.is_of_uid(uid)).is_empty();
         let has_had = self.cluster.status.as_ref().is_some_and(|status| status.next_member > 0);
         has_had && (has_volumes || !trusts.is_empty())
     }

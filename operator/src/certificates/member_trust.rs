@@ -29,7 +29,7 @@ pub struct MemberTrust {
 
 /// The running members of a cluster.
 pub fn started(caches: &Caches, cluster: &ValidatedCluster, domain: &str) -> Vec<MemberTrust> {
-    let pods = caches.pods.state();
+    let pods = caches.pods.of_cluster(&cluster.name);
     let runs = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && !never_ran(pod);
     let ours = pods.iter().filter(|pod| is_owned(&pod.metadata, &cluster.uid) && runs(pod));
     let mut all: Vec<_> = ours.filter_map(|pod| read(pod, cluster, domain)).collect();

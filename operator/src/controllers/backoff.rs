@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use planner::Requeue;
 
+use crate::pace::{Pace, Waiting};
+
 const SOON: Duration = Duration::from_millis(200);
 const LATER: Duration = Duration::from_secs(3);
-const AT_REST: Duration = Duration::from_secs(15);
+const SLOWEST_LATER: Duration = Duration::from_secs(15);
 /// The interval grows by this factor with each reconcile that changes nothing: from 200 ms to 5 s
 /// within about a minute, from 3 to 15 seconds within some minutes.
 const GROWTH: f64 = 1.08;
@@ -20,12 +22,16 @@ const AT_ONCE: Duration = Duration::from_millis(10);
 #[derive(Debug, Default)]
 pub struct Backoff {
     pub(crate) unchanged: i32,
+    waiting: Option<Waiting>,
 }
 
 impl Backoff {
     /// The time until the next reconcile. Up to a fifth of it is added by chance, so that many
     /// clusters are not reconciled in step.
     pub fn next(&mut self, requeue: Requeue, has_changed: bool) -> Duration {
+        self.waiting = None;
+        let pace = Pace::now();
+        self.waiting = (requeue != Requeue::AtRest).then(Waiting::begin);
         if has_changed {
             self.unchanged = 0;
             return AT_ONCE;
@@ -34,9 +40,9 @@ impl Backoff {
             if requeue == Requeue::AtRest { 0 } else { self.unchanged.saturating_add(1) };
         let growth = GROWTH.powi((self.unchanged - 20).clamp(0, 60));
         let base = match requeue {
-            Requeue::Soon => SOON.mul_f64(growth).min(SLOWEST),
-            Requeue::Later => LATER.mul_f64(growth).min(AT_REST),
-            Requeue::AtRest => AT_REST,
+            Requeue::Soon => SOON.mul_f64(growth).min(SLOWEST).max(pace.while_waiting()),
+            Requeue::Later => LATER.mul_f64(growth).min(SLOWEST_LATER).max(pace.while_waiting()),
+            Requeue::AtRest => pace.at_rest(),
         };
         base.mul_f64(1.0 + fastrand::f64() / 5.0)
     }
@@ -45,6 +51,8 @@ impl Backoff {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const AT_REST: Duration = Duration::from_secs(15);
 
     #[test]
     fn a_cluster_that_waits_long_is_reconciled_rarely() {
@@ -65,6 +73,22 @@ mod tests {
         }
         backoff.next(Requeue::Soon, true);
         assert!(backoff.next(Requeue::Soon, false) < Duration::from_millis(300));
+    }
+
+    #[test]
+    fn clusters_that_wait_share_a_budget_until_they_rest() {
+        let mut all: Vec<_> = (0..101).map(|_| Backoff::default()).collect();
+        let waits: Vec<_> = all.iter_mut().map(|it| it.next(Requeue::Soon, false)).collect();
+        assert!(
+            waits[9] < Duration::from_millis(300) && waits[100] >= Duration::from_secs(2),
+            "{waits:?}"
+        );
+        assert_eq!(all[0].next(Requeue::Soon, true), AT_ONCE, "a step is followed at once");
+        all.truncate(50);
+        for backoff in &mut all {
+            backoff.next(Requeue::AtRest, false);
+        }
+        assert!(all[0].next(Requeue::Soon, false) < Duration::from_millis(300));
     }
 
     #[test]

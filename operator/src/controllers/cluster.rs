@@ -19,8 +19,9 @@ use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context, decide};
 use crate::controllers::memory::ClusterMemory;
 use crate::controllers::report::{StepAttempt, report, report_undecided};
-use crate::controllers::{deletion, freeze, pod_shutdown};
+use crate::controllers::{calm_start, deletion, freeze, pod_shutdown};
 use crate::error::Error;
+use crate::k8s::requests::Urgency;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::k8s::{finalizer, is_namespace_ending};
 use crate::metrics::{StepResult, step_name};
@@ -46,10 +47,25 @@ pub async fn reconcile(guarded: Arc<GuardedCluster>, ctx: Arc<Context>) -> Resul
     // at once.
     ctx.filled.cancelled().await;
     let memory = ctx.memories.of(&guarded.uid().unwrap_or_default());
-    let result = Box::pin(managed(&guarded, &ctx, &mut *memory.lock().await)).await;
+    let memory = &mut *memory.lock().await;
+    if !std::mem::replace(&mut memory.is_known, true)
+        && let Some(delay) =
+            current(&guarded, &ctx).and_then(|it| calm_start::delay(it.0.as_ref().ok()?, &ctx))
+    {
+        memory.routine_at = Some(Instant::now() + delay);
+        return Ok(Action::requeue(delay));
+    }
+    let is_routine = memory.routine_at.take().is_some_and(|at| at <= Instant::now());
+    let urgency = if is_routine { Urgency::Routine } else { Urgency::Event };
+    let result = urgency.of(Box::pin(managed(&guarded, &ctx, memory))).await;
     ctx.metrics.reconciled(started.elapsed());
     ctx.progress.reconciled();
     result
+}
+
+/// The cluster may have changed while the caches were being filled.
+fn current(guarded: &GuardedCluster, ctx: &Context) -> Option<Arc<GuardedCluster>> {
+    ctx.caches.clusters.get(&ObjectRef::from_obj(guarded))
 }
 
 async fn managed(
@@ -144,6 +160,8 @@ async fn one_step(
         _ => {}
     }
     let pause = memory.requeue.next(decided.plan.requeue, has_changed);
+    let is_at_rest = decided.plan.requeue == Requeue::AtRest && !has_changed;
+    memory.routine_at = is_at_rest.then(|| Instant::now() + pause);
     Ok(Action::requeue(if stay.is_empty() { pause } else { pause.min(pod_shutdown::AGAIN) }))
 }
 
@@ -317,7 +335,7 @@ async fn step(
 /// Makes the nodes of missed members report. Follows [`step`], which has read their pods by name.
 async fn probe_nodes(decided: &Decision, ctx: &Context, history: &mut History) {
     if !decided.cluster.desired.paused {
-        let there = observe::node_probes::pods(&ctx.caches, &decided.cluster.uid);
+        let there = observe::node_probes::pods(&ctx.caches, &decided.cluster);
         let probes = &mut history.missing_pods.probes;
         node_probes::follow(&ctx.client, &decided.cluster, probes, &there).await;
     }

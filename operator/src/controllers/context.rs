@@ -4,7 +4,6 @@ use std::collections::HashSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use api::labels;
 use jiff::Timestamp;
 use kube::{Client, ResourceExt};
 use tokio_util::sync::CancellationToken;
@@ -71,14 +70,13 @@ pub async fn count_clusters(ctx: &Context) -> Infallible {
 /// Forgets the clusters that are gone, and counts the others.
 fn forget_deleted(ctx: &Context) {
     let clusters = ctx.caches.clusters.state();
+    crate::pace::count(clusters.len());
     let uids: HashSet<String> = clusters.iter().filter_map(|cluster| cluster.uid()).collect();
     ctx.backup.retain(|uid| uids.contains(uid));
     // The operator still connects to members of deleted clusters, to let them end.
-    let pods = ctx.caches.pods.state();
-    let running: HashSet<&str> = pods
-        .iter()
-        .filter_map(|pod| pod.labels().get(labels::CLUSTER_UID).map(String::as_str))
-        .collect();
+    let running: HashSet<String> = ctx.caches.pods.heads(|_, head| {
+        head.cluster_uid.as_deref().filter(|uid| !uids.contains(*uid)).map(str::to_owned)
+    });
     ctx.certificates.retain(|uid| uids.contains(uid) || running.contains(uid));
     ctx.memories.retain(|uid| uids.contains(uid));
     ctx.other_operators.retain(|uid| uids.contains(uid));

@@ -85,7 +85,7 @@ pub async fn decide(
 
     let nodes = caches.nodes.as_ref().map(Store::state);
     let sharing = history.volume_nodes.sharing(client, nodes.as_deref(), &current, now()).await?;
-    history.missing_pods.probes.note_answers(&node_probes::pods(caches, &cluster.uid));
+    history.missing_pods.probes.note_answers(&node_probes::pods(caches, &cluster));
     let may_run = Box::pin(history.missing_pods.check(&current, client)).await?;
     let observed = Observed {
         record: with_unconfirmed(current.observed.record, &may_run.unconfirmed, now()),

@@ -18,6 +18,7 @@ use serde_json::json;
 
 use crate::controllers::other_operator::OtherOperators;
 use crate::error::Error;
+use crate::k8s::cache::{Cache, Cached, Head};
 use crate::k8s::is_not_found;
 use crate::k8s::objects::{Namespaced, Objects};
 use crate::k8s::watches::{Caches, GuardedCluster};
@@ -47,12 +48,13 @@ struct Unlabelling<'a> {
 
 impl Unlabelling<'_> {
     /// Objects of the kind `K`, which the cache holds as `C`.
-    async fn all<C, K>(&self, cache: &Store<C>)
+    async fn all<C, K>(&self, cache: &Cache<C>)
     where
-        C: Resource<DynamicType = ()> + Clone + 'static,
+        C: Cached,
         K: Namespaced,
     {
-        for object in cache.state_filter(|object| is_in_danger(object)) {
+        let may_be = |head: &Head| head.has_instance && !head.is_owned;
+        for object in cache.anywhere(may_be).into_iter().filter(|it| is_in_danger(it.as_ref())) {
             match self.one::<K>(object.as_ref()).await {
                 Ok(()) | Err(Error::Conflict { .. }) => {}
                 Err(error) if is_not_found(&error) => {}
@@ -134,12 +136,12 @@ mod tests {
             claim("of-git", "orders", &json!({"labels": theirs})),
         ];
         let table = FakeApiServer::default();
-        let (cache, mut writer) = reflector::store::<PersistentVolumeClaim>();
+        let cache = Cache::<PersistentVolumeClaim>::default();
         for object in &all {
             let name = object["metadata"]["name"].as_str().unwrap();
             table.put(&format!("{CLAIMS}/{name}"), object.clone());
             let object = serde_json::from_value(object.clone()).unwrap();
-            writer.apply_watcher_event(&watcher::Event::Apply(object));
+            cache.apply(watcher::Event::Apply(object));
         }
         let (clusters, mut writer) = reflector::store::<GuardedCluster>();
         let paused = json!({"apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",

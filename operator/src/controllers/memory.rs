@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex as StdMutex, PoisonError};
+use std::time::Instant;
 
 use tokio::sync::Mutex;
 
@@ -16,6 +17,10 @@ use crate::observe::history::History;
 pub struct ClusterMemory {
     /// When to reconcile again.
     pub requeue: Backoff,
+    /// When the timer of a cluster at rest starts the next reconcile.
+    pub routine_at: Option<Instant>,
+    /// Whether this replica has looked at the cluster.
+    pub is_known: bool,
     /// What earlier reconciles saw.
     pub history: History,
 }

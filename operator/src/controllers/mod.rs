@@ -2,6 +2,7 @@
 
 pub mod backoff;
 pub mod backup;
+pub mod calm_start;
 pub mod cluster;
 pub mod context;
 pub mod decision;

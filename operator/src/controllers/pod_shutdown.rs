@@ -42,8 +42,10 @@ pub async fn run(ctx: &Context) -> Infallible {
     ctx.filled.cancelled().await;
     loop {
         tokio::time::sleep(EACH).await;
-        let (pods, clusters) = (ctx.caches.pods.state(), ctx.caches.clusters.state());
-        ctx.waiting.retain(&pods);
+        let decided = ctx.waiting.decided();
+        let pods = ctx.caches.pods.anywhere(|head| head.is_deleted || decided.contains(&*head.uid));
+        let clusters = if pods.is_empty() { Vec::new() } else { ctx.caches.clusters.state() };
+        ctx.waiting.forget_gone(decided, &pods);
         let Messages { decisions, gone } =
             Messages::of(&pods, &clusters, &ctx.waiting, &ctx.other_operators, clock::now());
         let decisions = join_all(decisions.into_iter().map(async |(pod, stays)| {
@@ -102,11 +104,8 @@ impl<'a> Messages<'a> {
 
 /// Ends the members that a cluster of this name has left. Kubernetes deletes their pods.
 pub async fn end_members_of(ctx: &Context, gone: &ObjectRef<DynamicObject>) {
-    let is_left = |pod: &Pod| {
-        pod.metadata.namespace == gone.namespace
-            && pod.labels().get(labels::CLUSTER) == Some(&gone.name)
-    };
-    let pods = ctx.caches.pods.state_filter(is_left);
+    let namespace = gone.namespace.clone().unwrap_or_default();
+    let pods = ctx.caches.pods.of_cluster(&ClusterName { namespace, name: gone.name.clone() });
     let uids: BTreeSet<&String> =
         pods.iter().filter_map(|pod| pod.labels().get(labels::CLUSTER_UID)).collect();
     join_all(uids.into_iter().map(|uid| end_remaining(ctx, uid))).await;
@@ -114,12 +113,8 @@ pub async fn end_members_of(ctx: &Context, gone: &ObjectRef<DynamicObject>) {
 
 /// The same for the cluster with this UID.
 async fn end_remaining(ctx: &Context, uid: &str) {
-    let is_left = |pod: &Pod| {
-        pod.labels().get(labels::CLUSTER_UID).is_some_and(|it| it == uid)
-            && is_deleted(pod)
-            && runs(pod)
-    };
-    let pods = ctx.caches.pods.state_filter(is_left);
+    let mut pods = ctx.caches.pods.anywhere(|head| head.is_deleted && head.is_of_uid(uid));
+    pods.retain(|pod| runs(pod));
     join_all(pods.iter().map(async |pod| {
         if let Some(client) = connect(ctx, pod).await {
             end_at_once(&client).await;

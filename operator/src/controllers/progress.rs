@@ -1,6 +1,6 @@
 //! Ends a replica that leads and makes no progress.
 //!
-//! Every call has a time limit, so every reconcile ends, and every cluster is reconciled again
+//! Every call has a time limit, so every reconcile ends, and some cluster is reconciled again
 //! within seconds. If that ever stops being true, a replica that still renews its Lease would keep
 //! the others from the work for ever.
 

@@ -41,9 +41,17 @@ impl WaitingPods {
         decided.or_else(|| waits(pod, false, now).then_some(true))
     }
 
-    pub(crate) fn retain(&self, pods: &[Arc<Pod>]) {
-        let there: HashSet<String> = pods.iter().filter_map(|pod| pod.uid()).collect();
-        self.all().retain(|uid, _| there.contains(uid));
+    /// The UIDs of the pods that have a decision.
+    pub(crate) fn decided(&self) -> HashSet<String> {
+        self.all().keys().cloned().collect()
+    }
+
+    /// Forgets those of the `decided` pods that are not among `pods`. Later decisions stay.
+    pub(crate) fn forget_gone(&self, mut decided: HashSet<String>, pods: &[Arc<Pod>]) {
+        for uid in pods.iter().filter_map(|pod| pod.metadata.uid.as_ref()) {
+            decided.remove(uid);
+        }
+        self.all().retain(|uid, _| !decided.contains(uid));
     }
 
     pub(crate) fn all(&self) -> MutexGuard<'_, HashMap<String, bool>> {

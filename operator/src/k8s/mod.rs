@@ -1,6 +1,7 @@
-//! Calls to the Kubernetes API. Every call goes through [`with_timeout`], which sets a time limit and translates
-//! errors.
+//! Calls to the Kubernetes API. Every call goes through [`with_timeout`], which waits for its turn, sets a time
+//! limit and translates errors.
 
+pub mod cache;
 pub mod cluster_status;
 pub mod containers;
 pub mod delete;
@@ -11,6 +12,7 @@ pub mod finalizer;
 pub mod lease;
 pub mod objects;
 pub mod owner;
+pub mod requests;
 pub mod watches;
 
 use std::future::Future;
@@ -24,11 +26,12 @@ use crate::error::Error;
 /// The time limit of a call: longer than the API server needs under load, and short enough for a reconcile to end.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Runs one call with a time limit.
+/// Runs one call with a time limit, which begins when the call is sent.
 pub async fn with_timeout<T>(
     what: &'static str,
     call: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, Error> {
+    let _turn = requests::turn().await;
     match tokio::time::timeout(LIMIT, call).await {
         Ok(answer) => answer.map_err(|error| translate(what, error)),
         Err(_) => Err(Error::Timeout { what, limit: LIMIT }),

@@ -8,17 +8,26 @@
 //! Caches may lag. They are enough to see whether anything needs to change. Before a change, the operator reads the
 //! cluster and its pods again from the API server ([`crate::observe`]).
 
+use std::fmt::Debug;
+
 use api::labels;
 use api::v1beta1::{Backup, Cluster, EtcdRestore};
-use futures::{Stream, StreamExt, future};
+use futures::{Stream, StreamExt, future, stream};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::core::DeserializeGuard;
-use kube::runtime::reflector::{self, Store};
+use kube::runtime::reflector::{self, ObjectRef, Store};
+use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
+
+use crate::k8s::cache::{Cache, Cached};
+
+/// A page of a list is in memory twice, as text and parsed. With kube's default of 500, that is 30 MB of pods.
+const PAGE_SIZE: u32 = 100;
 
 /// A `Cluster` that may be malformed. One malformed object must not stop the watch of all others.
 pub type GuardedCluster = DeserializeGuard<Cluster>;
@@ -37,24 +46,24 @@ pub struct Caches {
     /// All clusters in scope.
     pub clusters: Store<GuardedCluster>,
     /// Pods labelled as etcd members.
-    pub pods: Store<Pod>,
+    pub pods: Cache<Pod>,
     /// Services labelled as an etcd cluster's.
-    pub services: Store<Service>,
+    pub services: Cache<Service>,
     /// `PodDisruptionBudgets` labelled as an etcd cluster's.
-    pub budgets: Store<PodDisruptionBudget>,
+    pub budgets: Cache<PodDisruptionBudget>,
     /// `EndpointSlices` with the addresses of the Services.
-    pub slices: Store<EndpointSlice>,
+    pub slices: Cache<EndpointSlice>,
     /// All `Backup` objects in scope.
-    pub backups: Store<GuardedBackup>,
+    pub backups: Cache<GuardedBackup>,
     /// All `EtcdRestore` objects in scope. It stays empty with the CRDs or roles of an earlier release, so nothing waits
     /// for it.
     pub restores: Store<GuardedRestore>,
     /// Deployments of backup sidecars.
-    pub deployments: Store<Deployment>,
+    pub deployments: Cache<Deployment>,
     /// `ConfigMaps` of backup sidecars.
-    pub config_maps: Store<ConfigMap>,
+    pub config_maps: Cache<ConfigMap>,
     /// `PersistentVolumeClaims` of backup volumes.
-    pub claims: Store<PersistentVolumeClaim>,
+    pub claims: Cache<PersistentVolumeClaim>,
     /// Nodes; `None` if the operator may not read nodes.
     pub nodes: Option<Store<Node>>,
 }
@@ -105,20 +114,19 @@ impl Caches {
         namespace: Option<&str>,
         watches_nodes: bool,
     ) -> (Self, Triggers) {
-        let all = watcher::Config::default();
-        let ours =
-            watcher::Config::default().labels(&format!("{}={}", labels::APP, labels::APP_ETCD));
+        let all = watcher::Config::default().page_size(PAGE_SIZE);
+        let ours = all.clone().labels(&format!("{}={}", labels::APP, labels::APP_ETCD));
         let (clusters, on_clusters) = watch(scoped(client, namespace), all.clone(), |_| ());
-        let (pods, on_pods) = watch(scoped(client, namespace), ours.clone(), |_| ());
-        let (services, on_services) = watch(scoped(client, namespace), ours.clone(), |_| ());
-        let (budgets, on_budgets) = watch(scoped(client, namespace), ours.clone(), |_| ());
+        let (pods, on_pods) = cached(scoped(client, namespace), ours.clone());
+        let (services, on_services) = cached(scoped(client, namespace), ours.clone());
+        let (budgets, on_budgets) = cached(scoped(client, namespace), ours.clone());
         // The endpoint slice controller copies a service's labels to its slices.
-        let (slices, on_slices) = watch(scoped(client, namespace), ours.clone(), |_| ());
-        let (backups, on_backups) = watch(scoped(client, namespace), all.clone(), |_| ());
+        let (slices, on_slices) = cached(scoped(client, namespace), ours.clone());
+        let (backups, on_backups) = cached(scoped(client, namespace), all.clone());
         let (restores, on_restores) = watch(scoped(client, namespace), all.clone(), |_| ());
-        let (deployments, on_deployments) = watch(scoped(client, namespace), ours.clone(), |_| ());
-        let (config_maps, on_config_maps) = watch(scoped(client, namespace), ours.clone(), |_| ());
-        let (claims, on_claims) = watch(scoped(client, namespace), ours, |_| ());
+        let (deployments, on_deployments) = cached(scoped(client, namespace), ours.clone());
+        let (config_maps, on_config_maps) = cached(scoped(client, namespace), ours.clone());
+        let (claims, on_claims) = cached(scoped(client, namespace), ours);
         let nodes = watches_nodes.then(|| watch(Api::all(client.clone()), all, prune_node));
         let (nodes, on_nodes) = nodes.unzip();
         let caches = Self {
@@ -163,14 +171,14 @@ impl Caches {
         // An error means that the writer was dropped: the controller has ended, and the process ends too.
         let (..) = tokio::join!(
             self.clusters.wait_until_ready(),
-            self.pods.wait_until_ready(),
-            self.services.wait_until_ready(),
-            self.budgets.wait_until_ready(),
-            self.slices.wait_until_ready(),
-            self.backups.wait_until_ready(),
-            self.deployments.wait_until_ready(),
-            self.config_maps.wait_until_ready(),
-            self.claims.wait_until_ready(),
+            self.pods.filled(),
+            self.services.filled(),
+            self.budgets.filled(),
+            self.slices.filled(),
+            self.backups.filled(),
+            self.deployments.filled(),
+            self.config_maps.filled(),
+            self.claims.filled(),
             nodes,
         );
     }
@@ -193,34 +201,56 @@ fn prune_node(node: &mut Node) {
     }
 }
 
-fn watch<K>(api: Api<K>, config: watcher::Config, prune: fn(&mut K)) -> (Store<K>, Trigger<K>)
+/// The events of a watch. The back-off restarts a failed one, so errors are only logged.
+fn events<K>(api: Api<K>, config: watcher::Config) -> impl Stream<Item = Event<K>> + Send
 where
-    K: Resource<DynamicType = ()>
-        + Clone
-        + serde::de::DeserializeOwned
-        + std::fmt::Debug
-        + Send
-        + Sync
-        + 'static,
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    let (store, writer) = reflector::store();
-    let stream = watcher(api, config)
+    watcher(api, config)
         .default_backoff()
         // `managedFields` are half of an object's size, and the operator does not read them.
-        .modify(move |object| {
-            object.managed_fields_mut().clear();
-            prune(object);
-        })
-        .reflect(writer)
-        .touched_objects()
-        .inspect(|event| {
-            if let Err(error) = event {
+        .modify(|object| object.meta_mut().managed_fields = None)
+        .filter_map(|event| {
+            if let Err(error) = &event {
                 tracing::warn!(kind = %K::kind(&()), %error, "a watch failed and is restarted");
             }
+            future::ready(event.ok())
         })
-        // The back-off above restarts a failed watch, so the error triggers no reconcile.
-        .filter(|event| future::ready(event.is_ok()));
-    (store, stream.boxed())
+}
+
+fn cached<K: Cached + Debug + Send + Sync>(
+    api: Api<K>,
+    config: watcher::Config,
+) -> (Cache<K>, Trigger<K>) {
+    let cache = Cache::default();
+    let writer = cache.clone();
+    let changed = events(api, config).flat_map(move |event| stream::iter(writer.apply(event)));
+    (cache, changed.map(Ok).boxed())
+}
+
+/// For kinds that stay parsed: those that a controller reads from kube's store, and nodes, which every reconcile reads.
+fn watch<K>(api: Api<K>, config: watcher::Config, prune: fn(&mut K)) -> (Store<K>, Trigger<K>)
+where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + Sync + 'static,
+{
+    let (store, mut writer) = reflector::store();
+    let known = store.clone();
+    let changed = events(api, config).filter_map(move |event| {
+        let event = event.modify(prune);
+        writer.apply_watcher_event(&event);
+        future::ready(match event {
+            // The store has the last list until the new one is complete. A restart of the API server must not start a
+            // reconcile of every cluster.
+            Event::InitApply(object) => {
+                let before =
+                    known.get(&ObjectRef::from_obj(&object)).and_then(|it| it.resource_version());
+                (before.is_none() || before != object.resource_version()).then_some(object)
+            }
+            Event::Apply(object) | Event::Delete(object) => Some(object),
+            Event::Init | Event::InitDone => None,
+        })
+    });
+    (store, changed.map(Ok).boxed())
 }
 
 /// Where the cluster and its pods are read from.

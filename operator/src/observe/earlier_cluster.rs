@@ -12,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use planner::PodState;
 
+use crate::k8s::cache::Head;
 use crate::k8s::owner::is_orphan;
 use crate::k8s::watches::Caches;
 use crate::observe::pods::state::pod_state;
@@ -30,15 +31,18 @@ impl EarlierCluster {
     pub fn find(caches: &Caches, cluster: &Cluster) -> Option<Self> {
         let is_left = |meta: &ObjectMeta| {
             let of = uid_of(meta);
-            meta.namespace == cluster.metadata.namespace
-                && is_orphan(meta, &cluster.name_any())
+            is_orphan(meta, &cluster.name_any())
                 && of.is_some_and(|of| Some(of) != cluster.metadata.uid.as_ref())
         };
         let is_data = |claim: &PersistentVolumeClaim| {
             claim.labels().get(labels::NODE).is_some_and(|it| data_claim(it) == claim.name_any())
         };
-        let claims = caches.claims.state_filter(|it| is_left(&it.metadata) && is_data(it));
-        let pods = caches.pods.state_filter(|it| is_left(&it.metadata) && may_hold_data(it));
+        let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
+        let has_no_owner = |head: &Head| head.is_of(&name) && !head.is_owned;
+        let mut claims = caches.claims.in_namespace(&namespace, has_no_owner);
+        claims.retain(|it| is_left(&it.metadata) && is_data(it));
+        let mut pods = caches.pods.in_namespace(&namespace, has_no_owner);
+        pods.retain(|it| is_left(&it.metadata) && may_hold_data(it));
         Self::last(claims, pods)
     }
 

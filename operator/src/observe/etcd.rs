@@ -12,6 +12,7 @@ use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use planner::names::ClusterName;
 use planner::{DataPosition, Members, Membership};
+use tokio_util::sync::CancellationToken;
 
 use crate::certificates::connections::EtcdConnections;
 use crate::clock;
@@ -23,6 +24,8 @@ use crate::observe::{corruption, learner_limit, member_timeout};
 
 /// The membership counts as unknown if none of this many members gives the list.
 const READERS: usize = 3;
+/// How long a member on a node that is away is waited for after a quorum has answered.
+const AFTER_QUORUM: Duration = Duration::from_millis(200);
 
 /// What etcd reports.
 #[derive(Default)]
@@ -43,8 +46,12 @@ impl EtcdState {
     /// Asks the members in these pods. Each call has its own timeout. The member list comes from
     /// the etcd cluster `known` if possible, since another pod may have got an IP. Without `access`
     /// no member is asked.
+    ///
+    /// Members whose nodes are `away` get little more time once the others have shown a quorum. Without one they get all
+    /// of it, since their silence is evidence then.
     pub async fn ask(
         pods: &BTreeMap<u32, Arc<Pod>>,
+        away: &BTreeSet<u32>,
         name: &ClusterName,
         known: Option<ClusterId>,
         access: Option<&EtcdConnections>,
@@ -57,13 +64,41 @@ impl EtcdState {
         let asked = pods.iter().filter_map(|(&number, pod)| Some((number, target(pod)?)));
         let asked: BTreeMap<u32, (String, Duration)> = asked.collect();
         access.retain(|address| asked.values().any(|(one, _)| one == address));
-        let answers = asked.into_iter().map(|(number, (address, timeout))| async move {
+        let has_quorum = &CancellationToken::new();
+        let ask = async |(number, (address, timeout)): (u32, (String, Duration))| {
             let host = name.host_by(number, &access.reach);
-            let (client, status) = Box::pin(access.ask(&address, &host, timeout)).await;
+            let is_late = async {
+                has_quorum.cancelled().await;
+                tokio::time::sleep(AFTER_QUORUM).await;
+                etcd::Error::Timeout(format!(
+                    "{address} does not answer, and neither does its node"
+                ))
+            };
+            let (client, status) = tokio::select! {
+                answer = Box::pin(access.ask(&address, &host, timeout)) => answer,
+                error = is_late => (None, Err(error)),
+            };
             (number, MemberAnswer { client, status })
-        });
-        let answers: BTreeMap<u32, MemberAnswer> = join_all(answers).await.into_iter().collect();
-        let list = read_list(&answers, pods, known).await;
+        };
+        let (doubted, others): (Vec<_>, Vec<_>) =
+            asked.into_iter().partition(|it| away.contains(&it.0));
+        let (doubted, others): (Vec<_>, Vec<_>) =
+            (doubted.into_iter().map(ask).collect(), others.into_iter().map(ask).collect());
+        let first = async {
+            let answers: BTreeMap<u32, MemberAnswer> = join_all(others).await.into_iter().collect();
+            let list = read_list(&answers, pods, known).await;
+            let is_known = |list: &MemberList| known.is_none_or(|known| list.cluster_id == known);
+            if list.as_ref().is_some_and(|(list, _)| is_known(list)) {
+                has_quorum.cancel();
+            }
+            (answers, list)
+        };
+        let ((mut answers, mut list), doubted) = tokio::join!(first, join_all(doubted));
+        let has_more = doubted.iter().any(|(_, answer)| answer.status.is_ok());
+        answers.extend(doubted);
+        if has_more && !has_quorum.is_cancelled() {
+            list = read_list(&answers, pods, known).await;
+        }
         let wrong = match &list {
             Some((list, _)) => {
                 let voters = list.members.iter().filter(|member| !member.is_learner).count();

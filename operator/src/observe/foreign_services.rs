@@ -21,6 +21,7 @@ use crate::k8s::watches::ReadFrom;
 use crate::k8s::with_timeout;
 use crate::observe::old_members;
 use crate::observe::state::ClusterState;
+use crate::pace::Pace;
 use crate::spec::SpecProblem;
 
 /// The time between two lists for a cluster that runs, and while the user may be correcting a Service.
@@ -57,7 +58,8 @@ impl ForeignServices {
             return Ok(None);
         }
         let is_recent = self.0.as_ref().is_some_and(|(at, clash)| {
-            now.duration_since(*at) < if is_new || clash.is_some() { SOON } else { AT_REST }
+            now.duration_since(*at)
+                < if is_new || clash.is_some() { SOON } else { Pace::now().stretch(AT_REST) }
         });
         if !is_recent || is_new && from == ReadFrom::Fresh {
             let clash = match find(client, &MemberLabels::of(current)).await {

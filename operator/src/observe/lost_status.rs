@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use api::objects;
 use api::v1beta1::Cluster;
-use kube::runtime::reflector::{ObjectRef, Store};
-use kube::{Resource, ResourceExt};
+use kube::ResourceExt;
+use kube::runtime::reflector::ObjectRef;
 use planner::names::ClusterName;
 
+use crate::k8s::cache::{Cache, Cached};
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
 
@@ -21,9 +22,9 @@ pub fn has_traces(caches: &Caches, cluster: &Cluster, name: &ClusterName) -> boo
         || is_there(&caches.deployments, &objects::backup_sidecar(&name.name), name, &uid)
 }
 
-fn is_there<K>(cache: &Store<K>, object: &str, name: &ClusterName, uid: &str) -> bool
+fn is_there<K>(cache: &Cache<K>, object: &str, name: &ClusterName, uid: &str) -> bool
 where
-    K: Resource<DynamicType = ()> + Clone + 'static,
+    K: Cached,
 {
     let there: Option<Arc<K>> = cache.get(&ObjectRef::<K>::new(object).within(&name.namespace));
     there.is_some_and(|there| is_owned(there.meta(), uid))
@@ -32,7 +33,7 @@ where
 #[cfg(test)]
 mod tests {
     use k8s_openapi::api::core::v1::Service;
-    use kube::runtime::{reflector, watcher};
+    use kube::runtime::watcher;
     use serde_json::json;
 
     use super::*;
@@ -40,7 +41,7 @@ mod tests {
     /// An earlier cluster of the name may have left such an object.
     #[test]
     fn only_an_object_of_this_cluster_counts() {
-        let (cache, mut writer) = reflector::store::<Service>();
+        let cache = Cache::<Service>::default();
         let name = ClusterName { namespace: "shop".into(), name: "orders".into() };
         let object = objects::client_service(&name.name);
         assert!(!is_there(&cache, &object, &name, "u-1"));
@@ -49,7 +50,7 @@ mod tests {
         let service: Service = serde_json::from_value(json!({"metadata": {
             "name": object, "namespace": "shop", "ownerReferences": [owner]}}))
         .unwrap();
-        writer.apply_watcher_event(&watcher::Event::Apply(service));
+        cache.apply(watcher::Event::Apply(service));
         assert!(is_there(&cache, &object, &name, "u-1"));
         assert!(!is_there(&cache, &object, &name, "u-2"));
         let elsewhere = ClusterName { namespace: "cart".into(), ..name };

@@ -226,8 +226,8 @@ async fn members_of(
     let (uid, known) = (cluster.uid().unwrap_or_default(), record::cluster_id(cluster));
     let mut pods = owned_pods(client, caches, cluster, name, from).await?;
     let ask = async |pods: &BTreeMap<u32, Arc<Pod>>| {
-        let recorded = record::ids(cluster, name);
-        EtcdState { recorded, ..EtcdState::ask(pods, name, known, access).await }
+        let (recorded, away) = (record::ids(cluster, name), nodes::away(caches, pods));
+        EtcdState { recorded, ..Box::pin(EtcdState::ask(pods, &away, name, known, access)).await }
     };
     if from == ReadFrom::Cached {
         let etcd = ask(&pods).await;
@@ -252,9 +252,7 @@ pub(crate) async fn owned_pods(
 ) -> Result<BTreeMap<u32, Arc<Pod>>, Error> {
     let uid = cluster.uid().unwrap_or_default();
     let candidates = match from {
-        ReadFrom::Cached => caches
-            .pods
-            .state_filter(|pod| pod.metadata.namespace.as_deref() == Some(name.namespace.as_str())),
+        ReadFrom::Cached => caches.pods.of_cluster(name),
         ReadFrom::Fresh => {
             let api: Api<Pod> = Api::namespaced(client.clone(), &name.namespace);
             let ours = ListParams::default().labels(&format!(
@@ -320,13 +318,12 @@ pub fn pull_pods(
 ) -> BTreeMap<u32, Arc<Pod>> {
     let uid = cluster.uid().unwrap_or_default();
     let number = |pod: &Pod| {
-        let is_ours = pod.metadata.namespace.as_deref() == Some(&name.namespace);
-        let component = pod.labels().get(labels::COMPONENT)?;
-        let is_pull_pod = component == labels::COMPONENT_TRIAL && is_owned(&pod.metadata, &uid);
-        let member = pod.labels().get(labels::NODE).filter(|_| is_ours && is_pull_pod)?;
+        let member = pod.labels().get(labels::NODE).filter(|_| is_owned(&pod.metadata, &uid))?;
         name.number(member)
     };
-    let all = caches.pods.state_filter(|pod| number(pod).is_some());
+    let all = caches.pods.in_namespace(&name.namespace, |head| {
+        head.is_of(&name.name) && head.is_component(labels::COMPONENT_TRIAL)
+    });
     all.into_iter().filter_map(|pod| Some((number(&pod)?, pod))).collect()
 }
 

@@ -14,6 +14,7 @@ use k8s_openapi::api::core::v1::Service;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Resource, ResourceExt};
 
+use crate::k8s::cache::Cache;
 use crate::k8s::watches::{Caches, GuardedCluster};
 use crate::spec::SpecProblem;
 
@@ -39,7 +40,7 @@ fn has_served(cluster: &Cluster) -> bool {
     cluster.status.as_ref().is_some_and(|status| status.served)
 }
 
-fn client_service_taken(services: &Store<Service>, cluster: &Cluster) -> Option<String> {
+fn client_service_taken(services: &Cache<Service>, cluster: &Cluster) -> Option<String> {
     let name = objects::client_service(&cluster.name_any());
     let service = services.get(&ObjectRef::new(&name).within(&cluster.namespace()?))?;
     let owners = service.owner_references();
@@ -188,15 +189,15 @@ mod tests {
 
     #[test]
     fn a_cluster_whose_clients_reach_another_one_reports_that() {
-        let (services, mut writer) = reflector::store::<Service>();
+        let services = Cache::<Service>::default();
         let kv = serde_json::from_value(cluster("kv", 2, true, &json!({"size": 1}))).unwrap();
-        let mut problem = |owner: &str| {
+        let problem = |owner: &str| {
             let owner = json!([{"apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
                 "name": owner, "uid": "u-1"}]);
             let service = json!({"metadata": {"name": "kv-client", "namespace": "shop",
                 "ownerReferences": owner}});
             let service = serde_json::from_value(service).unwrap();
-            writer.apply_watcher_event(&watcher::Event::Apply(service));
+            services.apply(watcher::Event::Apply(service));
             client_service_taken(&services, &kv)
         };
         let message = problem("kv-client").unwrap();

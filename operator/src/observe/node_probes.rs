@@ -14,6 +14,7 @@ use kube::ResourceExt;
 
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
+use crate::spec::ValidatedCluster;
 
 /// The probes of one cluster, by member number.
 #[derive(Default)]
@@ -86,11 +87,11 @@ impl NodeProbes {
     }
 }
 
-/// The probes that the cluster with this UID owns.
-pub fn pods(caches: &Caches, uid: &str) -> Vec<Arc<Pod>> {
-    caches.pods.state_filter(|pod| {
-        let component = pod.labels().get(labels::COMPONENT);
-        component.is_some_and(|it| it == labels::COMPONENT_NODE_PROBE)
-            && is_owned(&pod.metadata, uid)
-    })
+/// The probes that this cluster owns.
+pub fn pods(caches: &Caches, cluster: &ValidatedCluster) -> Vec<Arc<Pod>> {
+    let mut pods = caches.pods.in_namespace(&cluster.name.namespace, |head| {
+        head.is_component(labels::COMPONENT_NODE_PROBE) && head.is_of_uid(&cluster.uid)
+    });
+    pods.retain(|pod| is_owned(&pod.metadata, &cluster.uid));
+    pods
 }

@@ -2,10 +2,12 @@
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures::future::try_join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, NodeCondition, Pod};
+use kube::runtime::reflector::ObjectRef;
 use kube::{Api, Client, ResourceExt};
 use planner::NodeState;
 
@@ -85,6 +87,18 @@ impl NodeInfo {
         let since = ready(node).and_then(|ready| Some(ready.last_transition_time.as_ref()?.0));
         Self { state: state(node), since, is_ending: is_ending(node) }
     }
+}
+
+/// The members whose node is away or gone, as far as the cache knows.
+pub fn away(caches: &Caches, pods: &BTreeMap<u32, Arc<Pod>>) -> BTreeSet<u32> {
+    let Some(nodes) = &caches.nodes else { return BTreeSet::new() };
+    let is_away = |pod: &Pod| {
+        let name = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
+        name.is_some_and(|name| {
+            nodes.get(&ObjectRef::new(name)).is_none_or(|it| state(&it) != NodeState::Ready)
+        })
+    };
+    pods.iter().filter(|(_, pod)| is_away(pod)).map(|(number, _)| *number).collect()
 }
 
 /// The state of a pod's node where the operator may not read nodes. A deleted pod exists until its

@@ -41,9 +41,7 @@ pub async fn labelled(
     from: ReadFrom,
 ) -> Result<MemberVolumes, Error> {
     let candidates = match from {
-        ReadFrom::Cached => caches.claims.state_filter(|claim| {
-            claim.metadata.namespace.as_deref() == Some(name.namespace.as_str())
-        }),
+        ReadFrom::Cached => caches.claims.in_namespace(&name.namespace, |head| head.is_of_uid(uid)),
         ReadFrom::Fresh => {
             let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &name.namespace);
             let ours = ListParams::default().labels(&format!("{}={uid}", labels::CLUSTER_UID));

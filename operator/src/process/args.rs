@@ -59,6 +59,11 @@ pub struct Args {
     #[arg(long, env = "PV_PROVISIONER", default_value = "", value_name = "PROVISIONER")]
     pub pv_provisioner: String,
 
+    /// Delay each cluster's scheduled backups by a fixed share of this time, such as 30m, so that they do not all start
+    /// in the same second. The delay is at most half the schedule's period. Changing this restarts the backup sidecars.
+    #[arg(long, env = "BACKUP_SPREAD", default_value = "", value_name = "DURATION")]
+    pub backup_spread: String,
+
     /// How many restore drills may run at the same time, in all clusters together.
     #[arg(long, env = "CONCURRENT_DRILLS", default_value = "2", value_name = "N")]
     pub concurrent_drills: std::num::NonZeroUsize,

@@ -1,6 +1,7 @@
 //! Checks the flags about backups.
 
 use anyhow::bail;
+use jiff::SignedDuration;
 
 use crate::process::args::Args;
 use crate::spec::backup_defaults::{BackupDefaults, DefaultBucket, VolumeProvisioner};
@@ -12,7 +13,18 @@ pub fn check(args: &Args) -> anyhow::Result<BackupDefaults> {
         sidecar_image: args.sidecar_image.clone(),
         bucket: bucket(args)?,
         volumes: volumes(&args.pv_provisioner),
+        spread: spread(&args.backup_spread)?,
     })
+}
+
+fn spread(text: &str) -> anyhow::Result<Option<SignedDuration>> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    match text.parse::<SignedDuration>() {
+        Ok(spread) if !spread.is_negative() => Ok(Some(spread).filter(|it| !it.is_zero())),
+        _ => bail!("--backup-spread {text} is not a duration such as 30m"),
+    }
 }
 
 /// The 2017 operator needs all three flags or none, too.
@@ -64,6 +76,13 @@ mod tests {
             ["--backup-aws-secret=aws", "--backup-aws-config=c", "--backup-s3-bucket=backups"];
         assert_eq!(checked(&all).unwrap().bucket.unwrap().name, "backups");
         assert_eq!(checked(&[]).unwrap().bucket, None);
+    }
+
+    #[test]
+    fn a_spread_is_a_duration_or_nothing() {
+        assert_eq!(spread("30m").unwrap(), Some(SignedDuration::from_mins(30)));
+        assert_eq!([spread("").unwrap(), spread("0s").unwrap()], [None; 2]);
+        assert!(spread("-1m").is_err() && spread("soon").is_err());
     }
 
     #[test]

@@ -120,7 +120,7 @@ impl LeaderElection {
     }
 
     /// Releases the Lease if this replica still holds it, so that another replica can take over at once.
-    pub async fn leave(mut self) {
+    pub async fn leave(&mut self) {
         match timeout(RELEASE, self.release()).await {
             Ok(Ok(true)) => tracing::info!("released the lease"),
             Ok(Ok(false)) => tracing::info!("left the lease alone"),
@@ -196,7 +196,7 @@ impl LeaderElection {
     }
 
     /// Writes that this replica or no replica holds the Lease. Fails if the Lease has changed since it was read.
-    async fn write(&self, holds: bool) -> Result<Lease, Error> {
+    async fn write(&mut self, holds: bool) -> Result<Lease, Error> {
         let what = "writing the Lease";
         let record = if holds { self.held() } else { self.released() };
         let Some(there) = &self.lease else {

@@ -6,13 +6,14 @@ pub mod backup_flags;
 pub mod config;
 pub mod http;
 pub mod leader_election;
+pub mod lease_keeper;
 pub mod own_image;
 pub mod own_namespace;
 #[cfg(test)]
 pub(crate) mod tests;
+pub mod triggers;
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
@@ -20,16 +21,11 @@ use api::v1beta1::{Backup, Cluster};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
 use hyper::Response;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::ListParams;
 use kube::client::ClientBuilder;
 use kube::core::NamespaceResourceScope;
-use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::{Controller, controller};
-use kube::{Api, Client, Resource, ResourceExt};
-use planner::NodeState;
-use tokio::sync::mpsc;
+use kube::{Api, Client, Resource};
 use tokio_util::sync::CancellationToken;
 use tower::util::MapResponseLayer;
 
@@ -44,13 +40,11 @@ use crate::controllers::progress::Progress;
 use crate::controllers::waiting_pods;
 use crate::controllers::{backup, etcd_restore, instance_label, pod_shutdown};
 use crate::k8s::events::EventRecorder;
-use crate::k8s::watches::{Caches, GuardedCluster, Triggers};
+use crate::k8s::watches::Caches;
 use crate::metrics::Metrics;
-use crate::observe::nodes::state as node_state;
 use crate::process::config::Config;
 use crate::process::http::Readiness;
-use crate::process::leader_election::LeaderElection;
-use crate::sidecar::watch;
+use crate::process::lease_keeper::LeaseKeeper;
 use crate::sidecar::watch::SidecarWatches;
 
 /// Time for running reconciles to end after a signal.
@@ -79,29 +73,28 @@ async fn work(
     ready: &Readiness,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
-    let client = client().await?;
+    let client = connect().await?;
     let enter = async {
         let config = own_image::with_own_image(&client, config).await?;
         crds_are_there(&client, config.namespace.as_deref()).await;
-        let election = LeaderElection::enter(&client, &config).await?;
+        let election = LeaseKeeper::enter(connect(), config.clone()).await?;
         anyhow::Ok((config, election))
     };
     let Some(entered) = stop.run_until_cancelled(Box::pin(enter)).await else {
         own_namespace::release(&client, &config.lease_namespace).await;
         return Ok(());
     };
-    let (config, mut election) = entered?;
+    let (config, election) = entered?;
     ready.set(true);
     let outcome = tokio::select! {
-        outcome = serve(&client, &config, metrics, ready, &mut election, stop) => outcome,
+        outcome = serve(&client, &config, metrics, ready, &election, stop) => outcome,
         never = api_server_health::check(&client, ready) => match never {},
     };
     if stop.is_cancelled() {
         // The finalizers must be gone before the Lease is released: another replica would add them again.
         own_namespace::release(&client, &config.lease_namespace).await;
     }
-    election.leave().await;
-    outcome
+    outcome.and(election.leave().await)
 }
 
 /// Waits for the Lease, then runs the controllers until the Lease is lost or the process has to stop.
@@ -110,7 +103,7 @@ async fn serve(
     config: &Config,
     metrics: Metrics,
     ready: &Readiness,
-    election: &mut LeaderElection,
+    election: &LeaseKeeper,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     tracing::info!(replica = config.pod_name, "waiting for the lease");
@@ -120,7 +113,7 @@ async fn serve(
         Some(Ok(())) => {
             tracing::info!(replica = config.pod_name, "holding the lease");
             metrics.leads(true);
-            Box::pin(lead(client.clone(), config, metrics, ready, election, stop)).await
+            Box::pin(lead(client.clone(), config, metrics, ready, election.lost(), stop)).await
         }
     }
 }
@@ -131,7 +124,7 @@ async fn lead(
     config: &Config,
     metrics: Metrics,
     ready: &Readiness,
-    election: &mut LeaderElection,
+    lost: impl Future<Output = anyhow::Result<()>>,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     let (caches, mut triggers) =
@@ -160,7 +153,7 @@ async fn lead(
     let (watched, tidied) = (Arc::clone(&context), Arc::clone(&context));
     ready.set(false);
     let end = CancellationToken::new();
-    let clusters = cluster_controller(&caches, triggers, news)
+    let clusters = triggers::cluster_controller(&caches, triggers, news, &filled)
         .graceful_shutdown_on(end.clone().cancelled_owned())
         .run(reconcile, on_error, Arc::clone(&context))
         .for_each_concurrent(None, move |outcome| {
@@ -178,7 +171,8 @@ async fn lead(
         .for_each(|_| std::future::ready(()));
     // It may wait for its CRD or for a long check, and it changes nothing that must be finished.
     let restores = end.clone().run_until_cancelled_owned(restores).map(drop);
-    let backups = Controller::for_stream(backups, caches.backups.clone())
+    let (backups, unfinished) = backup::unfinished::select(caches.backups.clone(), backups);
+    let backups = Controller::for_stream(backups, unfinished)
         .graceful_shutdown_on(end.clone().cancelled_owned())
         .run(backup::reconcile, backup::on_error, context)
         .for_each(|_| std::future::ready(()));
@@ -189,6 +183,7 @@ async fn lead(
     tokio::pin!(controller);
     let fill = async {
         caches.ready().await;
+        crate::pace::count(caches.clusters.len());
         filled.cancel();
         ready.set(true);
         instance_label::unlabel(&watched.client, &caches, &watched.other_operators).await
@@ -202,7 +197,7 @@ async fn lead(
         () = watched.progress.until_stuck(|| caches.hold_clusters()) => {
             bail!("no reconcile has finished for 3 minutes; the process exits so that Kubernetes restarts it");
         }
-        lost = election.lost() => {
+        lost = lost => {
             lost?;
             // Another replica may lead already, so this one ends at once.
             bail!("the lease was lost; the process exits so that Kubernetes restarts it");
@@ -217,71 +212,7 @@ async fn lead(
     outcome
 }
 
-fn cluster_controller(
-    caches: &Caches,
-    triggers: Triggers,
-    mut news: mpsc::Receiver<watch::ClusterKey>,
-) -> Controller<GuardedCluster> {
-    let pods = caches.pods.clone();
-    let slices = |slice: EndpointSlice| cluster_by_label(&slice);
-    let claims = |claim: PersistentVolumeClaim| cluster_by_label(&claim);
-    let controller = Controller::for_stream(triggers.clusters, caches.clusters.clone())
-        .owns_stream(triggers.pods)
-        .owns_stream(triggers.services)
-        .owns_stream(triggers.budgets)
-        .owns_stream(triggers.deployments)
-        .owns_stream(triggers.config_maps)
-        .watches_stream(triggers.slices, slices)
-        .watches_stream(triggers.claims, claims)
-        .reconcile_on(stream::poll_fn(move |context| news.poll_recv(context)));
-    match triggers.nodes {
-        Some(nodes) => {
-            let (seen, there) = (Mutex::new(HashMap::new()), caches.nodes.clone());
-            controller.watches_stream(nodes, move |node| {
-                // The event of a deleted node has its last state, so the cache shows whether the node still exists.
-                let is_there = there
-                    .as_ref()
-                    .is_some_and(|nodes| nodes.get(&ObjectRef::new(&node.name_any())).is_some());
-                let state = if is_there { node_state(&node) } else { NodeState::Gone };
-                clusters_on(&node.name_any(), &state, &pods, &seen)
-            })
-        }
-        None => controller,
-    }
-}
-
-/// The cluster in an object's label, for objects that no cluster owns.
-fn cluster_by_label(object: &impl Resource) -> Option<ObjectRef<GuardedCluster>> {
-    let cluster = object.labels().get(api::labels::CLUSTER)?;
-    Some(ObjectRef::new(cluster).within(&object.namespace()?))
-}
-
-/// The clusters with a pod on a node whose state has changed. Nodes report every few seconds, mostly without a
-/// change.
-fn clusters_on(
-    name: &str,
-    state: &NodeState,
-    pods: &Store<Pod>,
-    seen: &Mutex<HashMap<String, NodeState>>,
-) -> Vec<ObjectRef<GuardedCluster>> {
-    let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
-    let before = match state {
-        NodeState::Gone => seen.remove(name),
-        _ => seen.insert(name.to_owned(), state.clone()),
-    };
-    if before.as_ref() == Some(state) {
-        return Vec::new();
-    }
-    let runs_there =
-        |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()) == Some(name);
-    let cluster = |pod: Arc<Pod>| {
-        let cluster = pod.labels().get(api::labels::CLUSTER)?.clone();
-        Some(ObjectRef::new(&cluster).within(&pod.namespace()?))
-    };
-    pods.state_filter(runs_there).into_iter().filter_map(cluster).collect()
-}
-
-async fn client() -> anyhow::Result<Client> {
+async fn connect() -> anyhow::Result<Client> {
     let mut config = kube::Config::infer().await.context(
         "cannot connect to Kubernetes: neither a service account nor a kubeconfig was found",
     )?;

@@ -3,7 +3,6 @@
 use ::http::{Request, Response, StatusCode};
 use clap::Parser;
 use kube::client::Body;
-use kube::runtime::{reflector, watcher};
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 use tower_test::mock;
@@ -55,7 +54,7 @@ async fn led(answer: Answer) -> anyhow::Result<()> {
     let (mut election, _lease) = tests::of_a_leader().await;
     let stop = CancellationToken::new();
     tokio::select! {
-        ended = lead(client, &config, metrics, &ready, &mut election, &stop) => ended,
+        ended = lead(client, &config, metrics, &ready, Box::pin(election.lost()), &stop) => ended,
         () = answers => panic!("the client was dropped"),
     }
 }
@@ -87,21 +86,4 @@ async fn a_leader_whose_reconciles_fail_goes_on() {
         _ => Some(list(&[])),
     });
     timeout(Duration::from_mins(30), ended).await.unwrap_err();
-}
-
-#[test]
-fn a_node_triggers_its_clusters_when_its_state_changes_and_when_it_is_deleted() {
-    let (pods, mut writer) = reflector::store::<Pod>();
-    let pod = serde_json::from_value(json!({
-        "metadata": {"name": "orders-0001", "namespace": "shop",
-                     "labels": {api::labels::CLUSTER: "orders"}},
-        "spec": {"nodeName": "rack-7", "containers": []},
-    }));
-    writer.apply_watcher_event(&watcher::Event::Apply(pod.unwrap()));
-    let seen = Mutex::new(HashMap::new());
-    let triggers = |state: NodeState| clusters_on("rack-7", &state, &pods, &seen).len();
-    assert_eq!(triggers(NodeState::Ready), 1);
-    assert_eq!(triggers(NodeState::Ready), 0, "the node's state has not changed");
-    assert_eq!(triggers(NodeState::Gone), 1, "the node was Ready until it was deleted");
-    assert!(seen.lock().unwrap().is_empty(), "a deleted node is forgotten");
 }

@@ -255,7 +255,7 @@ impl WatchTask {
         }
         let is_listed = report.unlisted.is_none();
         let has_changed = before.unreachable.is_some()
-            || before.status.as_ref() != Some(&status)
+            || !before.status.as_ref().is_some_and(|before| tells_the_same(before, &status))
             || before.unlisted.is_none() != is_listed;
         self.set(report);
         if has_changed {
@@ -283,6 +283,18 @@ impl WatchTask {
     fn set(&self, report: SidecarReport) {
         *self.report.lock().unwrap_or_else(PoisonError::into_inner) = report;
     }
+}
+
+/// Whether two statuses differ at most in how far a healthy change log reaches, which every answer changes.
+fn tells_the_same(before: &SidecarStatus, after: &SidecarStatus) -> bool {
+    let mut moved = before.clone();
+    if let (Some(log), Some(now)) = (&mut moved.log, &after.log)
+        && log.problem.is_none()
+        && log.waiting == 0
+    {
+        (log.since, log.until) = (log.since.and(now.since), log.until.and(now.until));
+    }
+    moved == *after
 }
 
 /// Whether the list of backups is the same after a change of status. A backup that is being taken or has failed is in no

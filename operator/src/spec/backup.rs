@@ -240,6 +240,7 @@ mod tests {
             sidecar_image: "sidecar:1".into(),
             bucket: None,
             volumes: VolumeProvisioner::DefaultClass,
+            spread: None,
         }
     }
 

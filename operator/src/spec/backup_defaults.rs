@@ -11,6 +11,8 @@ pub struct BackupDefaults {
     pub bucket: Option<DefaultBucket>,
     /// The storage class of backup volumes whose spec names none.
     pub volumes: VolumeProvisioner,
+    /// The time over which the scheduled backups of all clusters are spread.
+    pub spread: Option<jiff::SignedDuration>,
 }
 
 /// The bucket from the operator's flags.

@@ -11,8 +11,8 @@ use api::sidecar::{BackupList, SidecarStatus, StoredBackup};
 use api::v1beta1::{Backup, BackupSpec, BackupStatus};
 use api::{annotations, labels, objects};
 use jiff::Timestamp;
+use kube::Client;
 use kube::runtime::reflector::ObjectRef;
-use kube::{Client, Resource};
 
 use crate::apply::backup_objects::diff::{
     ObjectDiff, StoreLocation, diff, lost_backups, status_in,
@@ -104,11 +104,7 @@ impl BackupObjects<'_> {
     }
 
     fn existing(&self) -> Vec<Arc<Backup>> {
-        let namespace = self.cluster.name.namespace.as_str();
-        let here = self
-            .caches
-            .backups
-            .state_filter(|backup| backup.meta().namespace.as_deref() == Some(namespace));
+        let here = self.caches.backups.of_cluster(&self.cluster.name);
         let readable = here.iter().filter_map(|backup| backup.0.clone().ok());
         readable
             .filter(|backup| backup.spec.cluster_name == self.cluster.name.name)

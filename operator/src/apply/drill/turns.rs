@@ -7,7 +7,9 @@ use std::sync::{Mutex, PoisonError};
 
 use jiff::{SignedDuration, Timestamp};
 
-/// A cluster at rest asks every 15 seconds. One that has not asked for this long does not wait any more.
+use crate::pace::Pace;
+
+/// A cluster that has not asked for three pauses at rest does not wait any more.
 const PATIENCE: SignedDuration = SignedDuration::from_secs(45);
 /// By then the cache has the pod of a drill that got its turn.
 const CACHE_LAG: SignedDuration = SignedDuration::from_secs(10);
@@ -42,7 +44,9 @@ impl Turns {
         now: Timestamp,
     ) -> bool {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        queue.waiting.retain(|_, (_, asked)| now.duration_since(*asked) < PATIENCE);
+        queue
+            .waiting
+            .retain(|_, (_, asked)| now.duration_since(*asked) < Pace::now().stretch(PATIENCE));
         queue.granted.retain(|_, granted| now.duration_since(*granted) < CACHE_LAG);
         running.extend(queue.granted.keys().cloned());
         running.remove(uid);

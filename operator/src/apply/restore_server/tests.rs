@@ -59,16 +59,17 @@ async fn with_server<T>(
         triggers.deployments.for_each(|_| future::ready(())),
     );
     let _watch = AbortOnDropHandle::new(tokio::spawn(polled));
-    caches.pods.wait_until_ready().await.unwrap();
-    caches.services.wait_until_ready().await.unwrap();
-    caches.config_maps.wait_until_ready().await.unwrap();
-    caches.deployments.wait_until_ready().await.unwrap();
+    caches.pods.filled().await;
+    caches.services.filled().await;
+    caches.config_maps.filled().await;
+    caches.deployments.filled().await;
     let (watches, _triggers) = SidecarWatches::new();
     let defaults = BackupDefaults {
         namespace: "ops".into(),
         sidecar_image: "sidecar:1".into(),
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
+        spread: None,
     };
     let memory = BackupMemory::new(defaults, watches);
     let cluster = serde_json::from_value(json!({

@@ -2,7 +2,6 @@
 //! restored cluster loses everything before it has a backup of its own.
 
 use api::v1beta1::{Cluster, EtcdRestore, InPlaceRestoreStatus};
-use kube::{Resource, ResourceExt};
 use planner::{Archive, RestoreSource, RestoreStage, is_all_lost};
 
 use crate::apply::sidecar::BackupContext;
@@ -18,12 +17,8 @@ pub fn query(
     request: &EtcdRestore,
     at: &BackupContext<'_>,
 ) -> Result<BackupQuery, String> {
-    let namespace = &cluster.metadata.namespace;
-    let backups = at.caches.backups.state_filter(|backup| backup.meta().namespace == *namespace);
-    let backup = |name: &str| {
-        let mut named = backups.iter().filter_map(|backup| backup.0.as_ref().ok());
-        named.find(|backup| backup.name_any() == name)
-    };
+    let found = request.spec.backup.as_ref().and_then(|name| super::cached_backup(at, name));
+    let backup = |_: &str| found.as_ref();
     in_place::query(cluster, request, &at.memory.defaults, backup)
 }
 

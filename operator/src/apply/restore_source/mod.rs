@@ -22,7 +22,7 @@ use api::sidecar::StoredBackup;
 use api::v1beta1::{Cluster, LastRestoreStatus, PinnedBackup, RestoreCause};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::runtime::reflector::ObjectRef;
-use kube::{Api, Resource, ResourceExt};
+use kube::{Api, ResourceExt};
 use planner::{Archive, BackupRef, RestoreSource, is_all_lost};
 
 use crate::apply::restore_server::RestoreServer;
@@ -274,16 +274,17 @@ fn query(current: &ClusterState, at: &BackupContext<'_>) -> Result<BackupQuery, 
     if current.cluster.spec.copied().is_some() {
         return copy::query(current);
     }
-    let backups = at.caches.backups.state_filter(|backup| {
-        backup.meta().namespace.as_deref() == Some(current.name.namespace.as_str())
-    });
-    let backup = |name: &str| {
-        let mut named = backups.iter().filter_map(|backup| backup.0.as_ref().ok());
-        named.find(|backup| backup.name_any() == name)
-    };
+    let named = current.cluster.spec.restore.as_ref().and_then(|it| it.backup.as_ref());
+    let found = named.and_then(|name| cached_backup(at, name));
+    let backup = |_: &str| found.as_ref();
     let query = restore::read(&current.cluster, &at.memory.defaults, backup)?;
     restore::refuse_future(&current.cluster, query.target, clock::now())?;
     Ok(query)
+}
+
+/// The Backup of this name in the cluster's namespace, unless it is malformed.
+fn cached_backup(at: &BackupContext<'_>, name: &str) -> Option<api::v1beta1::Backup> {
+    at.caches.backups.get(&ObjectRef::new(name).within(&at.cluster.name.namespace))?.0.clone().ok()
 }
 
 /// The problem if the `PersistentVolumeClaim` of the backups does not exist: a pod with it would wait for ever.
@@ -296,12 +297,10 @@ async fn missing_volume(query: &BackupQuery, at: &BackupContext<'_>) -> Option<S
     if is_cached || !matches!(read.await, Ok(None)) {
         return None;
     }
-    let holds_backups = |other: &PersistentVolumeClaim| {
-        let component = other.labels().get(labels::COMPONENT).map(String::as_str);
-        component == Some(labels::COMPONENT_BACKUP)
-            && other.metadata.namespace.as_ref() == Some(namespace)
-    };
-    let others = at.caches.claims.state_filter(holds_backups);
+    let others = at
+        .caches
+        .claims
+        .in_namespace(namespace, |head| head.is_component(labels::COMPONENT_BACKUP));
     let mut others: Vec<String> = others.iter().map(|other| other.name_any()).collect();
     others.sort();
     let there = match others.as_slice() {
@@ -348,6 +347,7 @@ mod tests {
             namespace: "etcd-operator".into(),
             bucket: None,
             volumes: backup_defaults::VolumeProvisioner::DefaultClass,
+            spread: None,
         }
     }
 

@@ -5,15 +5,16 @@ use std::sync::Arc;
 
 use api::{objects, ports};
 use jiff::SignedDuration;
-use kube::Resource;
-use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::reflector::ObjectRef;
 
 use crate::apply::sidecar::BackupContext;
 use crate::apply::sidecar::memory::CachedSecrets;
 use crate::certificates::sidecar_secrets::{ClientCertificate, SidecarSecrets};
 use crate::clock;
 use crate::error::Error;
+use crate::k8s::cache::{Cache, Cached};
 use crate::k8s::owner::is_owned;
+use crate::pace::Pace;
 use crate::sidecar::client::{self, SidecarClient};
 use crate::sidecar::watch::SidecarReport;
 use crate::spec::backup::ValidatedBackup;
@@ -27,7 +28,8 @@ impl BackupContext<'_> {
     /// The backups with the credentials of their store. Creates and renews the Secrets of the sidecar.
     pub async fn with_access(&self, backup: &ValidatedBackup) -> Result<ValidatedBackup, Error> {
         let is_failing = self.memory.watches.is_failing(&self.cluster.uid);
-        let cached_for = if is_failing { CACHED_FOR_WHILE_FAILING } else { CACHED_FOR };
+        let cached_for =
+            if is_failing { CACHED_FOR_WHILE_FAILING } else { Pace::now().stretch(CACHED_FOR) };
         self.with_access_within(backup, cached_for).await
     }
 
@@ -146,9 +148,9 @@ impl BackupContext<'_> {
     }
 
     /// The object of this name, if the cluster owns it.
-    pub fn cached<K>(&self, cache: &Store<K>, name: &str) -> Option<Arc<K>>
+    pub fn cached<K>(&self, cache: &Cache<K>, name: &str) -> Option<Arc<K>>
     where
-        K: Resource<DynamicType = ()> + Clone + 'static,
+        K: Cached,
     {
         let there = cache.get(&ObjectRef::new(name).within(&self.cluster.name.namespace))?;
         is_owned(there.meta(), &self.cluster.uid).then_some(there)

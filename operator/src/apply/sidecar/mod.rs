@@ -181,7 +181,10 @@ impl BackupContext<'_> {
             let claim = BackupClaim::new(self.client, self.cluster);
             claim.ensure(&self.caches.claims, volume, refusals).await?;
         }
-        let mode = SidecarMode::backup(self.cluster);
+        let mode = SidecarMode {
+            spread: self.memory.defaults.spread,
+            ..SidecarMode::backup(self.cluster)
+        };
         let (map, config) = config::config_map(object, self.cluster, backup);
         let triggers = RestartTriggers { config, credentials: backup.access.version.clone() };
         let image = &self.memory.defaults.sidecar_image;

@@ -56,14 +56,15 @@ async fn apply_to(object: Value, may_change: bool, table: &FakeApiServer) -> Bac
     let sidecars = triggers.deployments.for_each(|_| future::ready(()));
     let claims = triggers.claims.for_each(|_| future::ready(()));
     let _watch = AbortOnDropHandle::new(tokio::spawn(future::join(sidecars, claims)));
-    caches.deployments.wait_until_ready().await.unwrap();
-    caches.claims.wait_until_ready().await.unwrap();
+    caches.deployments.filled().await;
+    caches.claims.filled().await;
     let (watches, _triggers) = SidecarWatches::new();
     let defaults = BackupDefaults {
         namespace: "ops".into(),
         sidecar_image: "sidecar:1".into(),
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
+        spread: None,
     };
     let memory = BackupMemory::new(defaults, watches);
     let object: Arc<Cluster> = Arc::new(serde_json::from_value(object).unwrap());

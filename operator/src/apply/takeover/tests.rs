@@ -66,8 +66,8 @@ async fn reconcile_once(table: &FakeApiServer) -> (Option<SpecProblem>, Vec<Stri
         )
     }));
     caches.clusters.wait_until_ready().await.unwrap();
-    caches.claims.wait_until_ready().await.unwrap();
-    caches.pods.wait_until_ready().await.unwrap();
+    caches.claims.filled().await;
+    caches.pods.filled().await;
     let cluster = table.get(&format!("{CLUSTERS}/kv")).unwrap();
     let cluster: Cluster = serde_json::from_value(cluster).unwrap();
     let problem = problem(&caches, &cluster);

@@ -35,6 +35,7 @@ fn cluster(backup: &Value) -> (ValidatedCluster, ValidatedBackup) {
         sidecar_image: "sidecar:1".into(),
         bucket: Some(bucket),
         volumes: VolumeProvisioner::DefaultClass,
+        spread: None,
     };
     let backup = backup::validate(&cluster, &defaults).unwrap().unwrap();
     (validate(&cluster), backup)

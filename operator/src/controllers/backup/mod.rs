@@ -2,6 +2,7 @@
 //! objects that the operator created for stored backups order nothing.
 
 pub mod next_step;
+pub mod unfinished;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -106,7 +106,8 @@ async fn ask(
     let certificates = Box::pin(certificates).await?;
     let pods = owned_pods(client, caches, cluster, name, from).await?;
     let known = record::cluster_id(cluster);
-    let own = EtcdState::ask(&pods, name, known, certificates.connections.as_ref());
+    let away = crate::observe::nodes::away(caches, &pods);
+    let own = EtcdState::ask(&pods, &away, name, known, certificates.connections.as_ref());
     let own = Box::pin(own).await;
     match &certificates.old_members {
         Some(access) => Ok(Box::pin(old_members::ask(cluster, name, own, access)).await),

@@ -11,7 +11,6 @@ use axum::http::StatusCode as Code;
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::Service;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -150,13 +149,13 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
     let _watching = AbortOnDropHandle::new(tokio::spawn(async move {
         triggers.services.map(drop).collect::<()>().await;
     }));
-    let services: &kube::runtime::reflector::Store<Service> = &caches.services;
-    services.wait_until_ready().await.unwrap();
+    caches.services.filled().await;
     let defaults = BackupDefaults {
         namespace: "ops".into(),
         sidecar_image: "sidecar:1".into(),
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
+        spread: None,
     };
     let (watches, _triggers) = SidecarWatches::new();
     let mut registry = telemetry::Metrics::new("etcd_operator", "0.0.0");

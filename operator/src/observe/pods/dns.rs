@@ -16,11 +16,9 @@ const SERVICE_NAME: &str = "kubernetes.io/service-name";
 /// an earlier cluster had the same ones, and their addresses may still be published.
 pub fn published(caches: &Caches, name: &ClusterName) -> BTreeSet<String> {
     let service = objects::headless_service(&name.name);
-    let slices = caches.slices.state_filter(|slice| {
-        slice.metadata.namespace.as_deref() == Some(name.namespace.as_str())
-            && slice.labels().get(SERVICE_NAME) == Some(&service)
-    });
-    slices.iter().flat_map(|slice| named(slice)).collect()
+    let slices = caches.slices.of_cluster(name);
+    let slices = slices.iter().filter(|slice| slice.labels().get(SERVICE_NAME) == Some(&service));
+    slices.flat_map(|slice| named(slice)).collect()
 }
 
 /// The pods that get a name from an address in this slice.

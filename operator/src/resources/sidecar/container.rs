@@ -47,7 +47,8 @@ pub fn sidecar(mode: &SidecarMode, backup: &ValidatedBackup, image: &str) -> Con
 fn args(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<String> {
     let key = backup.key.as_ref().map(|_| format!("--key-file={}", paths::KEY_FILE));
     let copy = copy_url(backup).map(|url| format!("--copy-to={url}"));
-    mode.args.iter().map(|&argument| argument.into()).chain(key).chain(copy).collect()
+    let spread = mode.spread.map(|spread| format!("--spread={spread:#}"));
+    mode.args.iter().map(|&argument| argument.into()).chain(key).chain(copy).chain(spread).collect()
 }
 
 fn copy_url(backup: &ValidatedBackup) -> Option<String> {

@@ -31,6 +31,8 @@ pub struct SidecarMode {
     pub container: &'static str,
     /// Arguments of the program.
     pub args: &'static [&'static str],
+    /// The time over which scheduled backups are spread.
+    pub spread: Option<jiff::SignedDuration>,
     /// How etcd is called.
     pub etcd: TlsSettings,
     /// Which pods it must or should run beside.
@@ -63,6 +65,7 @@ impl SidecarMode {
             selector: labels::sidecar_selector(name, uid),
             container: "backup-sidecar",
             args: &["serve"],
+            spread: None,
             etcd: cluster.tls.clone(),
             beside: None,
             // Time to finish an upload.
@@ -82,6 +85,7 @@ impl SidecarMode {
             selector: labels::reader_selector(name, uid),
             container: "restore-reader",
             args: &["serve", "--read-only"],
+            spread: None,
             etcd: TlsSettings::default(),
             beside: volume.map(beside_sidecar),
             grace_seconds: 5,

@@ -59,6 +59,7 @@ fn read(backup: &Value) -> (Cluster, ValidatedCluster, ValidatedBackup) {
             config: "conf".into(),
         }),
         volumes: VolumeProvisioner::DefaultClass,
+        spread: None,
     };
     let cluster = object(backup);
     let mut policy = backup::validate(&cluster, &defaults).unwrap().unwrap();

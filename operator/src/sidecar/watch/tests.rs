@@ -145,3 +145,17 @@ async fn a_sidecar_whose_store_cannot_be_listed_is_reachable_and_lists_it_later(
     let report = watches.report("u-1");
     assert!(report.unlisted.is_none() && report.backups.is_some());
 }
+
+#[test]
+fn a_change_log_that_only_moves_on_starts_no_reconcile() {
+    let status = |until: Option<i64>, problem: Option<&str>| {
+        let until = until.map(|second| Timestamp::from_second(second).unwrap());
+        let (since, problem) = (until, problem.map(str::to_owned));
+        let log = api::sidecar::ChangeLogReport { since, until, problem, ..Default::default() };
+        SidecarStatus { log: Some(log), ..SidecarStatus::default() }
+    };
+    assert!(tells_the_same(&status(Some(1), None), &status(Some(2), None)));
+    assert!(!tells_the_same(&status(None, None), &status(Some(2), None)));
+    assert!(!tells_the_same(&status(Some(1), None), &status(Some(1), Some("away"))));
+    assert!(!tells_the_same(&status(Some(1), Some("away")), &status(Some(2), Some("away"))));
+}

@@ -38,6 +38,7 @@ fn backup() -> ValidatedBackup {
         sidecar_image: "sidecar:1".into(),
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
+        spread: None,
     };
     backup::validate(&cluster, &defaults).unwrap().unwrap()
 }
