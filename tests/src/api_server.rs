@@ -64,6 +64,11 @@ impl ApiServer {
         Ok(run_with_input(&mut kubectl, input, TIMEOUT).await?)
     }
 
+    /// The file with which other programs reach this API server.
+    pub fn kubeconfig(&self) -> PathBuf {
+        self.folder.join("kubeconfig")
+    }
+
     /// Kills the process.
     pub async fn kill(&mut self) -> Result<()> {
         Ok(self.child.kill().await?)

@@ -6,6 +6,7 @@
 mod backup;
 mod baseline;
 mod figure;
+mod fleet;
 mod history;
 mod idle_cost;
 mod inside;
@@ -51,6 +52,8 @@ pub(crate) enum Bench {
     Restore(restore::Options),
     /// What encryption costs, `copy` beside rclone, and a sidecar with keys, a copy and a drill
     Protection(protection::Options),
+    /// What one operator needs for many clusters, which are simulated, and how soon it acts on a loss
+    Fleet(fleet::Options),
 }
 
 #[derive(clap::Args)]
@@ -90,6 +93,9 @@ impl Bench {
             }
             Self::Protection(options) => {
                 return Box::pin(protection::run(&options)).await.map(|()| ExitCode::SUCCESS);
+            }
+            Self::Fleet(options) => {
+                return Box::pin(fleet::run(&options)).await.map(|()| ExitCode::SUCCESS);
             }
             Self::Operator(options) => options,
         };

@@ -8,7 +8,7 @@ mod idle;
 mod latency;
 mod measure;
 pub(super) mod objects;
-mod programs;
+pub(super) mod programs;
 
 pub(super) use programs::Programs;
 

@@ -13,6 +13,8 @@ use crate::images::{self, Profile};
 const BUILD_LIMIT: Duration = Duration::from_hours(1);
 /// The program that runs one stage of a backup alone.
 const STAGE: &str = "backup-stage";
+/// The program that plays a fleet.
+pub(in crate::bench) const SIMULATOR: &str = "fleet-simulator";
 
 /// The project's programs, as they are in the image.
 pub(in crate::bench) struct Programs {
@@ -42,16 +44,16 @@ impl Programs {
 }
 
 /// Together with the image's programs, so that shared libraries are compiled once.
-async fn build() -> Result<()> {
+pub(in crate::bench) async fn build() -> Result<()> {
     let mut cargo = images::cargo_build(Profile::Release);
     cargo.args(images::PROGRAMS.iter().flat_map(|name| ["--bin", name]));
-    cargo.args(["--package", STAGE, "--bin", STAGE]);
+    cargo.args([STAGE, SIMULATOR].iter().flat_map(|name| ["--package", name, "--bin", name]));
     run(&mut cargo, BUILD_LIMIT).await?;
     Ok(())
 }
 
 /// The variables in a Containerfile's lines `ENV NAME=VALUE …`.
-fn environment(text: &str) -> Vec<(String, String)> {
+pub(in crate::bench) fn environment(text: &str) -> Vec<(String, String)> {
     let lines = text.lines().filter_map(|line| line.strip_prefix("ENV "));
     let pairs = lines.flat_map(str::split_whitespace).filter_map(|pair| pair.split_once('='));
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()

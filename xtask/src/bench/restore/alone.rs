@@ -65,6 +65,8 @@ impl Bench<'_> {
         let (in_folder, in_bucket) = (self.stored.in_folder(), self.stored.in_bucket());
         let mut etcdutl = command(VERSION.program("etcdutl"));
         etcdutl.args(["snapshot", "restore"]).arg(self.stored.snapshot()).args(RAISED);
+        // It logs each of its steps there.
+        etcdutl.stderr(std::process::Stdio::null());
         let etcdutl = cost::measure(etcdutl.arg("--data-dir").arg(self.free().await?)).await?;
         self.free().await?;
         let verify = self.verify().await?;
