@@ -332,6 +332,34 @@ mod tests {
         view.number(&member, &name, CLUSTER)
     }
 
+    #[tokio::test]
+    async fn a_member_on_an_unreachable_node_is_given_up_early_only_with_a_quorum_on_real_etcd() {
+        let folder = tempfile::tempdir().unwrap();
+        let (etcd, ip) = crate::observe::missing_pods::tests::member(folder.path());
+        let client =
+            testbed::cluster::connect(&etcd.place.client_url, testbed::cluster::TIMEOUTS).await;
+        testbed::until("it serves", async || client.member_list().await.ok()).await;
+        let silent_ip = format!("{}.250", ip.rsplit_once('.').unwrap().0);
+        let _silent = std::net::TcpListener::bind((&*silent_ip, api::ports::CLIENT)).unwrap();
+        let pod = |ip: &str| {
+            let pod = serde_json::json!({"metadata": {}, "status": {"podIP": ip}});
+            Arc::new(serde_json::from_value::<Pod>(pod).unwrap())
+        };
+        let name = ClusterName { namespace: "shop".into(), name: "orders".into() };
+        let is_given_up = async |pods: &[(u32, Arc<Pod>)], away: &[u32], known| {
+            let (pods, away) = (pods.iter().cloned().collect(), away.iter().copied().collect());
+            let access = EtcdConnections::default();
+            let state = Box::pin(EtcdState::ask(&pods, &away, &name, known, Some(&access))).await;
+            let error = state.answers[&1].status.as_ref().unwrap_err().to_string();
+            error.contains("neither does its node")
+        };
+        let both = [(0, pod(&ip)), (1, pod(&silent_ip))];
+        assert!(is_given_up(&both, &[1], None).await);
+        assert!(!is_given_up(&both, &[], None).await, "its node is ready");
+        assert!(!is_given_up(&both[1..], &[1], None).await, "no quorum answers");
+        assert!(!is_given_up(&both, &[1], Some(CLUSTER)).await, "another cluster answers");
+    }
+
     #[test]
     fn a_member_of_this_etcd_cluster_without_a_leader_is_stranded() {
         let answer = |status| MemberAnswer { client: None, status };

@@ -124,7 +124,7 @@ fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
 }
 
 /// A member on the client port of members, and its IP.
-fn member(folder: &Path) -> (Process, String) {
+pub(crate) fn member(folder: &Path) -> (Process, String) {
     let mut place = Place::new("quince-0");
     let (host, _) = place.client_url.rsplit_once(':').unwrap();
     let ip = host.trim_start_matches("http://").to_owned();
