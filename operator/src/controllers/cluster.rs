@@ -57,7 +57,7 @@ pub async fn reconcile(guarded: Arc<GuardedCluster>, ctx: Arc<Context>) -> Resul
     }
     let is_routine = memory.routine_at.take().is_some_and(|at| at <= Instant::now());
     let urgency = if is_routine { Urgency::Routine } else { Urgency::Event };
-    let result = urgency.of(Box::pin(managed(&guarded, &ctx, memory))).await;
+    let result = ctx.slots.run(|| urgency.of(Box::pin(managed(&guarded, &ctx, memory)))).await;
     ctx.metrics.reconciled(started.elapsed());
     ctx.progress.reconciled();
     result

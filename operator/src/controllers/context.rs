@@ -14,6 +14,7 @@ use crate::certificates::cache;
 use crate::controllers::memory::Memories;
 use crate::controllers::other_operator::OtherOperators;
 use crate::controllers::progress::Progress;
+use crate::controllers::slots::Slots;
 use crate::controllers::waiting_pods;
 use crate::k8s::events::EventRecorder;
 use crate::k8s::watches::Caches;
@@ -50,6 +51,8 @@ pub struct Context {
     pub waiting: waiting_pods::WaitingPods,
     /// When a reconcile last ended.
     pub progress: Progress,
+    /// Limits the reconciles of Clusters that work at a time.
+    pub slots: Slots,
     /// The namespaces that are left to another operator.
     pub other_operators: OtherOperators,
 }

@@ -15,5 +15,6 @@ pub mod other_operator;
 pub mod pod_shutdown;
 pub mod progress;
 pub mod report;
+pub mod slots;
 pub mod waiting_pods;
 pub mod without_certificates;

@@ -1,9 +1,9 @@
 //! Limits how many requests the API server gets at a time, watches aside.
 //!
-//! The limit is on requests and not on reconciles, because a reconcile that waits for a hung member must not hold up
-//! another. Each request has a time limit, so the queue always moves.
+//! Each request has a time limit, so the queue always moves.
 
 use std::future::Future;
+use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
@@ -17,6 +17,7 @@ static ROUTINE: Semaphore = Semaphore::const_new(MOST_ROUTINE);
 
 tokio::task_local! {
     static URGENCY: Urgency;
+    static CALLS: Arc<()>;
 }
 
 /// How long the requests of some work may wait.
@@ -37,13 +38,31 @@ impl Urgency {
     }
 }
 
+/// Tells whether some work is waiting for the API server. Each of its requests holds a clone.
+#[derive(Default)]
+pub struct Calls(Arc<()>);
+
+impl Calls {
+    /// Runs `work`, whose requests are counted.
+    pub async fn of<T>(&self, work: impl Future<Output = T>) -> T {
+        CALLS.scope(Arc::clone(&self.0), work).await
+    }
+
+    /// Whether a request is queued or has no answer yet.
+    pub fn are_open(&self) -> bool {
+        // Besides this value, the scope of the work holds one.
+        Arc::strong_count(&self.0) > 2
+    }
+}
+
 /// Waits for a turn, which lasts until the result is dropped.
 pub(super) async fn turn() -> impl Sized {
     let urgency = URGENCY.try_with(|it| *it).unwrap_or(Urgency::Event);
+    let counted = CALLS.try_with(Arc::clone).ok();
     // The semaphores are never closed.
     let routine = if urgency == Urgency::Routine { ROUTINE.acquire().await.ok() } else { None };
     let any = if urgency == Urgency::Lease { None } else { ALL.acquire().await.ok() };
-    (routine, any)
+    (routine, any, counted)
 }
 
 #[cfg(test)]

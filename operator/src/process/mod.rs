@@ -37,6 +37,7 @@ use crate::controllers::context::{Context, count_clusters};
 use crate::controllers::memory::Memories;
 use crate::controllers::other_operator::OtherOperators;
 use crate::controllers::progress::Progress;
+use crate::controllers::slots::Slots;
 use crate::controllers::waiting_pods;
 use crate::controllers::{backup, etcd_restore, instance_label, pod_shutdown};
 use crate::k8s::events::EventRecorder;
@@ -148,6 +149,7 @@ async fn lead(
         memories: Memories::default(),
         waiting: waiting_pods::WaitingPods::default(),
         progress: Progress::new(),
+        slots: Slots::default(),
         other_operators: OtherOperators::new(config.namespace.as_deref(), &config.lease_namespace),
     });
     let (watched, tidied) = (Arc::clone(&context), Arc::clone(&context));

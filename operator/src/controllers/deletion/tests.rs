@@ -24,6 +24,7 @@ use crate::certificates::{cache, secrets};
 use crate::clock;
 use crate::controllers::other_operator;
 use crate::controllers::progress::Progress;
+use crate::controllers::slots::Slots;
 use crate::k8s::events::EventRecorder;
 use crate::k8s::fake_api_server::FakeApiServer;
 use crate::k8s::finalizer::holds_deletion;
@@ -174,6 +175,7 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
         memories: crate::controllers::memory::Memories::default(),
         waiting: crate::controllers::waiting_pods::WaitingPods::default(),
         progress: Progress::new(),
+        slots: Slots::default(),
         other_operators: other_operator::OtherOperators::new(Some("shop"), "shop"),
     };
     let object = table.get(CLUSTER).unwrap();
