@@ -65,7 +65,7 @@ mod tests {
         let container = |name: &str, state: Value| json!([{"name": name, "image": "", "imageID": "", "ready": true, "restartCount": 0, "state": state}]);
         let calm = json!({
             "cluster": {"metadata": {"name": "kv", "generation": 2}, "spec": {"size": 1},
-                "status": {"phase": "Running", "observedGeneration": 2, "memberStatuses": [{"name": "kv-0000"}]}},
+                "status": {"phase": "Running", "observedGeneration": 2, "memberStatuses": [{"name": "kv-0000", "role": "Leader", "health": "Healthy"}]}},
             "pods": [{"metadata": {"name": "kv-0000"}, "status": {
                 "initContainerStatuses": container("guard", json!({"terminated": {"exitCode": 0}})),
                 "containerStatuses": container("etcd", json!({"running": {}}))}}],

@@ -1,7 +1,8 @@
 //! The source of a restore in place. The data is checked before the cluster is touched. It is needed once more if the
 //! restored cluster loses everything before it has a backup of its own.
 
-use api::v1beta1::{Cluster, EtcdRestore, InPlaceRestoreStatus};
+use api::v1beta1::{Backup, Cluster, EtcdRestore, InPlaceRestoreStatus};
+use kube::runtime::reflector::ObjectRef;
 use planner::{Archive, RestoreSource, RestoreStage, is_all_lost};
 
 use crate::apply::sidecar::BackupContext;
@@ -11,13 +12,18 @@ use crate::record::restore::backup;
 use crate::spec::in_place;
 use crate::spec::restore::BackupQuery;
 
+/// The Backup of this name in the cluster's namespace, unless it is malformed.
+pub(super) fn cached_backup(at: &BackupContext<'_>, name: &str) -> Option<Backup> {
+    at.caches.backups.get(&ObjectRef::new(name).within(&at.cluster.name.namespace))?.0.clone().ok()
+}
+
 /// Where the data of a request is.
 pub fn query(
     cluster: &Cluster,
     request: &EtcdRestore,
     at: &BackupContext<'_>,
 ) -> Result<BackupQuery, String> {
-    let found = request.spec.backup.as_ref().and_then(|name| super::cached_backup(at, name));
+    let found = request.spec.backup.as_ref().and_then(|name| cached_backup(at, name));
     let backup = |_: &str| found.as_ref();
     in_place::query(cluster, request, &at.memory.defaults, backup)
 }

@@ -275,16 +275,11 @@ fn query(current: &ClusterState, at: &BackupContext<'_>) -> Result<BackupQuery, 
         return copy::query(current);
     }
     let named = current.cluster.spec.restore.as_ref().and_then(|it| it.backup.as_ref());
-    let found = named.and_then(|name| cached_backup(at, name));
+    let found = named.and_then(|name| in_place::cached_backup(at, name));
     let backup = |_: &str| found.as_ref();
     let query = restore::read(&current.cluster, &at.memory.defaults, backup)?;
     restore::refuse_future(&current.cluster, query.target, clock::now())?;
     Ok(query)
-}
-
-/// The Backup of this name in the cluster's namespace, unless it is malformed.
-fn cached_backup(at: &BackupContext<'_>, name: &str) -> Option<api::v1beta1::Backup> {
-    at.caches.backups.get(&ObjectRef::new(name).within(&at.cluster.name.namespace))?.0.clone().ok()
 }
 
 /// The problem if the `PersistentVolumeClaim` of the backups does not exist: a pod with it would wait for ever.
