@@ -92,6 +92,11 @@ impl Archive {
     /// Makes all files of an archive in a folder older.
     pub fn age(&self, hours: u64) {
         for file in self.files() {
+            // A stopped process may leave its probe of the clock, which the next one reads within the same second.
+            if file.file_name().unwrap().to_str().unwrap().starts_with("removing-") {
+                std::fs::remove_file(file).unwrap();
+                continue;
+            }
             let then = file.metadata().unwrap().modified().unwrap() - Duration::from_hours(hours);
             std::fs::File::open(file).unwrap().set_modified(then).unwrap();
         }

@@ -160,17 +160,26 @@ impl Timeline {
         self.histories().into_iter().map(one).collect()
     }
 
-    fn history<'a>(&self, uid: &'a str, cluster: Option<EtcdId>, time: Timestamp) -> HistoryId<'a> {
+    /// The history at a time. A run's time has whole seconds, so `own` decides within the second in which one starts.
+    fn history<'a>(
+        &self,
+        uid: &'a str,
+        cluster: Option<EtcdId>,
+        (time, own): (Timestamp, Option<RunId>),
+    ) -> HistoryId<'a> {
+        let has_started = |run: &RunId| {
+            run.start() < time || (run.start() == time && own.is_none_or(|own| *run <= own))
+        };
         let runs = self.logs.iter().filter(|log| log.uid == uid).flat_map(|log| &log.runs);
         let infos = runs.filter_map(|run| run.info.as_ref());
         let starts = infos.filter(|info| {
             info.is_other_history() && Some(info.cluster.etcd_cluster_id) == cluster
         });
-        (uid, cluster, starts.map(|info| info.run).filter(|run| run.start() <= time).max())
+        (uid, cluster, starts.map(|info| info.run).filter(has_started).max())
     }
 
     fn history_of<'a>(&self, snapshot: &'a Snapshot) -> HistoryId<'a> {
-        self.history(&snapshot.uid, snapshot.etcd_cluster, snapshot.id.start())
+        self.history(&snapshot.uid, snapshot.etcd_cluster, (snapshot.id.start(), snapshot.run))
     }
 
     fn sound(&self) -> impl Iterator<Item = &Snapshot> {
@@ -198,7 +207,7 @@ impl Timeline {
         }) else {
             return Ok(None);
         };
-        let of = self.history(&snapshot.uid, Some(cluster), mark.answered);
+        let of = self.history(&snapshot.uid, Some(cluster), (mark.answered, None));
         match self.histories().into_iter().find(|(history, _)| *history == of) {
             Some((_, history)) if is_marked(&mark) => history
                 .lead(mark.revision)
@@ -235,7 +244,8 @@ impl Timeline {
         let runs = self.logs.iter().filter(|log| log.uid == of.uid).flat_map(|log| &log.runs);
         let id = |run: &Run| run.info.as_ref().map(|info| info.cluster.etcd_cluster_id);
         let own = self.history_of(of);
-        runs.filter(|run| self.history(&of.uid, id(run), run.id.start()) == own).cloned().collect()
+        let history = |run: &Run| self.history(&of.uid, id(run), (run.id.start(), Some(run.id)));
+        runs.filter(|run| history(run) == own).cloned().collect()
     }
 }
 

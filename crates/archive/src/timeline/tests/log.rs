@@ -342,3 +342,14 @@ fn a_revision_of_two_histories_with_one_cluster_id_is_refused() {
     assert_eq!(found(&timeline, Moment::Latest), Ok((700, 1, 750)));
     assert_eq!(timeline.by_history().len(), 2);
 }
+
+#[test]
+fn a_history_that_starts_in_the_second_of_an_earlier_backup_is_another_one() {
+    let (undone, mut restored) = (run(1, &[(4, 6, "10:00:00")]), run(2, &[]));
+    restored.info.as_mut().unwrap().set_other_history();
+    let of =
+        |run: &Run, time, revision| Snapshot { run: Some(run.id), ..backup(time, 0, revision) };
+    let snapshots = vec![of(&restored, "10:00:01", 13), of(&undone, "10:00:00", 3)];
+    let timeline = Timeline { snapshots, ..timeline(vec![undone, restored], None) };
+    assert!(found(&timeline, Moment::Revision(4)).unwrap_err().contains("written twice"));
+}
