@@ -22,10 +22,21 @@ pub(crate) enum State {
     Restored(Box<RestoreReport>, Vec<String>),
 }
 
+/// Tells one restore from another.
+#[derive(Debug)]
+pub(crate) struct RestoreId {
+    pub id: String,
+    /// Further flags that must be the same. `None` if the user has chosen the ID.
+    pub flags: Option<String>,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Marker {
     restore_id: String,
+    /// Earlier releases did not record them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    flags: Option<String>,
     report: RestoreReport,
     #[serde(default)]
     remarks: Vec<String>,
@@ -36,7 +47,7 @@ fn marker(data_dir: &Path) -> PathBuf {
 }
 
 /// Fails unless the directory is missing, is empty, or has the marker of this restore. Also fails for a mount point.
-pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, RestoreError> {
+pub(crate) fn check(data_dir: &Path, restore: &RestoreId) -> Result<State, RestoreError> {
     let shown = data_dir.display();
     let mut entries = match fs::read_dir(data_dir) {
         Ok(entries) => entries,
@@ -52,8 +63,14 @@ pub(crate) fn check(data_dir: &Path, restore_id: &str) -> Result<State, RestoreE
     let Some(first) = entries.next() else { return Ok(State::Free) };
     let first = first.map_err(RestoreError::disk(format!("reading {shown}")))?;
     match read_marker(data_dir)? {
-        Some(Marker { restore_id: id, report, remarks }) if id == restore_id => {
-            Ok(State::Restored(Box::new(report), remarks))
+        Some(Marker { restore_id, flags, report, remarks }) if restore_id == restore.id => {
+            match flags.filter(|then| restore.flags.as_ref().is_some_and(|now| now != then)) {
+                None => Ok(State::Restored(Box::new(report), remarks)),
+                Some(then) => Err(RestoreError::DataDirNotEmpty(format!(
+                    "{shown} was restored with other flags ({then}) and is left as it is; move it away, or choose \
+                     another directory"
+                ))),
+            }
         }
         Some(marker) => Err(RestoreError::DataDirNotEmpty(format!(
             "{shown} was created by another restore ({}) and is left as it is; move it away, or choose another \
@@ -95,12 +112,13 @@ fn read_marker(data_dir: &Path) -> Result<Option<Marker>, RestoreError> {
 /// Writes the marker into a directory before it gets its final name.
 pub(crate) fn mark(
     data: &Path,
-    restore_id: &str,
+    restore: &RestoreId,
     report: &RestoreReport,
     remarks: &[String],
 ) -> Result<(), RestoreError> {
     let (report, remarks) = (report.clone(), remarks.to_vec());
-    let marker_of = Marker { restore_id: restore_id.to_owned(), report, remarks };
+    let marker_of =
+        Marker { restore_id: restore.id.clone(), flags: restore.flags.clone(), report, remarks };
     let bytes =
         serde_json::to_vec(&marker_of).map_err(|error| RestoreError::Other(error.into()))?;
     fs::write(marker(data), bytes).map_err(RestoreError::disk("writing the marker"))
@@ -110,25 +128,43 @@ pub(crate) fn mark(
 mod tests {
     use super::*;
 
+    fn id(id: &str, flags: Option<&str>) -> RestoreId {
+        RestoreId { id: id.to_owned(), flags: flags.map(str::to_owned) }
+    }
+
+    #[test]
+    fn other_flags_are_another_restore_if_the_marker_has_any() {
+        let data = tempfile::tempdir().unwrap();
+        fs::create_dir(data.path().join("member")).unwrap();
+        for (then, is_accepted) in
+            [(None, true), (Some("--name=b"), true), (Some("--name=a"), false)]
+        {
+            mark(data.path(), &id("plum", then), &RestoreReport::default(), &[]).unwrap();
+            assert_eq!(check(data.path(), &id("plum", Some("--name=b"))).is_ok(), is_accepted);
+        }
+    }
+
     #[test]
     fn only_a_free_directory_and_the_own_one_are_accepted() {
         let folder = tempfile::tempdir().unwrap();
         let data = folder.path().join("data");
-        assert!(matches!(check(&data, "plum").unwrap(), State::Free));
+        assert!(matches!(check(&data, &id("plum", None)).unwrap(), State::Free));
         fs::create_dir_all(data.join("member")).unwrap();
-        let error = check(&data, "plum").unwrap_err().to_string();
+        let error = check(&data, &id("plum", None)).unwrap_err().to_string();
         assert!(error.contains("is not empty (it holds member)"), "{error}");
-        mark(&data, "plum", &RestoreReport::default(), &[]).unwrap();
-        assert!(matches!(check(&data, "plum").unwrap(), State::Restored(..)));
-        let error = check(&data, "fig").unwrap_err().to_string();
+        mark(&data, &id("plum", None), &RestoreReport::default(), &[]).unwrap();
+        assert!(matches!(check(&data, &id("plum", None)).unwrap(), State::Restored(..)));
+        let error = check(&data, &id("fig", None)).unwrap_err().to_string();
         assert!(error.contains("another restore (plum)"), "{error}");
     }
 
     #[test]
     fn a_file_and_a_mount_point_are_refused() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        assert!(check(file.path(), "plum").unwrap_err().to_string().contains("is a file"));
-        let error = check(Path::new("/proc"), "plum").unwrap_err().to_string();
+        assert!(
+            check(file.path(), &id("plum", None)).unwrap_err().to_string().contains("is a file")
+        );
+        let error = check(Path::new("/proc"), &id("plum", None)).unwrap_err().to_string();
         assert!(error.contains("choose a directory inside it, such as /proc/data"), "{error}");
     }
 }

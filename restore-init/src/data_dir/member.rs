@@ -51,6 +51,9 @@ impl TryFrom<&MemberArgs> for MemberFlags {
     type Error = RestoreError;
 
     fn try_from(args: &MemberArgs) -> Result<Self, RestoreError> {
+        if args.name.as_deref() == Some("") {
+            return Err(RestoreError::Usage("--name is empty; pass the member's name".to_owned()));
+        }
         let mut names =
             args.initial_cluster.iter().flat_map(|cluster| entries(cluster)).map(|it| it.0);
         let first = names.next();

@@ -44,7 +44,7 @@ pub(crate) struct RunArgs {
     pub common: CommonArgs,
 
     /// The moment to restore: a revision, a time such as 2026-11-24T03:00:00Z or '10m ago', or `latest`, which is the
-    /// end of the change log. With --backup, only that backup is used
+    /// end of the change log. With --backup, the restore starts from that backup
     #[arg(long, visible_alias = "at", value_name = "MOMENT", allow_hyphen_values = true)]
     pub to: Option<String>,
 
@@ -74,7 +74,7 @@ pub(crate) struct RunArgs {
     pub without_passwords: bool,
 
     /// ID of this restore. If the data directory has the same ID, the restore is already done. Default: derived from
-    /// the backup's URL and ID
+    /// the flags that choose the data and the member
     #[arg(long, value_name = "ID")]
     pub restore_id: Option<String>,
 
@@ -96,7 +96,7 @@ pub(crate) struct CommonArgs {
     #[arg(long, value_parser = credentials::argument, value_name = "URL")]
     pub from: String,
 
-    /// The backup's ID, or `latest`
+    /// The backup's ID, or `latest`. `run` restores the change log after a named backup only with --to
     #[arg(long, value_name = "ID", default_value = "latest")]
     pub backup: String,
 

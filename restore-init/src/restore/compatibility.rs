@@ -18,8 +18,8 @@ fn check_source(source: &Source, target: &str) -> Result<(), String> {
             format!("cannot be compared: {version:?} is not an etcd version")
         }
         Incompatible::Data { data, wanted } => format!(
-            "holds data of etcd {data}, but this is etcd {wanted}: use {data} or {} (and upgrade from there); data \
-             cannot be restored to an older version",
+            "holds data of etcd {data}, but this is etcd {wanted}: use {data} or {} (and upgrade from there); etcd \
+             reads only data of its own minor version or the one before",
             data.next()
         ),
     })

@@ -14,6 +14,7 @@ use url::Url;
 
 use super::args::{CommonArgs, RunArgs};
 use crate::data_dir::alarms::Quota;
+use crate::data_dir::marker::RestoreId;
 use crate::data_dir::member::MemberFlags;
 use crate::problem::RestoreError;
 
@@ -35,7 +36,7 @@ pub(crate) struct Config {
     pub etcd: Option<PathBuf>,
     /// If set, it writes the data directory.
     pub etcdutl: Option<PathBuf>,
-    pub restore_id: String,
+    pub restore_id: RestoreId,
     /// Read only when it is needed: a restored pod may restart after the Secret was deleted.
     pub key_file: Option<PathBuf>,
     /// Whether the backup is kept from being pruned for a day.
@@ -82,25 +83,65 @@ impl TryFrom<RunArgs> for Config {
             Some(file) => format!("{} ({}.{})", args.common.from, file.mtime(), file.mtime_nsec()),
             None => args.common.from.clone(),
         };
+        let restore_id = match &args.restore_id {
+            Some(id) => RestoreId { id: id.clone(), flags: None },
+            None => RestoreId {
+                id: match at {
+                    None => format!("{} of {source}", args.common.backup),
+                    Some(to) => format!("{} of {source} at {to}", args.common.backup),
+                },
+                flags: Some(shaping_flags(&args)),
+            },
+        };
         Ok(Self {
             from,
             target,
             manifest_digest: manifest_digest.map_err(usage)?,
-            data_dir: std::path::absolute(&args.data_dir).map_err(usage)?.components().collect(),
+            data_dir: data_dir(&args.data_dir)?,
             member: MemberFlags::try_from(&args.member)?,
             quota: Quota::of(args.common.quota_backend_bytes),
             bump: (!args.keep_revisions && args.bump_revision > 0).then_some(args.bump_revision),
             without_passwords: args.without_passwords,
             etcd: None,
             etcdutl: args.common.etcdutl,
-            restore_id: args.restore_id.unwrap_or_else(|| match at {
-                None => format!("{} of {source}", args.common.backup),
-                Some(to) => format!("{} of {source} at {to}", args.common.backup),
-            }),
+            restore_id,
             uid: args.common.uid,
             key_file: args.common.key_file,
             pins: true,
         })
+    }
+}
+
+/// The flags, apart from the source and the moment, that make another data directory.
+fn shaping_flags(args: &RunArgs) -> String {
+    let (common, member) = (&args.common, &args.member);
+    let bump = if args.keep_revisions { 0 } else { args.bump_revision };
+    let flags = [
+        ("namespace", &Some(common.namespace.clone())),
+        ("cluster", &common.cluster),
+        ("uid", &common.uid),
+        ("name", &member.name),
+        ("initial-advertise-peer-urls", &member.initial_advertise_peer_urls),
+        ("initial-cluster", &member.initial_cluster),
+        ("initial-cluster-token", &member.initial_cluster_token),
+        ("bump-revision", &Some(bump.to_string())),
+    ];
+    let given = flags.iter().filter_map(|(name, it)| Some(format!("--{name}={}", it.as_ref()?)));
+    given.collect::<Vec<_>>().join(" ")
+}
+
+/// Follows a symbolic link, because the final rename cannot replace one.
+fn data_dir(given: &Path) -> Result<PathBuf, RestoreError> {
+    let path: PathBuf = std::path::absolute(given).map_err(usage)?.components().collect();
+    let shown = path.display();
+    if path.is_symlink() {
+        return path.canonicalize().map_err(|error| {
+            usage(format!("cannot follow the link {shown}: {error}; pass its target as --data-dir"))
+        });
+    }
+    match path.parent().filter(|parent| matches!(parent.try_exists(), Ok(false))) {
+        Some(parent) => Err(usage(format!("{} does not exist; create it first", parent.display()))),
+        None => Ok(path),
     }
 }
 
@@ -141,7 +182,7 @@ mod tests {
     use crate::args::{Args, Command};
 
     fn config(flags: &[&str]) -> Result<Config, String> {
-        let given = ["etcd-restore-init", "run", "--data-dir=/var/etcd/data/"];
+        let given = ["etcd-restore-init", "run", "--data-dir=/var/etcd-data/"];
         let args = Args::try_parse_from(given.iter().chain(flags));
         let Command::Run(args) = args.map_err(|error| error.to_string())?.command else { panic!() };
         Config::try_from(*args).map_err(|error| error.to_string())
@@ -156,8 +197,31 @@ mod tests {
         assert_eq!(member.cluster, "fig=http://localhost:2380");
         assert_eq!(member.token.len(), "restored-".len() + 16);
         assert_eq!(config.bump, Some(1_000_000_000));
-        assert_eq!(config.data_dir.to_str(), Some("/var/etcd/data"));
-        assert_eq!(config.restore_id, "latest of https://kv.shop.svc:19999");
+        assert_eq!(config.data_dir.to_str(), Some("/var/etcd-data"));
+        assert_eq!(config.restore_id.id, "latest of https://kv.shop.svc:19999");
+    }
+
+    #[test]
+    fn a_link_is_followed_and_a_missing_parent_is_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let [link, target] =
+            ["link", "target"].map(|it| folder.path().canonicalize().unwrap().join(it));
+        std::os::unix::fs::symlink(&target, &link).unwrap();
+        assert!(data_dir(&link).unwrap_err().to_string().contains("cannot follow the link"));
+        let missing = data_dir(&target.join("data")).unwrap_err().to_string();
+        assert!(missing.ends_with("target does not exist; create it first"), "{missing}");
+        std::fs::create_dir(&target).unwrap();
+        assert_eq!(data_dir(&link).unwrap(), target);
+    }
+
+    #[test]
+    fn other_members_or_revisions_make_another_restore_unless_it_has_an_id() {
+        let id = |more: &[&str]| config(&[&SIDECAR[..], more].concat()).unwrap().restore_id.flags;
+        assert_eq!(id(&[]), id(&["--json"]));
+        for flag in ["--name=fig", "--initial-cluster-token=t", "--keep-revisions", "--uid=u"] {
+            assert_ne!(id(&[]), id(&[flag]), "{flag}");
+            assert_eq!(id(&["--restore-id=7", flag]), None);
+        }
     }
 
     #[test]
@@ -167,6 +231,7 @@ mod tests {
             (&["--from=file:///backups"], "pass --cluster"),
             (&["--from=file:///backups", "--cluster=../x"], "cannot be part of a path"),
             (&[SIDECAR[0], SIDECAR[1], "--backup=7"], "invalid backup ID"),
+            (&[SIDECAR[0], SIDECAR[1], "--name="], "--name is empty"),
             (&[SIDECAR[0], SIDECAR[1], "--to=soon"], "neither a revision nor a time"),
             (
                 &[SIDECAR[0], SIDECAR[1], &format!("--manifest-digest={:064}", 0)],

@@ -124,6 +124,7 @@ async fn prepare(
     report.waits.store += took;
     let method = method.map_or_else(|| Method::of_backup(&plan.manifest), Ok)?;
     report.planned(&plan, method.bump(config.bump))?;
+    report.add_remarks(source::left_out(config, &reader, &plan).await.into_iter().collect());
     compatibility::check(&plan.manifest, method.version())?;
     let machine = rustix::system::uname();
     let member =

@@ -3,7 +3,10 @@
 use std::{path::Path, sync::Arc};
 
 use archive::store::Keyed;
-use archive_reader::{FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, input};
+use archive::timeline::Moment;
+use archive_reader::{
+    FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, Target, input,
+};
 use encryption::Keys;
 use sidecar_client::{SidecarClient, SidecarError};
 use url::Url;
@@ -24,6 +27,26 @@ pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), Res
     }
     print_namesakes(&plan);
     Ok((reader, plan))
+}
+
+/// A remark if a backup was named without a moment and the change log goes further. The operator, which reads from a
+/// sidecar, says that in the status.
+pub(super) async fn left_out(
+    config: &Config,
+    reader: &Reader,
+    plan: &RestorePlan,
+) -> Option<String> {
+    let is_alone = config.target.backup.is_some() && config.target.moment.is_none();
+    if !is_alone || !matches!(config.from, From::Store { .. }) {
+        return None;
+    }
+    let mut latest = Target::new(config.target.backup, Some(Moment::Latest));
+    latest.or_earlier = true;
+    // The backup alone can be restored whatever is wrong with the log.
+    let end = reader.plan(latest).await.ok()?.revision;
+    (end > plan.revision).then(|| {
+        format!("the change log up to revision {end} is left out; add --at {end} to restore it too")
+    })
 }
 
 pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {

@@ -298,3 +298,16 @@ async fn the_log_is_appended_unless_the_result_would_fill_the_quota() {
         "{rows:?}"
     );
 }
+
+#[tokio::test]
+async fn a_named_backup_says_that_it_leaves_the_log_out() {
+    let logged = Logged::start(Version::V3_6).await;
+    for (more, is_left_out) in [(&[][..], true), (&["--at=latest"], false)] {
+        let target = Target::new();
+        let program = Program::new(&logged.backup, &target, Version::V3_6);
+        let report =
+            program.args(["--backup", &logged.backup.id()]).args(more).run().await.restored();
+        let said = report.message.contains(&format!("is left out; add --at {}", logged.last));
+        assert_eq!((said, report.revision != Some(logged.last)), (is_left_out, is_left_out));
+    }
+}

@@ -124,7 +124,8 @@ async fn a_restore_that_is_done_is_not_done_again() {
     // A second run does not need the store.
     drop(backup);
 
-    let program = Program::from(&url, &target, Version::V3_6).args(["--cluster=quince"]);
+    let program = Program::from(&url, &target, Version::V3_6)
+        .args(["--namespace=orchard", "--cluster=quince"]);
     let second = program.run().await.restored();
 
     assert!(second.already_restored && !first.already_restored);
