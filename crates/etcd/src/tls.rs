@@ -204,6 +204,8 @@ fn plain(
     };
     // A gRPC server closes a connection that does not negotiate HTTP/2.
     config.alpn_protocols = vec![b"h2".to_vec()];
+    // Its store would take 14 kB for each cluster of the operator, and these connections last long.
+    config.resumption = rustls::client::Resumption::disabled();
     Ok(config)
 }
 

@@ -16,9 +16,9 @@ use crate::error::SidecarError;
 /// For an answer that the sidecar has at once.
 const ANSWER: Duration = Duration::from_secs(10);
 /// How long the sidecar may wait for a new status.
-const WAIT: Duration = Duration::from_secs(30);
+pub(crate) const WAIT: Duration = Duration::from_secs(30);
 /// How much longer than that a call may take.
-const SLACK: Duration = Duration::from_secs(10);
+pub(crate) const SLACK: Duration = Duration::from_secs(10);
 /// A store that works takes a few MiB within this time. A restore does not wait longer for one that does not.
 const FLUSH: Duration = Duration::from_secs(15);
 /// The sidecar deletes many objects.
@@ -30,15 +30,16 @@ const LOG: Duration = Duration::from_secs(90);
 /// The sidecar reads a whole backup, perhaps of 8 GB from a slow store.
 const CHECK: Duration = Duration::from_mins(30);
 
+pub(crate) fn waiting_path(after: u64) -> String {
+    format!("/v1/status?after={after}&wait={}s", WAIT.as_secs())
+}
+
 impl SidecarClient {
     /// The status: at once, or as soon as its number is no longer `after`.
     pub async fn status(&self, after: Option<u64>) -> Result<SidecarStatus, SidecarError> {
         match after {
             None => self.read(Method::GET, "/v1/status", None, ANSWER).await,
-            Some(number) => {
-                let path = format!("/v1/status?after={number}&wait={}s", WAIT.as_secs());
-                self.read(Method::GET, &path, None, WAIT + SLACK).await
-            }
+            Some(number) => self.read(Method::GET, &waiting_path(number), None, WAIT + SLACK).await,
         }
     }
 

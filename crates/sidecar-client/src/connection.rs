@@ -1,6 +1,7 @@
 //! Sends requests and reads their answers.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::sidecar::ApiError;
@@ -14,9 +15,9 @@ use tokio::time::timeout;
 
 use crate::error::SidecarError;
 
-const CONNECT: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT: Duration = Duration::from_secs(5);
 /// Many times the size of one page of a list.
-const LARGEST: usize = 32 << 20;
+pub(crate) const LARGEST: usize = 32 << 20;
 /// For the headers of a stored object, which the sidecar must first ask its store for.
 const HEADERS: Duration = Duration::from_secs(30);
 /// For the next bytes of a stored object.
@@ -27,6 +28,9 @@ const IDLE: Duration = Duration::from_mins(1);
 pub struct SidecarClient {
     http: reqwest::Client,
     url: String,
+    /// Where to connect instead of resolving the URL's host.
+    pub(crate) address: Option<SocketAddr>,
+    pub(crate) tls: Arc<ClientConfig>,
     /// Query parameters of every call.
     parameters: Vec<String>,
 }
@@ -45,12 +49,13 @@ impl SidecarClient {
     /// because an idle one may lead to a pod that is gone.
     pub fn at(address: SocketAddr, host: &str, tls: ClientConfig) -> Result<Self, SidecarError> {
         let builder = reqwest::Client::builder().resolve(host, address).pool_max_idle_per_host(0);
-        Self::build(builder, format!("https://{host}:{}", address.port()), tls)
+        let client = Self::build(builder, format!("https://{host}:{}", address.port()), tls)?;
+        Ok(Self { address: Some(address), ..client })
     }
 
     fn build(builder: ClientBuilder, url: String, tls: ClientConfig) -> Result<Self, SidecarError> {
         let http = builder
-            .tls_backend_preconfigured(tls)
+            .tls_backend_preconfigured(tls.clone())
             .connect_timeout(CONNECT)
             .https_only(true)
             .http1_only()
@@ -58,7 +63,7 @@ impl SidecarClient {
             .no_proxy()
             .build()
             .map_err(|error| SidecarError::Certificate(error.to_string()))?;
-        Ok(Self { http, url, parameters: Vec::new() })
+        Ok(Self { http, url, address: None, tls: Arc::new(tls), parameters: Vec::new() })
     }
 
     /// A client whose calls concern only one of the sidecar's two stores, see [`api::drill::FIRST`].
@@ -155,7 +160,7 @@ impl Body {
     }
 }
 
-async fn within<T>(
+pub(crate) async fn within<T>(
     limit: Duration,
     call: impl Future<Output = Result<T, SidecarError>>,
 ) -> Result<T, SidecarError> {
@@ -169,16 +174,24 @@ async fn send(request: RequestBuilder, path: &str) -> Result<Response, SidecarEr
     if status.is_success() {
         return Ok(answer);
     }
-    let (reason, message) = match serde_json::from_slice::<ApiError>(&whole(answer).await?) {
+    Err(refusal(status, &whole(answer).await?, path))
+}
+
+pub(crate) fn refusal(status: StatusCode, body: &[u8], path: &str) -> SidecarError {
+    let (reason, message) = match serde_json::from_slice::<ApiError>(body) {
         Ok(error) => (error.reason, error.message),
         Err(_) => ("Refused".into(), format!("the sidecar responded to {path} with {status}")),
     };
-    Err(SidecarError::Refused { status, reason, message })
+    SidecarError::Refused { status, reason, message }
+}
+
+pub(crate) fn no_connection() -> SidecarError {
+    SidecarError::Unreachable(format!("no connection within {CONNECT:?}"))
 }
 
 fn unreachable(error: &reqwest::Error) -> SidecarError {
     if error.is_connect() && error.is_timeout() {
-        return SidecarError::Unreachable(format!("no connection within {CONNECT:?}"));
+        return no_connection();
     }
     SidecarError::unreachable(error)
 }

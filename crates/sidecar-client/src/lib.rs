@@ -5,6 +5,8 @@
 mod calls;
 mod connection;
 mod error;
+mod poll;
 
 pub use connection::{Body, SidecarClient};
 pub use error::SidecarError;
+pub use poll::StatusPoll;

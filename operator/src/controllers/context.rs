@@ -2,9 +2,8 @@
 
 use std::collections::HashSet;
 use std::convert::Infallible;
-use std::time::Duration;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use kube::{Client, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
@@ -19,6 +18,7 @@ use crate::controllers::waiting_pods;
 use crate::k8s::events::EventRecorder;
 use crate::k8s::watches::Caches;
 use crate::metrics::Metrics;
+use crate::pace::{self, Pace};
 
 /// What all reconciles share.
 pub struct Context {
@@ -57,23 +57,23 @@ pub struct Context {
     pub other_operators: OtherOperators,
 }
 
-/// The time between two counts of the clusters.
-const EACH: Duration = Duration::from_secs(1);
+/// The time between two counts of few clusters.
+const EACH: SignedDuration = SignedDuration::from_secs(1);
 
-/// Counts the clusters every second. A count in each reconcile would cost the square of their
+/// Counts the clusters regularly. A count in each reconcile would cost the square of their
 /// number.
 pub async fn count_clusters(ctx: &Context) -> Infallible {
     ctx.filled.cancelled().await;
     loop {
         forget_deleted(ctx);
-        tokio::time::sleep(EACH).await;
+        tokio::time::sleep(Pace::now().stretch(EACH).unsigned_abs()).await;
     }
 }
 
 /// Forgets the clusters that are gone, and counts the others.
 fn forget_deleted(ctx: &Context) {
     let clusters = ctx.caches.clusters.state();
-    crate::pace::count(clusters.len());
+    pace::count(clusters.len());
     let uids: HashSet<String> = clusters.iter().filter_map(|cluster| cluster.uid()).collect();
     ctx.backup.retain(|uid| uids.contains(uid));
     // The operator still connects to members of deleted clusters, to let them end.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, NodeCondition, Pod};
-use kube::runtime::reflector::ObjectRef;
+use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Api, Client, ResourceExt};
 use planner::NodeState;
 
@@ -19,11 +19,15 @@ use crate::k8s::with_timeout;
 /// volumes (Kubernetes documentation, "Non-graceful node shutdown handling").
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 
-/// The known nodes by name; none if the operator may not read nodes.
+/// The known nodes; none if the operator may not read nodes.
 pub struct Nodes {
+    /// It is not copied, since each reconcile needs only a few of all nodes.
+    cache: Option<Store<Node>>,
+    /// The nodes that count instead of those in the cache, by name.
     known: Option<BTreeMap<String, NodeInfo>>,
 }
 
+#[derive(Clone)]
 struct NodeInfo {
     state: NodeState,
     /// Since when the node is in this state, if its conditions say so.
@@ -35,13 +39,13 @@ struct NodeInfo {
 impl Nodes {
     /// The nodes as the cache knows them.
     pub fn cached(caches: &Caches) -> Self {
-        caches.nodes.as_ref().map_or(Self { known: None }, |nodes| Self::of(&nodes.state()))
+        Self { cache: caches.nodes.clone(), known: caches.nodes.as_ref().map(|_| BTreeMap::new()) }
     }
 
     /// These nodes and no others.
     pub fn of(nodes: &[impl Borrow<Node>]) -> Self {
         let known = |node: &Node| (node.name_any(), NodeInfo::of(node));
-        Self { known: Some(nodes.iter().map(|node| known(node.borrow())).collect()) }
+        Self { cache: None, known: Some(nodes.iter().map(|node| known(node.borrow())).collect()) }
     }
 
     /// Reads each of these nodes from the API server, whatever the cache says.
@@ -62,22 +66,27 @@ impl Nodes {
         Ok(())
     }
 
+    fn get(&self, name: &str) -> Option<NodeInfo> {
+        let cached = || Some(NodeInfo::of(&*self.cache.as_ref()?.get(&ObjectRef::new(name))?));
+        self.known.as_ref()?.get(name).cloned().or_else(cached)
+    }
+
     /// The state of one node.
     pub fn state(&self, name: &str) -> NodeState {
         match &self.known {
             None => NodeState::Unknown,
-            Some(known) => known.get(name).map_or(NodeState::Gone, |known| known.state.clone()),
+            Some(_) => self.get(name).map_or(NodeState::Gone, |known| known.state),
         }
     }
 
     /// Whether a node is being shut down gracefully.
     pub fn is_ending(&self, name: &str) -> bool {
-        self.known.as_ref().and_then(|known| known.get(name)).is_some_and(|known| known.is_ending)
+        self.get(name).is_some_and(|known| known.is_ending)
     }
 
     /// When a ready node became ready. Its kubelet starts containers only after that.
     pub fn ready_since(&self, name: &str) -> Option<Timestamp> {
-        let known = self.known.as_ref()?.get(name)?;
+        let known = self.get(name)?;
         known.since.filter(|_| known.state == NodeState::Ready)
     }
 }
@@ -218,7 +227,7 @@ mod tests {
 
     #[test]
     fn without_rights_on_nodes_nothing_is_known_of_them() {
-        assert_eq!(Nodes { known: None }.state("rack-7"), NodeState::Unknown);
+        assert_eq!(Nodes { cache: None, known: None }.state("rack-7"), NodeState::Unknown);
         assert_eq!(Nodes::of(&[] as &[Node]).state("rack-7"), NodeState::Gone);
     }
 

@@ -35,12 +35,15 @@ fn tls(trusted: &str, own: &CertifiedKey) -> Result<ClientConfig, String> {
     }
     let key = PrivateKeyDer::from_pem_slice(own.key.expose().as_bytes())
         .map_err(|error| error.to_string())?;
-    ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+    let mut config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
         .with_root_certificates(roots)
         .with_client_auth_cert(certificates(&own.certificate)?, key)
-        .map_err(|error| error.to_string())
+        .map_err(|error| error.to_string())?;
+    // The store for sessions takes 14 kB for each cluster, and connections are rare.
+    config.resumption = rustls::client::Resumption::disabled();
+    Ok(config)
 }
 
 fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {

@@ -17,14 +17,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use api::sidecar::{BackupList, ProtectionReport, SidecarStatus};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use kube::runtime::reflector::ObjectRef;
+use sidecar_client::StatusPoll;
 use tokio::sync::{mpsc, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::clock;
 use crate::error::SidecarError;
 use crate::k8s::watches::GuardedCluster;
+use crate::pace::Pace;
 use crate::sidecar::client::SidecarClient;
 
 /// Names a cluster.
@@ -32,6 +34,8 @@ pub type ClusterKey = ObjectRef<GuardedCluster>;
 
 /// How many triggers may wait. More are dropped, since each cluster is reconciled regularly in any case.
 const TRIGGERS: usize = 1024;
+/// A new connection also shows that the Service and the certificates still work. With few clusters, each wait gets one.
+const RECONNECT: SignedDuration = SignedDuration::from_secs(30);
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 
@@ -177,7 +181,7 @@ struct WatchTask {
 
 impl WatchTask {
     async fn run(self, mut targets: watch::Receiver<WatchTarget>) {
-        let mut pause = FIRST_PAUSE;
+        let (mut pause, mut poll) = (FIRST_PAUSE, StatusPoll::default());
         loop {
             let Some((client, _)) = targets.borrow_and_update().clone() else {
                 // The sender is dropped with the watch.
@@ -191,11 +195,12 @@ impl WatchTask {
                     if changed.is_err() {
                         return;
                     }
-                    pause = FIRST_PAUSE;
+                    (pause, poll) = (FIRST_PAUSE, StatusPoll::default());
                 }
-                is_well = self.ask(&client) => if is_well {
+                is_well = self.ask(&client, &mut poll) => if is_well {
                     pause = FIRST_PAUSE;
                 } else {
+                    poll = StatusPoll::default();
                     let slept = pause.mul_f64(1.0 + fastrand::f64() / 2.0);
                     pause = match tokio::time::timeout(slept, targets.changed()).await {
                         Ok(Err(_)) => return,
@@ -208,14 +213,20 @@ impl WatchTask {
     }
 
     /// Waits for one new status; `false` if the next call needs a pause.
-    async fn ask(&self, client: &SidecarClient) -> bool {
+    async fn ask(&self, client: &SidecarClient, poll: &mut StatusPoll) -> bool {
         let before = self.report();
         let waits = before.status.as_ref().is_some_and(|status| status.unlisted);
         // A sidecar that was unreachable may have restarted, and then its numbers begin again.
         let is_well = before.unreachable.is_none() && (waits || before.unlisted.is_none());
         let after = before.status.as_ref().map(|status| status.sequence);
-        match client.status(after.filter(|_| is_well)).await {
-            Ok(status) => self.update(client, &before, Arc::new(status)).await,
+        let status = match after.filter(|_| is_well) {
+            Some(after) => {
+                poll.next(client, after, Pace::now().stretch(RECONNECT).unsigned_abs()).await
+            }
+            None => Box::pin(client.status(None)).await,
+        };
+        match status {
+            Ok(status) => Box::pin(self.update(client, &before, Arc::new(status))).await,
             Err(error) => {
                 self.fail(&error);
                 false

@@ -140,6 +140,30 @@ async fn a_call_waits_for_a_status_with_another_number() {
 }
 
 #[tokio::test]
+async fn a_poll_keeps_its_connection_as_long_as_it_may_and_reports_refusals() {
+    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let status = |RawQuery(query): RawQuery| async move {
+        if query.as_deref() == Some("after=7&wait=30s") {
+            (StatusCode::OK, json!({"backups": 3, "backupSize": 1.5, "sequence": 8}).to_string())
+        } else {
+            (StatusCode::CONFLICT, json!({"reason": "Busy", "message": "later"}).to_string())
+        }
+    };
+    let routes = Router::new().route("/v1/status", get(status));
+    let (address, server) = sidecar(&authorities, routes).await;
+    let (client, keep) = (client(address, &authorities), Duration::from_hours(1));
+    let mut poll = sidecar_client::StatusPoll::default();
+    assert_eq!(poll.next(&client, 1, keep).await.unwrap_err().reason(), "Busy");
+    assert_eq!(poll.next(&client, 7, keep).await.unwrap().sequence, 8);
+    // This closes the listener, and leaves open connections.
+    server.abort();
+    server.await.unwrap_err();
+    assert_eq!(poll.next(&client, 7, keep).await.unwrap().sequence, 8);
+    let renewed = poll.next(&client, 7, Duration::ZERO).await;
+    assert!(matches!(renewed, Err(SidecarError::Unreachable(_))), "{renewed:?}");
+}
+
+#[tokio::test]
 async fn an_order_has_its_reason_and_a_refusal_its_message() {
     let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let order = |Path(id): Path<String>, body: String| async move {
