@@ -153,7 +153,8 @@ async fn a_poll_keeps_its_connection_as_long_as_it_may_and_reports_refusals() {
     let (address, server) = sidecar(&authorities, routes).await;
     let (client, keep) = (client(address, &authorities), Duration::from_hours(1));
     let mut poll = sidecar_client::StatusPoll::default();
-    assert_eq!(poll.next(&client, 1, keep).await.unwrap_err().reason(), "Busy");
+    let refused = poll.next(&client, 1, keep).await;
+    assert!(matches!(refused, Err(SidecarError::Refused { reason, .. }) if reason == "Busy"));
     assert_eq!(poll.next(&client, 7, keep).await.unwrap().sequence, 8);
     // This closes the listener, and leaves open connections.
     server.abort();
