@@ -19,20 +19,29 @@ impl Spread {
         Self { over, share: f64::from(number.unwrap_or_default()) / 65536.0 }
     }
 
-    /// When the next backup starts. The first one and an overdue one do not wait, and a restart does not add to the delay.
+    /// When the next backup starts. A cron schedule is read from a clock that is late by the delay, so the gaps between
+    /// backups stay the same. An interval counts from each cluster's last backup, and a delay would lengthen it.
     pub(super) fn next(self, schedule: &Schedule, last: Option<Last>, now: Timestamp) -> Timestamp {
-        let after = |last, now| match schedule.due(last, now) {
+        let delay = self.delay(schedule);
+        let late = |time: Timestamp| time.checked_sub(delay).unwrap_or(time);
+        let last = last.map(|it| Last { started: late(it.started), finished: late(it.finished) });
+        match schedule.due(last, late(now)) {
             Due::Now => now,
-            Due::At(time) => time,
+            Due::At(time) => time.checked_add(delay).unwrap_or(time),
+        }
+    }
+
+    fn delay(self, schedule: &Schedule) -> SignedDuration {
+        if !self.over.is_positive() || matches!(schedule, Schedule::Interval(_)) {
+            return SignedDuration::ZERO;
+        }
+        let after = |time| match schedule.due(Some(Last { started: time, finished: time }), time) {
+            Due::Now => time,
+            Due::At(next) => next,
         };
-        let Some(before) = last.filter(|_| self.over.is_positive()) else {
-            return after(last, now);
-        };
-        let planned = after(last, before.finished.min(now));
-        let period = after(Some(Last { started: planned, finished: planned }), planned)
-            .duration_since(planned);
-        let delay = self.over.min(period / 2).mul_f64(self.share);
-        planned.checked_add(delay).unwrap_or(planned).max(now)
+        // Always the same two runs: a delay that grew with an uneven schedule would repeat a run.
+        let first = after(Timestamp::UNIX_EPOCH);
+        self.over.min(after(first).duration_since(first) / 2).mul_f64(self.share)
     }
 }
 
@@ -61,13 +70,24 @@ mod tests {
     }
 
     #[test]
+    fn no_gap_between_backups_grows() {
+        let spread = Spread { over: SignedDuration::from_mins(20), share: 0.5 };
+        let now = at("03:01:00");
+        let on_demand = Some(Last { started: now, finished: now });
+        let hourly = Schedule::Cron(Cron::new("0 * * * *", "UTC").unwrap());
+        assert_eq!(spread.next(&hourly, on_demand, now), at("03:10:00"));
+        let interval = Schedule::Interval(SignedDuration::from_mins(30));
+        assert_eq!(spread.next(&interval, on_demand, now), at("03:31:00"));
+    }
+
+    #[test]
     fn clusters_are_spread_over_half_the_period_at_most() {
-        let schedule = Schedule::Interval(SignedDuration::from_mins(20));
-        let (now, day) = (at("02:00:00"), SignedDuration::from_hours(24));
+        let schedule = Schedule::Cron(Cron::new("*/20 * * * *", "UTC").unwrap());
+        let (now, day) = (at("02:10:00"), SignedDuration::from_hours(24));
         let last = Some(Last { started: now, finished: now });
         let next = |uid: u32| Spread::new(day, &uid.to_string()).next(&schedule, last, now);
         let minutes: BTreeSet<_> =
             (0..200).map(|uid| next(uid).duration_since(now).as_mins()).collect();
-        assert_eq!(minutes, (20..30).collect());
+        assert_eq!(minutes, (10..20).collect());
     }
 }

@@ -59,8 +59,8 @@ pub struct Args {
     #[arg(long, env = "PV_PROVISIONER", default_value = "", value_name = "PROVISIONER")]
     pub pv_provisioner: String,
 
-    /// Delay each cluster's scheduled backups by a fixed share of this time, such as 30m, so that they do not all start
-    /// in the same second. The delay is at most half the schedule's period. Changing this restarts the backup sidecars.
+    /// Shift each cluster's cron schedule by a constant delay of up to this time, such as 30m, so that backups do not all
+    /// start in the same second. The delay is at most half the schedule's period. Changing this restarts the backup sidecars.
     #[arg(long, env = "BACKUP_SPREAD", default_value = "", value_name = "DURATION")]
     pub backup_spread: String,
 

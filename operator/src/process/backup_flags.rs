@@ -23,7 +23,9 @@ fn spread(text: &str) -> anyhow::Result<Option<SignedDuration>> {
     }
     match text.parse::<SignedDuration>() {
         Ok(spread) if !spread.is_negative() => Ok(Some(spread).filter(|it| !it.is_zero())),
-        _ => bail!("--backup-spread {text} is not a duration such as 30m"),
+        _ => bail!(
+            "--backup-spread {text} is not a duration in h, m or s, such as 30m; 0s turns it off"
+        ),
     }
 }
 

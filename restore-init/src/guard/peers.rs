@@ -29,6 +29,9 @@ pub(crate) struct Member {
     pub name: String,
     #[serde(rename = "peerURLs")]
     pub peer_urls: Vec<String>,
+    /// Also empty until then.
+    #[serde(default, rename = "clientURLs")]
+    pub client_urls: Vec<String>,
     #[serde(default, rename = "isLearner")]
     pub is_learner: bool,
 }

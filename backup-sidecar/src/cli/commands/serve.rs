@@ -35,7 +35,7 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "MB", env = "ETCD_BACKUP_RATE", default_value_t = 100)]
     pub rate: u32,
 
-    /// Delay scheduled backups by a share of this time, which follows from the cluster's UID. The delay is at most half
+    /// Shift a cron schedule by a share of this time, which follows from the cluster's UID. The delay is at most half
     /// the schedule's period.
     #[arg(long, value_name = "TIME", value_parser = archive_reader::input::duration)]
     pub spread: Option<jiff::SignedDuration>,

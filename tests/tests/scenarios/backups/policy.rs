@@ -111,7 +111,8 @@ async fn has_reached_the_sidecar(
     before: &str,
 ) -> Result<()> {
     until("the sidecar has the policy", TIMEOUT, async || {
-        let wanted = cluster.get().await?.spec.backup;
+        // The sidecar knows nothing of drills.
+        let wanted = cluster.get().await?.spec.backup.map(|it| BackupPolicy { drill: None, ..it });
         let map = request(sandbox.api::<ConfigMap>().get("kv-backup-sidecar")).await?;
         let text = map.data.unwrap_or_default().remove("config.json").context("no file")?;
         let has: SidecarConfig = serde_json::from_str(&text)?;
