@@ -150,16 +150,22 @@ async fn a_poll_keeps_its_connection_as_long_as_it_may_and_reports_refusals() {
         }
     };
     let routes = Router::new().route("/v1/status", get(status));
-    let (address, server) = sidecar(&authorities, routes).await;
-    let (client, keep) = (client(address, &authorities), Duration::from_hours(1));
-    let mut poll = sidecar_client::StatusPoll::default();
-    let refused = poll.next(&client, 1, keep).await;
+    let (address, _server) = sidecar(&authorities, routes).await;
+    let (mut poll, keep) = (sidecar_client::StatusPoll::default(), Duration::from_hours(1));
+    let refused = poll.next(&client(address, &authorities), 1, keep).await;
     assert!(matches!(refused, Err(SidecarError::Refused { reason, .. }) if reason == "Busy"));
-    assert_eq!(poll.next(&client, 7, keep).await.unwrap().sequence, 8);
-    // This closes the listener, and leaves open connections.
-    server.abort();
-    server.await.unwrap_err();
-    assert_eq!(poll.next(&client, 7, keep).await.unwrap().sequence, 8);
+
+    let only_once = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = client(only_once.local_addr().unwrap(), &authorities);
+    tokio::spawn(async move {
+        let (mut from, _) = only_once.accept().await.unwrap();
+        drop(only_once);
+        let mut to = TcpStream::connect(address).await.unwrap();
+        tokio::io::copy_bidirectional(&mut from, &mut to).await
+    });
+    for _ in 0..3 {
+        assert_eq!(poll.next(&client, 7, keep).await.unwrap().sequence, 8);
+    }
     let renewed = poll.next(&client, 7, Duration::ZERO).await;
     assert!(matches!(renewed, Err(SidecarError::Unreachable(_))), "{renewed:?}");
 }
