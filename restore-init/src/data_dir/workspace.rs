@@ -40,7 +40,9 @@ impl Workspace {
         if let Err(error) = fs::create_dir(&folder)
             && error.kind() != io::ErrorKind::AlreadyExists
         {
-            return Err(RestoreError::disk(format!("making {}", folder.display()))(error));
+            let is_missing = error.kind() == io::ErrorKind::NotFound;
+            let advice = if is_missing { " (create its parent directory first)" } else { "" };
+            return Err(RestoreError::disk(format!("making {}{advice}", folder.display()))(error));
         }
         let workspace = Self::lock(folder)?;
         // An earlier version created the folder with permissions for other users. The error is ignored, because the
@@ -180,6 +182,13 @@ mod tests {
         fs::create_dir(folder_of(&data).join(LOG)).unwrap();
         third.remove().unwrap();
         assert!(!folder_of(&data).exists());
+    }
+
+    #[test]
+    fn a_missing_parent_may_still_appear() {
+        let folder = tempfile::tempdir().unwrap();
+        let error = Workspace::create(&folder.path().join("missing/data")).unwrap_err();
+        assert!(error.is_retryable() && error.to_string().contains("create its parent"), "{error}");
     }
 
     #[test]

@@ -133,16 +133,13 @@ fn shaping_flags(args: &RunArgs) -> String {
 /// Follows a symbolic link, because the final rename cannot replace one.
 fn data_dir(given: &Path) -> Result<PathBuf, RestoreError> {
     let path: PathBuf = std::path::absolute(given).map_err(usage)?.components().collect();
-    let shown = path.display();
-    if path.is_symlink() {
-        return path.canonicalize().map_err(|error| {
-            usage(format!("cannot follow the link {shown}: {error}; pass its target as --data-dir"))
-        });
+    if !path.is_symlink() {
+        return Ok(path);
     }
-    match path.parent().filter(|parent| matches!(parent.try_exists(), Ok(false))) {
-        Some(parent) => Err(usage(format!("{} does not exist; create it first", parent.display()))),
-        None => Ok(path),
-    }
+    path.canonicalize().map_err(|error| {
+        let link = path.display();
+        usage(format!("cannot follow the link {link}: {error}; pass its target as --data-dir"))
+    })
 }
 
 fn from(args: &CommonArgs) -> Result<From, RestoreError> {
@@ -182,7 +179,7 @@ mod tests {
     use crate::args::{Args, Command};
 
     fn config(flags: &[&str]) -> Result<Config, String> {
-        let given = ["etcd-restore-init", "run", "--data-dir=/var/etcd-data/"];
+        let given = ["etcd-restore-init", "run", "--data-dir=/var/etcd/data/"];
         let args = Args::try_parse_from(given.iter().chain(flags));
         let Command::Run(args) = args.map_err(|error| error.to_string())?.command else { panic!() };
         Config::try_from(*args).map_err(|error| error.to_string())
@@ -197,19 +194,17 @@ mod tests {
         assert_eq!(member.cluster, "fig=http://localhost:2380");
         assert_eq!(member.token.len(), "restored-".len() + 16);
         assert_eq!(config.bump, Some(1_000_000_000));
-        assert_eq!(config.data_dir.to_str(), Some("/var/etcd-data"));
+        assert_eq!(config.data_dir.to_str(), Some("/var/etcd/data"));
         assert_eq!(config.restore_id.id, "latest of https://kv.shop.svc:19999");
     }
 
     #[test]
-    fn a_link_is_followed_and_a_missing_parent_is_named() {
+    fn a_link_is_followed() {
         let folder = tempfile::tempdir().unwrap();
         let [link, target] =
             ["link", "target"].map(|it| folder.path().canonicalize().unwrap().join(it));
         std::os::unix::fs::symlink(&target, &link).unwrap();
         assert!(data_dir(&link).unwrap_err().to_string().contains("cannot follow the link"));
-        let missing = data_dir(&target.join("data")).unwrap_err().to_string();
-        assert!(missing.ends_with("target does not exist; create it first"), "{missing}");
         std::fs::create_dir(&target).unwrap();
         assert_eq!(data_dir(&link).unwrap(), target);
     }

@@ -43,7 +43,12 @@ pub(super) async fn left_out(
     let mut latest = Target::new(config.target.backup, Some(Moment::Latest));
     latest.or_earlier = true;
     // The backup alone can be restored whatever is wrong with the log.
-    let end = reader.plan(latest).await.ok()?.revision;
+    let end = match reader.plan(latest).await {
+        Ok(latest) => latest.revision,
+        Err(error) => {
+            return Some(format!("any change log is left out, and cannot be checked: {error}"));
+        }
+    };
     (end > plan.revision).then(|| {
         format!("the change log up to revision {end} is left out; add --at {end} to restore it too")
     })

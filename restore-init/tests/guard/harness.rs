@@ -179,7 +179,9 @@ impl Waiting {
 
     /// The highest memory use of the guard, in MiB.
     pub(crate) fn peak_memory(&self) -> f64 {
-        memory(self.child.id().unwrap(), "VmHWM:").unwrap()
+        // Without the mapped pages of the debug binary, whose number depends on the page cache.
+        let read = |line| memory(self.child.id().unwrap(), line).unwrap();
+        read("VmHWM:") - read("RssFile:")
     }
 }
 

@@ -150,8 +150,7 @@ async fn a_flood_does_not_fill_the_memory() {
     until("it has asked ten times", async || (peer.asked() > 10).then_some(())).await;
 
     let peak = guard.peak_memory();
-    // The mapped pages of a debug binary count too, and how many they are depends on the page cache.
-    assert!(peak < 40.0, "{peak} MiB");
+    assert!(peak < 6.0, "{peak} MiB");
 }
 
 #[tokio::test]

@@ -141,7 +141,7 @@ async fn a_call_waits_for_a_status_with_another_number() {
 
 #[tokio::test]
 async fn a_poll_keeps_its_connection_as_long_as_it_may_and_reports_refusals() {
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let status = |RawQuery(query): RawQuery| async move {
         if query.as_deref() == Some("after=7&wait=30s") {
             (StatusCode::OK, json!({"backups": 3, "backupSize": 1.5, "sequence": 8}).to_string())
@@ -150,13 +150,13 @@ async fn a_poll_keeps_its_connection_as_long_as_it_may_and_reports_refusals() {
         }
     };
     let routes = Router::new().route("/v1/status", get(status));
-    let (address, _server) = sidecar(&authorities, routes).await;
+    let (address, _server) = sidecar(&ca, routes).await;
     let (mut poll, keep) = (sidecar_client::StatusPoll::default(), Duration::from_hours(1));
-    let refused = poll.next(&client(address, &authorities), 1, keep).await;
+    let refused = poll.next(&client(address, &ca), 1, keep).await;
     assert!(matches!(refused, Err(SidecarError::Refused { reason, .. }) if reason == "Busy"));
 
     let only_once = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let client = client(only_once.local_addr().unwrap(), &authorities);
+    let client = client(only_once.local_addr().unwrap(), &ca);
     tokio::spawn(async move {
         let (mut from, _) = only_once.accept().await.unwrap();
         drop(only_once);
