@@ -9,10 +9,15 @@ use jiff::SignedDuration;
 
 /// The pause between two reconciles of a cluster at rest, with few clusters.
 const AT_REST: Duration = Duration::from_secs(15);
-/// The timers of clusters at rest start at most one reconcile in this time.
-const EACH_AT_REST: Duration = Duration::from_millis(90);
+/// The timers of clusters at rest start at most one reconcile in this time. With the 15 ms of CPU time that
+/// `cargo xtask bench fleet` measures for one, they stay below a tenth of a core.
+const EACH_AT_REST: Duration = Duration::from_millis(180);
 /// The same for clusters that wait for something.
 const EACH_WAITING: Duration = Duration::from_millis(20);
+/// The same for the first reconciles after a start.
+const EACH_AT_START: Duration = Duration::from_millis(90);
+/// With more clusters than this, reads of Secrets and new connections to sidecars become rarer for each.
+const AT_FULL_RATE: u32 = 200;
 /// So many clusters are all reconciled at once after a start.
 const AT_ONCE: u32 = 10;
 
@@ -54,12 +59,12 @@ impl Pace {
 
     /// The time over which the first reconciles of clusters at rest are spread.
     pub fn start(self) -> Duration {
-        EACH_AT_REST * self.clusters.saturating_sub(AT_ONCE)
+        EACH_AT_START * self.clusters.saturating_sub(AT_ONCE)
     }
 
-    /// A period for few clusters, made longer by the same factor as the pause at rest.
+    /// A period for few clusters, made longer in proportion to their number.
     pub fn stretch(self, period: SignedDuration) -> SignedDuration {
-        period.mul_f64(self.at_rest().div_duration_f64(AT_REST))
+        period.mul_f64(f64::from(self.clusters.max(AT_FULL_RATE)) / f64::from(AT_FULL_RATE))
     }
 }
 
@@ -95,9 +100,9 @@ mod tests {
             (AT_REST, Duration::ZERO, minute)
         );
         assert_eq!(few.while_waiting(), Duration::from_millis(200));
-        assert_eq!(Pace { clusters: 166, ..few }.at_rest(), AT_REST);
+        assert_eq!(Pace { clusters: 83, ..few }.at_rest(), AT_REST);
         let many = Pace { clusters: 1000, waiting: 100 };
-        assert_eq!((many.at_rest().as_secs(), many.while_waiting().as_secs()), (90, 2));
-        assert_eq!(many.stretch(minute), minute * 6);
+        assert_eq!((many.at_rest().as_secs(), many.while_waiting().as_secs()), (180, 2));
+        assert_eq!(many.stretch(minute), minute * 5);
     }
 }

@@ -30,8 +30,8 @@ const LOG: Duration = Duration::from_secs(90);
 /// The sidecar reads a whole backup, perhaps of 8 GB from a slow store.
 const CHECK: Duration = Duration::from_mins(30);
 
-pub(crate) fn waiting_path(after: u64) -> String {
-    format!("/v1/status?after={after}&wait={}s", WAIT.as_secs())
+pub(crate) fn waiting_path(after: u64, wait: Duration) -> String {
+    format!("/v1/status?after={after}&wait={}s", wait.as_secs())
 }
 
 impl SidecarClient {
@@ -39,7 +39,9 @@ impl SidecarClient {
     pub async fn status(&self, after: Option<u64>) -> Result<SidecarStatus, SidecarError> {
         match after {
             None => self.read(Method::GET, "/v1/status", None, ANSWER).await,
-            Some(number) => self.read(Method::GET, &waiting_path(number), None, WAIT + SLACK).await,
+            Some(number) => {
+                self.read(Method::GET, &waiting_path(number, WAIT), None, WAIT + SLACK).await
+            }
         }
     }
 

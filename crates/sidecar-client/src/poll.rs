@@ -18,6 +18,8 @@ use crate::calls::{SLACK, WAIT, waiting_path};
 use crate::connection::{self, CONNECT, LARGEST, SidecarClient};
 use crate::error::SidecarError;
 
+/// No sidecar waits longer.
+const LONGEST_WAIT: Duration = Duration::from_mins(1);
 /// A sidecar sends three.
 const HEADERS: usize = 32;
 
@@ -33,14 +35,15 @@ struct Connection {
 
 impl StatusPoll {
     /// Like [`SidecarClient::status`] with `after`. Uses the last call's connection if that is younger than `keep`, so
-    /// another client needs a new `StatusPoll`.
+    /// another client needs a new `StatusPoll`. A longer `keep` also lengthens the wait, up to a minute.
     pub async fn next(
         &mut self,
         client: &SidecarClient,
         after: u64,
         keep: Duration,
     ) -> Result<SidecarStatus, SidecarError> {
-        let (path, kept) = (waiting_path(after), self.0.take());
+        let wait = keep.clamp(WAIT, LONGEST_WAIT);
+        let (path, kept) = (waiting_path(after, wait), self.0.take());
         let asking = async {
             // The sidecar may have closed a kept connection.
             if let Some(mut kept) = kept.filter(|kept| kept.opened.elapsed() < keep)
@@ -54,7 +57,7 @@ impl StatusPoll {
             let answer = new.get(client, &path).await;
             Ok((new, answer.map_err(|error| SidecarError::unreachable(&error))?))
         };
-        let (used, (status, body)) = connection::within(WAIT + SLACK, asking).await?;
+        let (used, (status, body)) = connection::within(wait + SLACK, asking).await?;
         if !status.is_success() {
             return Err(connection::refusal(status, &body, &path));
         }

@@ -5,6 +5,7 @@
 
 pub mod turns;
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use api::drill::{DrillReport, FIRST};
@@ -20,6 +21,7 @@ use crate::apply::sidecar::BackupContext;
 use crate::clock::now;
 use crate::error::Error;
 use crate::k8s::objects::Objects;
+use crate::k8s::watches::Caches;
 use crate::k8s::{is_unacceptable, message};
 use crate::observe::{drill, state::ClusterState};
 use crate::resources::compute::MEMBER;
@@ -29,6 +31,13 @@ use crate::spec::backup::ValidatedBackup;
 use crate::spec::drill::{Drills, validate};
 use crate::status::drills::{DrillState, Ended, due, record};
 use turns::Turns;
+
+/// The UIDs of the clusters whose drill runs.
+pub fn running(caches: &Caches) -> HashSet<String> {
+    let pods = caches.pods.anywhere(|head| head.is_component(labels::COMPONENT_DRILL));
+    let running = pods.iter().filter(|pod| drill::is_running(pod));
+    running.filter_map(|pod| pod.labels().get(labels::CLUSTER_UID).cloned()).collect()
+}
 
 /// Runs the drills of one cluster.
 pub struct DrillRunner<'a> {
@@ -122,11 +131,7 @@ impl DrillRunner<'_> {
         };
         let next = drills.stores.iter().filter_map(due_in).min_by_key(|(due, _)| *due);
         let Some((due, store)) = next.filter(|(due, _)| *due <= now()) else { return Ok(()) };
-        let pods = self.at.caches.pods.anywhere(|head| head.is_component(labels::COMPONENT_DRILL));
-        let running = pods.iter().filter(|pod| drill::is_running(pod));
-        let running =
-            running.filter_map(|pod| pod.labels().get(labels::CLUSTER_UID).cloned()).collect();
-        if !self.turns.take(&self.at.cluster.uid, due, running, now()) {
+        if !self.turns.take(&self.at.cluster.uid, due, running(self.at.caches), now()) {
             return Ok(());
         }
         let run =

@@ -4,12 +4,14 @@ use std::collections::HashSet;
 use std::convert::Infallible;
 
 use jiff::{SignedDuration, Timestamp};
-use kube::{Client, ResourceExt};
+use kube::runtime::reflector::ObjectRef;
+use kube::{Client, Resource, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
-use crate::apply::drill::turns::Turns;
+use crate::apply::drill::{self, turns::Turns};
 use crate::apply::sidecar::memory;
 use crate::certificates::cache;
+use crate::clock::now;
 use crate::controllers::memory::Memories;
 use crate::controllers::other_operator::OtherOperators;
 use crate::controllers::progress::Progress;
@@ -66,7 +68,18 @@ pub async fn count_clusters(ctx: &Context) -> Infallible {
     ctx.filled.cancelled().await;
     loop {
         forget_deleted(ctx);
+        wake_for_drills(ctx);
         tokio::time::sleep(Pace::now().stretch(EACH).unsigned_abs()).await;
+    }
+}
+
+/// In a large fleet, a free turn would otherwise stay unused for minutes, until the next cluster's timer.
+fn wake_for_drills(ctx: &Context) {
+    let next = ctx.drills.next(drill::running(&ctx.caches), now());
+    for cluster in ctx.caches.clusters.state() {
+        if cluster.meta().uid.as_ref().is_some_and(|uid| next.contains(uid)) {
+            ctx.backup.watches.trigger(&ObjectRef::from_obj(&*cluster));
+        }
     }
 }
 

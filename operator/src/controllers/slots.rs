@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use crate::k8s::requests::Calls;
+use crate::k8s::requests::{self, Calls};
 
 /// As many as may call the API server at a time.
 const SLOTS: usize = 32;
 const TICK: Duration = Duration::from_millis(50);
-/// A reconcile keeps its slot for this many ticks, and as long as it waits for the API server: when that is slow, more
-/// reconciles would only take more memory.
+/// A reconcile keeps its slot for this many ticks, and as long as it or others wait for the API server: when that is
+/// slow, more reconciles would only take more memory.
 const TICKS: u32 = 6;
 
 /// The slots of one controller.
@@ -35,7 +35,7 @@ impl Slots {
             let mut ticks = 0;
             while ticks < TICKS {
                 tokio::time::sleep(TICK).await;
-                ticks += u32::from(!calls.are_open());
+                ticks += u32::from(!calls.are_open() && !requests::are_at_limit());
             }
             drop(slot);
             pending().await
@@ -49,6 +49,9 @@ impl Slots {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
+    use futures::FutureExt;
     use futures::future::join_all;
     use tokio::time::{Instant, sleep};
 
@@ -70,7 +73,21 @@ mod tests {
     async fn hung_members_give_their_slots_back_and_calls_to_the_api_server_do_not() {
         let slow = || sleep(Duration::from_secs(9));
         assert_eq!(delay(slow).await, Duration::from_millis(900));
-        let call = || with_timeout("slow", futures::FutureExt::map(slow(), Ok));
+        let call = || with_timeout("slow", slow().map(Ok));
         assert_eq!(delay(call).await.as_secs(), 27);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn reconciles_that_wait_for_a_lost_member_do_not_pile_up_before_the_api_server() {
+        let (slots, open, most) = (Slots::default(), Cell::new(0), Cell::new(0));
+        let reconcile = async || {
+            open.set(open.get() + 1);
+            most.set(most.get().max(open.get()));
+            sleep(Duration::from_millis(400)).await;
+            with_timeout("slow", sleep(Duration::from_secs(5)).map(Ok)).await.unwrap();
+            open.set(open.get() - 1);
+        };
+        join_all((0..500).map(|_| slots.run(&reconcile))).await;
+        assert!(most.get() <= 3 * SLOTS, "{} at a time", most.get());
     }
 }

@@ -55,6 +55,11 @@ impl Calls {
     }
 }
 
+/// Whether another request would have to wait for its turn.
+pub fn are_at_limit() -> bool {
+    ALL.available_permits() == 0
+}
+
 /// Waits for a turn, which lasts until the result is dropped.
 pub(super) async fn turn() -> impl Sized {
     let urgency = URGENCY.try_with(|it| *it).unwrap_or(Urgency::Event);

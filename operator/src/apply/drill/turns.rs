@@ -3,14 +3,14 @@
 //! The pods are the record, so the limit also holds after a restart of the operator.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use jiff::{SignedDuration, Timestamp};
 
 use crate::pace::Pace;
 
-/// A cluster that has not asked for three pauses at rest does not wait any more.
-const PATIENCE: SignedDuration = SignedDuration::from_secs(45);
+/// A cluster that has not asked for so many pauses at rest does not wait any more.
+const PATIENCE: u32 = 3;
 /// By then the cache has the pod of a drill that got its turn.
 const CACHE_LAG: SignedDuration = SignedDuration::from_secs(10);
 
@@ -43,11 +43,7 @@ impl Turns {
         mut running: HashSet<String>,
         now: Timestamp,
     ) -> bool {
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        queue
-            .waiting
-            .retain(|_, (_, asked)| now.duration_since(*asked) < Pace::now().stretch(PATIENCE));
-        queue.granted.retain(|_, granted| now.duration_since(*granted) < CACHE_LAG);
+        let mut queue = self.queue(now);
         running.extend(queue.granted.keys().cloned());
         running.remove(uid);
         let ahead = queue
@@ -63,11 +59,46 @@ impl Turns {
         }
         is_free
     }
+
+    /// The waiting clusters whose turn has come.
+    pub fn next(&self, mut running: HashSet<String>, now: Timestamp) -> HashSet<String> {
+        let queue = self.queue(now);
+        running.extend(queue.granted.keys().cloned());
+        let mut line: Vec<_> = queue.waiting.iter().map(|(uid, (due, _))| (due, uid)).collect();
+        line.sort_unstable();
+        let free = self.limit.saturating_sub(running.len());
+        line.into_iter().take(free).map(|(_, uid)| uid.clone()).collect()
+    }
+
+    /// Without what has expired.
+    fn queue(&self, now: Timestamp) -> MutexGuard<'_, Queue> {
+        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let patience = Pace::now().at_rest() * PATIENCE;
+        queue.waiting.retain(|_, (_, asked)| now.duration_since(*asked).unsigned_abs() < patience);
+        queue.granted.retain(|_, granted| now.duration_since(*granted) < CACHE_LAG);
+        queue
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_cluster_that_has_waited_longest_is_named_once_a_turn_is_free() {
+        let at = |second: i64| Timestamp::from_second(second).unwrap();
+        let set = |uids: &[&str]| uids.iter().map(ToString::to_string).collect::<HashSet<_>>();
+        let turns = Turns::new(2);
+        for (uid, due) in [("late", 9), ("early", 1), ("between", 5)] {
+            assert!(!turns.take(uid, at(due), set(&["a", "b"]), at(100)));
+        }
+        assert_eq!(turns.next(set(&["a", "b"]), at(101)), set(&[]));
+        assert_eq!(turns.next(set(&["a"]), at(102)), set(&["early"]));
+        assert!(turns.take("early", at(1), set(&["a"]), at(102)));
+        // The cache does not have its pod yet.
+        assert_eq!(turns.next(set(&[]), at(103)), set(&["between"]));
+        assert_eq!(turns.next(set(&[]), at(145)), set(&[]));
+    }
 
     /// Every tenth pod stays pending until it gives up. The cache lags by three seconds, and the operator restarts
     /// regularly.

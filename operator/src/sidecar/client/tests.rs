@@ -143,7 +143,7 @@ async fn a_call_waits_for_a_status_with_another_number() {
 async fn a_poll_keeps_its_connection_as_long_as_it_may_and_reports_refusals() {
     let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let status = |RawQuery(query): RawQuery| async move {
-        if query.as_deref() == Some("after=7&wait=30s") {
+        if query.as_deref() == Some("after=7&wait=60s") {
             (StatusCode::OK, json!({"backups": 3, "backupSize": 1.5, "sequence": 8}).to_string())
         } else {
             (StatusCode::CONFLICT, json!({"reason": "Busy", "message": "later"}).to_string())

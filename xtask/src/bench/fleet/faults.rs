@@ -15,8 +15,9 @@ use super::operator::{Operator, Steps};
 use super::rig::node;
 use crate::cluster::at_once;
 
-/// Between two lost pods.
-const PAUSE: Duration = Duration::from_millis(300);
+/// Between two lost pods, so that a hundred losses last as long as the start with a thousand clusters. At three times
+/// this rate the API server fills two cores, and the times would measure its queue.
+const PAUSE: Duration = Duration::from_millis(900);
 const LIMIT: Duration = Duration::from_mins(4);
 
 /// The name of a cluster, and when Kubernetes was told of its loss.

@@ -35,7 +35,7 @@ pub(super) async fn all(options: &Options, progress: &Progress) -> Result<Report
     let fleet = Fleet { client: rig.server.client.clone(), options };
     let (mut creator, start) = (Operator::start(&rig, program.clone())?, Instant::now());
     let creating = Box::pin(fleet.create(0..count, 0, &mut creator));
-    progress.step("create the clusters", minute * u32::from(count) / 200, creating).await?;
+    progress.step("create the clusters", minute * u32::from(count) / 60, creating).await?;
     let mut report = Report {
         clusters: count,
         creation_seconds: start.elapsed().as_secs_f64(),
@@ -57,7 +57,7 @@ pub(super) async fn all(options: &Options, progress: &Progress) -> Result<Report
     progress.step("at rest", rest, Box::pin(run.rest(rest))).await?;
     progress.step("restart the API server", minute, Box::pin(run.list_again())).await?;
     progress
-        .step("lose pods, also while other clusters hang", minute * 2, Box::pin(run.lose_pods()))
+        .step("lose pods, also while other clusters hang", minute * 4, Box::pin(run.lose_pods()))
         .await?;
     if options.churn {
         progress.step("create and delete clusters", minute * 10, Box::pin(run.churn())).await?;
