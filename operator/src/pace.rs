@@ -9,7 +9,7 @@ use jiff::SignedDuration;
 
 /// The pause between two reconciles of a cluster at rest, with few clusters.
 const AT_REST: Duration = Duration::from_secs(15);
-/// The timers of clusters at rest start at most one reconcile in this time. With the 15 ms of CPU time that
+/// The timers of clusters at rest start at most one reconcile in this time. With the 18 ms of CPU time that
 /// `cargo xtask bench fleet` measures for one, they stay below a tenth of a core.
 const EACH_AT_REST: Duration = Duration::from_millis(180);
 /// The same for clusters that wait for something.

@@ -1,4 +1,4 @@
-//! What all reconciles share, and the clean-up after clusters that are gone.
+//! What all reconciles share, and the regular pass over all clusters.
 
 use std::collections::HashSet;
 use std::convert::Infallible;
@@ -62,8 +62,8 @@ pub struct Context {
 /// The time between two counts of few clusters.
 const EACH: SignedDuration = SignedDuration::from_secs(1);
 
-/// Counts the clusters regularly. A count in each reconcile would cost the square of their
-/// number.
+/// Regularly counts the clusters, and wakes those whose drill may start. Doing so in each reconcile would cost the
+/// square of their number.
 pub async fn count_clusters(ctx: &Context) -> Infallible {
     ctx.filled.cancelled().await;
     loop {

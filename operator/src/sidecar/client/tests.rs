@@ -143,7 +143,7 @@ async fn a_call_waits_for_a_status_with_another_number() {
 async fn a_poll_keeps_its_connection_as_long_as_it_may_and_reports_refusals() {
     let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let status = |RawQuery(query): RawQuery| async move {
-        if query.as_deref() == Some("after=7&wait=60s") {
+        if matches!(query.as_deref(), Some("after=6&wait=30s" | "after=7&wait=60s")) {
             (StatusCode::OK, json!({"backups": 3, "backupSize": 1.5, "sequence": 8}).to_string())
         } else {
             (StatusCode::CONFLICT, json!({"reason": "Busy", "message": "later"}).to_string())
@@ -164,6 +164,8 @@ async fn a_poll_keeps_its_connection_as_long_as_it_may_and_reports_refusals() {
         tokio::io::copy_bidirectional(&mut from, &mut to).await
     });
     for _ in 0..3 {
+        // With few clusters, a connection is kept for one wait.
+        assert_eq!(poll.next(&client, 6, Duration::from_secs(30)).await.unwrap().sequence, 8);
         assert_eq!(poll.next(&client, 7, keep).await.unwrap().sequence, 8);
     }
     let renewed = poll.next(&client, 7, Duration::ZERO).await;
