@@ -14,6 +14,8 @@ use crate::k8s::{is_namespace_ending, is_not_found, with_timeout};
 
 /// An Event that is repeated within this time increases the count of the first one. Later it is a new Event.
 const REPEATED_WITHIN: SignedDuration = SignedDuration::from_mins(6);
+/// Only so many notes are remembered, because a recorder takes about 8 kB and a fleet writes thousands in that time.
+const MOST_RECORDERS: usize = 128;
 
 /// Writes Events with this replica as their reporter.
 pub struct EventRecorder {
@@ -79,6 +81,10 @@ impl EventRecorder {
         all.retain(|other, (used, _)| {
             now.duration_since(*used) < REPEATED_WITHIN && !(is_new && *other == key)
         });
+        if all.len() >= MOST_RECORDERS && !all.contains_key(&key) {
+            let oldest = all.iter().min_by_key(|(_, (used, _))| *used).map(|(key, _)| key.clone());
+            all.retain(|other, _| Some(other) != oldest.as_ref());
+        }
         let fresh = || (now, Recorder::new(self.client.clone(), self.reporter.clone()));
         let (used, recorder) = all.entry(key).or_insert_with(fresh);
         *used = now;
@@ -155,6 +161,19 @@ mod tests {
         let (first, second) = ("orders-0001 is being deleted", "orders-0000 is being deleted");
         let events = written(&FakeApiServer::default(), &[first, second, second]).await;
         assert_eq!(events, [(json!(first), Value::Null), (json!(second), json!(2))]);
+    }
+
+    #[tokio::test]
+    async fn only_the_latest_notes_are_remembered() {
+        let notes: Vec<String> = (0..=MOST_RECORDERS).map(|it| format!("note {it}")).collect();
+        let notes: Vec<&str> = notes.iter().map(String::as_str).collect();
+        let again = [&notes[..], &["note 1", "note 0"]].concat();
+        let events = written(&FakeApiServer::default(), &again).await;
+        let counts = |note: &str| {
+            events.iter().filter(|it| it.0 == note).map(|it| it.1.clone()).collect::<Vec<_>>()
+        };
+        assert_eq!(counts("note 0"), [Value::Null, Value::Null]);
+        assert_eq!(counts("note 1"), [json!(2)]);
     }
 
     #[tokio::test]
