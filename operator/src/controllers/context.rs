@@ -21,6 +21,7 @@ use crate::k8s::events::EventRecorder;
 use crate::k8s::watches::Caches;
 use crate::metrics::Metrics;
 use crate::pace::{self, Pace};
+use crate::sidecar::watch::SidecarWatches;
 
 /// What all reconciles share.
 pub struct Context {
@@ -68,17 +69,17 @@ pub async fn count_clusters(ctx: &Context) -> Infallible {
     ctx.filled.cancelled().await;
     loop {
         forget_deleted(ctx);
-        wake_for_drills(ctx);
+        wake_for_drills(&ctx.drills, &ctx.caches, &ctx.backup.watches);
         tokio::time::sleep(Pace::now().stretch(EACH).unsigned_abs()).await;
     }
 }
 
 /// In a large fleet, a free turn would otherwise stay unused for minutes, until the next cluster's timer.
-fn wake_for_drills(ctx: &Context) {
-    let next = ctx.drills.next(drill::running(&ctx.caches), now());
-    for cluster in ctx.caches.clusters.state() {
+fn wake_for_drills(turns: &Turns, caches: &Caches, watches: &SidecarWatches) {
+    let next = turns.next(drill::running(caches), now());
+    for cluster in caches.clusters.state() {
         if cluster.meta().uid.as_ref().is_some_and(|uid| next.contains(uid)) {
-            ctx.backup.watches.trigger(&ObjectRef::from_obj(&*cluster));
+            watches.trigger(&ObjectRef::from_obj(&*cluster));
         }
     }
 }
@@ -102,4 +103,31 @@ fn forget_deleted(ctx: &Context) {
         (namespace, cluster.name_any(), phase.map(api::v1beta1::Phase::as_str))
     });
     ctx.metrics.clusters(there);
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::runtime::watcher::Event;
+    use serde_json::json;
+
+    use super::*;
+    use crate::k8s::fake_api_server::FakeApiServer;
+
+    #[tokio::test]
+    async fn only_the_cluster_whose_drill_may_start_is_woken() {
+        let (client, _server) = FakeApiServer::default().serve();
+        let (clusters, mut writer) = kube::runtime::reflector::store();
+        let caches = Caches { clusters, ..Caches::watch(&client, None, false).0 };
+        let (turns, (watches, mut woken)) = (Turns::new(1), SidecarWatches::new());
+        for (name, due) in [("late", 9), ("early", 1)] {
+            let cluster = json!({"apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
+                "metadata": {"name": name, "namespace": "shop", "uid": name}, "spec": {"size": 3}});
+            writer.apply_watcher_event(&Event::Apply(serde_json::from_value(cluster).unwrap()));
+            let running = HashSet::from(["another".to_owned()]);
+            assert!(!turns.take(name, Timestamp::from_second(due).unwrap(), running, now()));
+        }
+        wake_for_drills(&turns, &caches, &watches);
+        assert_eq!(woken.try_recv().unwrap().name, "early");
+        assert!(woken.is_empty());
+    }
 }

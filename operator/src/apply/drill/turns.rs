@@ -11,6 +11,8 @@ use crate::pace::Pace;
 
 /// A cluster that has not asked for so many pauses at rest does not wait any more.
 const PATIENCE: u32 = 3;
+/// Neither does one that leaves its turn unused for this long. It may have been deleted or paused, or lost a member.
+const TIME_TO_START: SignedDuration = SignedDuration::from_secs(30);
 /// By then the cache has the pod of a drill that got its turn.
 const CACHE_LAG: SignedDuration = SignedDuration::from_secs(10);
 
@@ -24,7 +26,7 @@ pub struct Turns {
 /// By the UID of the cluster.
 #[derive(Debug, Default)]
 struct Queue {
-    /// Since when the drill is due, and when the cluster has last asked.
+    /// Since when the drill is due, and when the cluster loses its place unless it asks again.
     waiting: HashMap<String, (Timestamp, Timestamp)>,
     granted: HashMap<String, Timestamp>,
 }
@@ -55,26 +57,30 @@ impl Turns {
             queue.waiting.remove(uid);
             queue.granted.insert(uid.to_owned(), now);
         } else {
-            queue.waiting.insert(uid.to_owned(), (due, now));
+            let until = now.saturating_add(Pace::now().at_rest() * PATIENCE).unwrap_or(now);
+            queue.waiting.insert(uid.to_owned(), (due, until));
         }
         is_free
     }
 
     /// The waiting clusters whose turn has come.
     pub fn next(&self, mut running: HashSet<String>, now: Timestamp) -> HashSet<String> {
-        let queue = self.queue(now);
+        let mut queue = self.queue(now);
         running.extend(queue.granted.keys().cloned());
-        let mut line: Vec<_> = queue.waiting.iter().map(|(uid, (due, _))| (due, uid)).collect();
+        let mut line: Vec<_> =
+            queue.waiting.iter_mut().map(|(uid, (due, until))| (*due, uid, until)).collect();
         line.sort_unstable();
-        let free = self.limit.saturating_sub(running.len());
-        line.into_iter().take(free).map(|(_, uid)| uid.clone()).collect()
+        line.truncate(self.limit.saturating_sub(running.len()));
+        for (_, _, until) in &mut line {
+            **until = now.saturating_add(TIME_TO_START).unwrap_or(now).min(**until);
+        }
+        line.into_iter().map(|(_, uid, _)| uid.clone()).collect()
     }
 
     /// Without what has expired.
     fn queue(&self, now: Timestamp) -> MutexGuard<'_, Queue> {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        let patience = Pace::now().at_rest() * PATIENCE;
-        queue.waiting.retain(|_, (_, asked)| now.duration_since(*asked).unsigned_abs() < patience);
+        queue.waiting.retain(|_, (_, until)| now < *until);
         queue.granted.retain(|_, granted| now.duration_since(*granted) < CACHE_LAG);
         queue
     }
@@ -98,6 +104,20 @@ mod tests {
         // The cache does not have its pod yet.
         assert_eq!(turns.next(set(&[]), at(103)), set(&["between"]));
         assert_eq!(turns.next(set(&[]), at(145)), set(&[]));
+    }
+
+    #[test]
+    fn a_cluster_that_leaves_its_turn_unused_loses_its_place() {
+        let at = |second: i64| Timestamp::from_second(second).unwrap();
+        let set = |uids: &[&str]| uids.iter().map(ToString::to_string).collect::<HashSet<_>>();
+        let turns = Turns::new(1);
+        for (uid, due) in [("paused", 1), ("healthy", 5)] {
+            assert!(!turns.take(uid, at(due), set(&["a"]), at(100)));
+        }
+        assert_eq!(turns.next(set(&[]), at(101)), set(&["paused"]));
+        assert_eq!(turns.next(set(&[]), at(130)), set(&["paused"]));
+        assert_eq!(turns.next(set(&[]), at(131)), set(&["healthy"]));
+        assert!(turns.take("healthy", at(5), set(&[]), at(131)));
     }
 
     /// Every tenth pod stays pending until it gives up. The cache lags by three seconds, and the operator restarts
