@@ -1,16 +1,19 @@
 //! The user's cache folder. Each entry is named after its inputs, so an existing entry is never stale.
 //!
 //! An entry is built under a draft name and renamed when complete. A killed run leaves only a draft, which the next run
-//! removes. Callers that build Go programs or install Kubernetes hold a lock, so that two checkouts do not build the
-//! same entry.
+//! removes. Whoever asks for an entry that is being built waits for it, in the same process or in another checkout.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 
 use super::error::Error;
-use super::files;
+use super::{files, lock};
+
+/// How long to wait for someone else who builds the same entry. Kubernetes takes the longest.
+const OTHER_BUILD_LIMIT: Duration = Duration::from_hours(1);
 
 /// `$XDG_CACHE_HOME/etcd-operator`, or the same below `~/.cache`.
 pub fn folder() -> Result<PathBuf, Error> {
@@ -50,7 +53,11 @@ where
     if finished.is_dir() {
         return Ok(finished);
     }
-    let draft = draft_of(&finished);
+    let _alone = lock::acquire(&finished.with_added_extension("lock"), OTHER_BUILD_LIMIT).await?;
+    if finished.is_dir() {
+        return Ok(finished);
+    }
+    let draft = finished.with_added_extension("unfinished");
     files::remove_all(&draft)?;
     files::make_dir(&draft)?;
     make(draft.clone()).await?;
@@ -63,17 +70,11 @@ pub(super) fn point_to(link: &Path, target: &Path) -> Result<(), Error> {
     if std::fs::read_link(link).is_ok_and(|current| current == target) {
         return Ok(());
     }
-    let draft = draft_of(link);
-    // A killed run may have left the draft.
-    std::fs::remove_file(&draft).ok();
-    std::os::unix::fs::symlink(target, &draft).map_err(Error::file("link", &draft))?;
-    std::fs::rename(&draft, link).map_err(Error::file("rename to", link))
-}
-
-fn draft_of(finished: &Path) -> PathBuf {
-    let mut name = finished.file_name().unwrap_or_default().to_owned();
-    name.push(".unfinished");
-    finished.with_file_name(name)
+    // Each caller has a draft of its own, because several may set the link at once.
+    let draft = tempfile::Builder::new()
+        .make_in(link.parent().unwrap_or(link), |draft| std::os::unix::fs::symlink(target, draft))
+        .map_err(Error::file("link", link))?;
+    draft.persist(link).map_err(|failed| Error::file("rename to", link)(failed.error))
 }
 
 #[cfg(test)]
@@ -96,6 +97,21 @@ mod tests {
             point_to(&link, Path::new(target)).unwrap();
             assert_eq!(std::fs::read_link(&link).unwrap(), Path::new(target));
         }
+    }
+
+    #[tokio::test]
+    async fn an_entry_that_two_ask_for_at_once_is_built_once_and_whole() {
+        let base = tempfile::tempdir().unwrap();
+        let finished = base.path().join("thing-1.2");
+        let ask = |name: &'static str| {
+            folder_made_once(finished.clone(), move |draft| async move {
+                files::write(draft.join(name), "")?;
+                tokio::task::yield_now().await;
+                Ok(())
+            })
+        };
+        tokio::try_join!(ask("first"), ask("second")).unwrap();
+        assert_eq!(files::entries(&finished).unwrap(), [finished.join("first")]);
     }
 
     #[tokio::test]

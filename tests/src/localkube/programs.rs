@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::cache::{self, fingerprint};
 use super::conda::{self, Prebuilt};
 use super::error::Error;
-use super::{files, lock, workspace};
+use super::{files, workspace};
 use crate::command::{command, run};
 use crate::progress::Progress;
 
@@ -54,8 +54,6 @@ pub enum Etcd {
 
 /// How long one `go build` may take from nothing on a slow machine.
 const BUILD_LIMIT: Duration = Duration::from_hours(1);
-/// How long to wait for another checkout that builds the same.
-const OTHER_BUILD_LIMIT: Duration = Duration::from_hours(1);
 
 struct Source {
     /// Folder below `tests/programs`.
@@ -201,7 +199,8 @@ impl Source {
         let (version, finished) = self.finished()?;
         if !finished.is_dir() {
             let what = format!("build {} {version}", self.folder);
-            let building = self.build_once(&source, &version, finished.clone());
+            let build = |draft| self.build_all(&source, &version, draft);
+            let building = cache::folder_made_once(finished.clone(), build);
             progress.step(&what, self.expected, building).await?;
         }
         cache::point_to(&cache::folder()?.join(self.folder), &finished)?;
@@ -220,17 +219,11 @@ impl Source {
         Ok((version, cache::folder()?.join("programs").join(name)))
     }
 
-    async fn build_once(&self, source: &Path, version: &str, dir: PathBuf) -> Result<(), Error> {
-        let _alone = lock::acquire(&dir.with_extension("lock"), OTHER_BUILD_LIMIT).await?;
-        let all = |draft: PathBuf| async move {
-            for (package, output) in self.builds {
-                self.go_build(source, version, package, &draft.join(output)).await?;
-            }
-            Ok(())
-        };
-        let made = cache::folder_made_once(dir, all).await?;
-        // The link is set under the lock, because a process that waits for the same build sets it next.
-        cache::point_to(&cache::folder()?.join(self.folder), &made)
+    async fn build_all(&self, source: &Path, version: &str, draft: PathBuf) -> Result<(), Error> {
+        for (package, output) in self.builds {
+            self.go_build(source, version, package, &draft.join(output)).await?;
+        }
+        Ok(())
     }
 
     async fn go_build(

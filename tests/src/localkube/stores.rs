@@ -6,7 +6,7 @@ use std::time::Duration;
 use testbed::minio::TAG;
 
 use super::error::Error;
-use super::{cache, conda, lock, npm, workspace};
+use super::{cache, conda, npm, workspace};
 use crate::command::{command, run};
 use crate::progress::Progress;
 
@@ -14,8 +14,6 @@ const LIMIT: Duration = Duration::from_hours(1);
 
 /// Installs `MinIO` from conda-forge. Without micromamba, compiles the same release.
 pub async fn minio(progress: &Progress) -> Result<(), Error> {
-    // Held until the link is set, because `cargo xtask test` calls this twice at the same time.
-    let _alone = lock::acquire(&cache::folder()?.join("programs/minio.lock"), LIMIT).await?;
     let folder = if conda::MINIO.expected()?.is_some() {
         conda::MINIO.installed(progress).await?.dir
     } else {
