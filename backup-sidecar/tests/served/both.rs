@@ -46,9 +46,14 @@ async fn what_the_first_store_lacks_comes_from_the_copy() {
     until("the sidecar has read the backup", async || has("/verified-")).await;
     assert_eq!(has("/damaged-"), None);
 
-    flip(&first.file("data.db.gz"), 300);
+    let data = first.file("data.db.gz");
+    let whole = std::fs::read(&data).unwrap();
+    flip(&data, 300);
     blame().await;
-    until("the sidecar has confirmed the damage", async || has("/damaged-")).await;
+    // The repair from the copy removes the mark, at times before it is seen here.
+    let repaired = || std::fs::read(&data).is_ok_and(|now| now == whole).then_some(());
+    until("the sidecar has confirmed the damage", async || has("/damaged-").or_else(repaired))
+        .await;
     assert_eq!(site.backups().await[0].damaged, None);
     assert_eq!(site.get("/v1/backup").await.body, database);
 
