@@ -66,6 +66,7 @@ async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_
         let three = json!({"replicaCount": 3, "persistence": {"size": "256Mi"}});
         let cluster = cluster_by_helm(sandbox, &helm, "kv", &etcd_before, three).await?;
         let pods = members(sandbox, &cluster).await?;
+        give_definitions_to_release(sandbox, "operator").await?;
         helm.run(&["upgrade", "operator", &now, "--wait"], &operator("debug")).await?;
         namespaced_operator::wait_ready(sandbox).await?;
         let definition = definition(sandbox).await?;
@@ -94,6 +95,18 @@ async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_
         volumes_stay(sandbox, &cluster).await
     })
     .await
+}
+
+/// A user's upgrade creates the definitions that the release before lacks. Here they exist already, and Helm refuses
+/// objects that are not marked as its own.
+async fn give_definitions_to_release(sandbox: &Sandbox, release: &str) -> Result<()> {
+    let marks = json!({"metadata": {
+        "labels": {"app.kubernetes.io/managed-by": "Helm"},
+        "annotations": {"meta.helm.sh/release-name": release, "meta.helm.sh/release-namespace": sandbox.namespace()},
+    }});
+    let patch =
+        ["patch", "crd", "etcdrestores.etcd.coreos.com", "--type=merge", "-p", &marks.to_string()];
+    sandbox.kubectl(&patch, "").await.map(drop)
 }
 
 /// Installs a cluster with a root user and writes a key as root. Returns the name of the cluster.
