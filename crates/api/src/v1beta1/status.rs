@@ -115,7 +115,8 @@ pub struct ClusterStatus {
     /// copy of the data.
     pub served: bool,
 
-    /// Number of recoveries from a lost quorum that were started.
+    /// Number of times that the operator began to replace the cluster's data with a backup: after a lost quorum, for a
+    /// restore in place, or to resume from a hibernation without volumes.
     #[serde(skip_serializing_if = "is_zero")]
     pub recoveries: i32,
 

@@ -46,7 +46,10 @@ impl schemars::JsonSchema for StorageType {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct PvSource {
-    /// Size of the volume in MiB. It has to hold maxBackups snapshots and one more.
+    /// Size of the volume in MiB. It must hold the backups that maxBackups and retention select, one more that is being
+    /// written, the change log and the backups that it starts from, and all backups with keep: true. Each restore in
+    /// place adds one of those. Backups that were read within the last day, and those of earlier clusters of this name,
+    /// also stay on the volume.
     #[serde(rename = "volumeSizeInMB")]
     #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::VOLUME_SIZE)))]
     pub volume_size_in_mb: i64,
