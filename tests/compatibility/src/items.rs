@@ -4,6 +4,7 @@
 
 use syn::{
     Attribute, Expr, Fields, FnArg, Generics, ImplItem, Item, ItemImpl, Signature, TraitItem,
+    Variant,
 };
 
 use crate::exports::Exports;
@@ -11,7 +12,7 @@ use crate::source::{Namespace, Source, attributes, is_public, is_test};
 use crate::text::{Options, has, last, replace_paths, text, tidy};
 
 /// Stands for the module of a type that other crates cannot name.
-const PRIVATE: &str = "private::";
+pub(crate) const PRIVATE: &str = "private::";
 
 /// The options of serde that decide the names in JSON.
 const JSON: [&str; 8] =
@@ -96,11 +97,7 @@ impl Scope<'_> {
             Item::Enum(it) => {
                 facts.push(format!("enum{}", self.generics(&it.generics)));
                 for variant in &it.variants {
-                    facts.push(format!(
-                        "variant {}{}",
-                        variant.ident,
-                        self.fields(&variant.fields)
-                    ));
+                    facts.extend(self.variant(variant));
                     facts.extend(json(&format!(" {}", variant.ident), &variant.attrs));
                 }
             }
@@ -115,11 +112,31 @@ impl Scope<'_> {
         facts
     }
 
+    fn variant(self, variant: &Variant) -> Vec<String> {
+        let (name, fields) = (&variant.ident, &variant.fields);
+        if !has(&variant.attrs, "non_exhaustive") {
+            return vec![format!("variant {name}{}", self.fields(fields))];
+        }
+        // It may gain fields, so each has its own line.
+        let each = fields.iter().zip(fields.members());
+        let each =
+            each.map(|(it, member)| format!("{name}.{}: {}", text(&member), self.show(&it.ty)));
+        each.chain([format!("variant {name} {{ .. }}")]).collect()
+    }
+
     fn trait_member(self, member: &TraitItem) -> Vec<String> {
-        let TraitItem::Fn(method) = member else { return vec![self.show(member)] };
-        let name = method.sig.ident.to_string();
-        let kind = if method.default.is_some() { "provided" } else { "required" };
-        [self.function(&name, &method.sig), vec![format!("{kind} {name}")]].concat()
+        let (name, has_default, mut facts) = match member {
+            TraitItem::Fn(it) => {
+                let name = &it.sig.ident;
+                (name, it.default.is_some(), self.function(&name.to_string(), &it.sig))
+            }
+            TraitItem::Const(it) => (&it.ident, it.default.is_some(), vec![self.show(member)]),
+            TraitItem::Type(it) => (&it.ident, it.default.is_some(), vec![self.show(member)]),
+            _ => return vec![self.show(member)],
+        };
+        let kind = if has_default { "provided" } else { "required" };
+        facts.push(format!("{kind} {name}"));
+        facts
     }
 
     fn block(self, block: &ItemImpl) -> Vec<String> {

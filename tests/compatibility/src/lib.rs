@@ -1,9 +1,11 @@
-//! Compares the public interface of a checkout with the lists of what releases had. See docs/compatibility.md.
+//! Compares the public interface of a checkout with the lists of what releases had.
+//! See docs/development.md#compatibility.
 
 mod calls;
 mod crds;
 mod exports;
 mod flags;
+mod growth;
 mod items;
 mod lists;
 mod source;

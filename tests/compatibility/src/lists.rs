@@ -6,13 +6,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::LIMIT;
 use crate::surface::Surface;
+use crate::{LIMIT, growth};
 
 const FOLDER: &str = "tests/compatibility/lists";
 const UNRELEASED: &str = "unreleased.txt";
 const EXCEPTIONS: &str = "exceptions.txt";
-const PAGE: &str = "docs/compatibility.md";
 const COMMAND: &str = "cargo run --bin compatibility";
 
 /// The lists of one checkout.
@@ -51,8 +50,9 @@ impl Lists {
         Ok(Self { root: root.to_owned(), released, unreleased, exceptions, surface })
     }
 
-    /// Fails with all differences between the lists and the code, and says how to resolve each.
+    /// Fails if the lists and the code differ, and says how to resolve each difference.
     pub fn check(&self) -> Result<()> {
+        self.refuse_growth()?;
         let unknown = self.exceptions.iter().filter(|line| !self.released.contains(*line));
         let (limits, others) = self.new_lines();
         let problems = [
@@ -82,12 +82,6 @@ impl Lists {
                 limits,
             ),
             (format!("These lines are new. Run `{COMMAND}` to add them"), others),
-            (
-                format!(
-                    "Released types grew. Add these rows to the table in {PAGE}, or the names to the type's row"
-                ),
-                self.missing_rows()?,
-            ),
         ];
         let problems = problems.iter().filter(|(_, lines)| !lines.is_empty());
         let problems: Vec<_> =
@@ -97,8 +91,9 @@ impl Lists {
     }
 
     /// Appends the new lines to the unreleased list, and returns their number. A new limit on something released is
-    /// added only with a `reason`.
+    /// added only with a `reason`. Nothing is added while a released type has grown.
     pub fn add(&mut self, reason: Option<&str>) -> Result<usize> {
+        self.refuse_growth()?;
         let file = self.root.join(FOLDER).join(UNRELEASED);
         let mut text = read(&file)?;
         let (limits, mut added) = self.new_lines();
@@ -139,21 +134,21 @@ impl Lists {
         })
     }
 
-    /// A new field breaks a struct literal, a new variant a `match`, and a new required method an `impl`.
-    fn missing_rows(&self) -> Result<Vec<String>> {
-        let (page, released) =
-            (read(&self.root.join(PAGE))?, self.in_current_names(&self.released));
-        let rows = self.surface.lines.difference(&released).filter_map(|line| {
-            let (path, fact) = line.strip_prefix("rust ")?.split_once(": ")?;
-            let member =
-                ["field ", "variant ", "required "].iter().find_map(|it| fact.strip_prefix(it))?;
-            let name = member.split([':', '(', ' ']).next()?;
-            let (start, name) = (format!("| `{path}` |"), format!("`{name}`"));
-            let is_listed = page.lines().any(|row| row.starts_with(&start) && row.contains(&name));
-            let breaks = released.contains(&format!("rust {path}: exhaustive"));
-            (breaks && !is_listed).then(|| format!("{start} {name} | unreleased |"))
-        });
-        Ok(rows.collect())
+    /// Neither the unreleased list nor an exception can allow growth.
+    fn refuse_growth(&self) -> Result<()> {
+        let released = self.in_current_names(&self.released);
+        let exceptions = self.in_current_names(&self.exceptions);
+        let breaks = growth::breaks(&released, &exceptions, &self.surface.lines);
+        ensure!(
+            breaks.is_empty(),
+            "These changes break struct literals, matches or trait implementations that compile with a release:\n\n\
+             {}\n\n\
+             Revert them; no list can allow them. Use a condition, an annotation, a new #[non_exhaustive] type, or a \
+             type that is already non-exhaustive. Give a new method of a trait a default. If none of these serves, \
+             see docs/development.md#compatibility.",
+            breaks.join("\n")
+        );
+        Ok(())
     }
 }
 

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use compatibility::Lists;
 use tempfile::TempDir;
@@ -17,7 +18,7 @@ fn everything_that_a_release_had_is_still_there() {
 const LIBRARY: &str = "crates/api/src/lib.rs";
 const CRD: &str = "deploy/crds/pears.etcd.coreos.com.yaml";
 const BINARY: &str = "operator/src/main.rs";
-const PAGE: &str = "docs/compatibility.md";
+const RELEASED: &str = "tests/compatibility/lists/first.txt";
 const UNRELEASED: &str = "tests/compatibility/lists/unreleased.txt";
 const EXCEPTIONS: &str = "tests/compatibility/lists/exceptions.txt";
 
@@ -28,11 +29,18 @@ mod inner {
     #[serde(rename_all = "camelCase")]
     pub struct Pear { pub age: Duration }
     pub enum Taste { Sweet }
+    pub struct Seed;
     impl Default for Taste { fn default() -> Self { Self::Sweet } }
     pub fn pick(pear: &Pear) -> Taste { Taste::Sweet }
 }
 pub use inner::{Pear, Taste, pick};
 pub const LABEL: &str = "pear";
+pub struct Weight(pub u8);
+pub struct Core { pub seed: inner::Seed }
+pub struct Basket { pub count: u8, lid: bool }
+#[non_exhaustive] pub struct Tree { pub height: u8 }
+#[non_exhaustive] pub enum Pest { Moth { wings: u8 }, Worm, #[non_exhaustive] Wasp { stings: u8 } }
+pub trait Ripen { fn wait(&self); fn turn(&self) {} }
 "#;
 
 const CRD_YAML: &str = r"
@@ -77,13 +85,12 @@ impl Checkout {
             ("backup-sidecar/src/main.rs", other),
             ("restore-init/src/main.rs", other),
             ("crates/kubectl-etcd/src/main.rs", other),
-            (PAGE, ""),
             (UNRELEASED, ""),
         ] {
             checkout.write(file, text);
         }
         checkout.add(None);
-        checkout.write("tests/compatibility/lists/first.txt", &checkout.read(UNRELEASED));
+        checkout.write(RELEASED, &checkout.read(UNRELEASED));
         checkout.write(UNRELEASED, "");
         assert_eq!(checkout.problems(), "");
         checkout
@@ -111,6 +118,15 @@ impl Checkout {
         Lists::read(self.0.path()).unwrap().add(reason).unwrap();
     }
 
+    /// All lines of the code, as a first release would list them.
+    fn surface(&self) -> String {
+        let released = self.read(RELEASED);
+        self.write(RELEASED, "");
+        self.add(None);
+        self.write(RELEASED, &released);
+        self.read(UNRELEASED)
+    }
+
     fn problems(&self) -> String {
         let checked = Lists::read(self.0.path()).and_then(|lists| lists.check());
         checked.err().map(|error| error.to_string()).unwrap_or_default()
@@ -128,11 +144,12 @@ fn a_loss_is_reported_also_after_the_update_command() {
     for (file, from, to, lost) in [
         (LIBRARY, "Clone, Eq", "Clone", "rust api::Pear: impl Eq"),
         (LIBRARY, "impl Default for", "impl", "rust api::Taste: impl Default"),
-        (LIBRARY, "pub age", "age", "rust api::Pear: field age: std::time::Duration"),
-        (LIBRARY, "std::time", "jiff", "rust api::Pear: field age: std::time::Duration"),
+        (LIBRARY, "pub age: Duration", "", "rust api::Pear: field age: std::time::Duration"),
+        (LIBRARY, "pub height", "height", "rust api::Tree: field height: u8"),
+        (LIBRARY, "height: u8", "height: u16", "rust api::Tree: field height: u8"),
         (LIBRARY, "camelCase", "lowercase", "rust api::Pear: json rename_all = \"camelCase\""),
-        (LIBRARY, "{ Sweet }", "{ Sweet(u8) }", "rust api::Taste: variant Sweet"),
-        (LIBRARY, "pub enum", "#[non_exhaustive] pub enum", "rust api::Taste: exhaustive"),
+        (LIBRARY, "{ Sweet }", "{}", "rust api::Taste: variant Sweet"),
+        (LIBRARY, "stings: u8", "", "rust api::Pest: Wasp.stings: u8"),
         (LIBRARY, ", pick}", "}", "rust api::pick: fn(&api::Pear) -> api::Taste"),
         (LIBRARY, "&Pear", "Pear", "rust api::pick: fn(&api::Pear) -> api::Taste"),
         (LIBRARY, "pub const", "#[cfg(test)] pub const", "rust api::LABEL: const &str"),
@@ -179,6 +196,8 @@ fn a_renamed_type_needs_an_alias() {
     checkout.add(None);
     assert_eq!(checkout.read(UNRELEASED).trim(), "rust api::Fruit: type");
     assert_eq!(checkout.problems(), "");
+    checkout.replace(LIBRARY, "pub age", "pub color: u8, pub age");
+    checkout.reports("api::Fruit has gained field color: u8");
 }
 
 #[test]
@@ -222,13 +241,91 @@ fn an_exception_needs_a_reason_and_a_released_line() {
 }
 
 #[test]
-fn a_released_type_that_grows_needs_a_row_on_the_page() {
+fn a_released_type_cannot_grow_whatever_the_lists_say() {
+    let closed = "has gained #[non_exhaustive] or a private field";
+    for (from, to, name, change) in [
+        ("pub age", "pub color: u8, pub age", "Pear", "has gained field color: u8"),
+        ("std::time", "jiff", "Pear", "has changed its field age: jiff::Duration"),
+        ("pub age", "color: u8, pub age", "Pear", closed),
+        ("pub age", "pub(crate) color: u8, pub age", "Pear", closed),
+        ("pub age", "age", "Pear", closed),
+        ("pub struct Pear", "#[non_exhaustive] pub struct Pear", "Pear", closed),
+        ("(pub u8)", "(pub u8, pub bool)", "Weight", "has gained field 1: bool"),
+        ("{ Sweet }", "{ Sweet, Sour }", "Taste", "has gained variant Sour"),
+        ("{ Sweet }", "{ Sweet(u8) }", "Taste", "has changed its variant Sweet(u8)"),
+        ("pub enum Taste", "#[non_exhaustive] pub enum Taste", "Taste", closed),
+        ("wings", "a: u8, wings", "Pest", "has changed its variant Moth { a: u8, wings: u8 }"),
+        ("Worm", "#[non_exhaustive] Worm", "Pest", "has changed its variant Worm { .. }"),
+        ("fn wait", "fn fall(); fn wait", "Ripen", "has gained required fall"),
+        ("fn wait", "type Season; fn wait", "Ripen", "has gained required Season"),
+        ("fn wait", "const DAYS: u8; fn wait", "Ripen", "has gained required DAYS"),
+        ("turn(&self) {}", "turn(&self);", "Ripen", "has gained required turn"),
+    ] {
+        let (checkout, expected) = (Checkout::new(), format!("\napi::{name} {change}\n"));
+        checkout.replace(LIBRARY, from, to);
+        checkout.reports(&expected);
+        checkout.reports("Use a condition, an annotation, a new #[non_exhaustive] type");
+
+        // The lists as the change would need them: with its new lines, and an exception for each lost one.
+        let (before, after) = (checkout.read(RELEASED), checkout.surface());
+        let lost = before.lines().filter(|line| after.lines().all(|it| it != *line));
+        let lost: Vec<_> = lost.collect();
+        checkout.write(EXCEPTIONS, &format!("# A reason.\n{}", lost.join("\n")));
+        checkout.write(UNRELEASED, &after);
+        checkout.reports(&expected);
+    }
+}
+
+#[test]
+fn the_command_fails_and_adds_nothing_while_a_released_type_has_grown() {
     let checkout = Checkout::new();
-    checkout.replace(LIBRARY, "pub age", "pub color: u8, pub age");
     checkout.replace(LIBRARY, "{ Sweet }", "{ Sweet, Sour }");
+    for arguments in [&[][..], &["A reason."]] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_compatibility"));
+        let output = command.args(arguments).current_dir(checkout.path("")).output().unwrap();
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert!(errors.contains("api::Taste has gained variant Sour"), "{errors}");
+        assert_eq!(output.status.code(), Some(1));
+        assert_eq!(checkout.read(UNRELEASED), "");
+    }
+}
+
+#[test]
+fn growth_that_breaks_no_released_code_is_allowed() {
+    let checkout = Checkout::new();
+    checkout.replace(LIBRARY, "pub const", "pub enum Color { Green } pub const");
     checkout.add(None);
-    let rows = "| `api::Pear` | `color` | unreleased |\n| `api::Taste` | `Sour` | unreleased |\n";
-    checkout.reports(rows);
-    checkout.write(PAGE, rows);
+    for (from, to) in [
+        ("{ Green }", "{ Green, Red }"),
+        ("pub height", "pub width: u8, roots: u8, pub height"),
+        ("pub count", "pub handles: u8, pub count"),
+        ("Worm", "Worm, Mite"),
+        ("stings", "legs: u8, stings"),
+        ("fn wait", "fn fall() {} const DAYS: u8 = 9; fn wait"),
+        ("pub struct Weight", "impl Pear { pub fn peel(self) {} } pub struct Weight"),
+    ] {
+        checkout.replace(LIBRARY, from, to);
+        checkout.add(None);
+        assert_eq!(checkout.problems(), "", "{to}");
+    }
+}
+
+#[test]
+fn a_type_must_stay_as_the_latest_release_had_it() {
+    let checkout = Checkout::new();
+    checkout.replace(LIBRARY, "pub age: Duration", "pub color: u8");
+    checkout.write("tests/compatibility/lists/second.txt", "rust api::Pear: field color: u8");
+    checkout.write(EXCEPTIONS, "# Replaced.\nrust api::Pear: field age: std::time::Duration");
+    assert_eq!(checkout.problems(), "");
+    checkout.replace(LIBRARY, "pub color", "pub age: Duration, pub color");
+    checkout.reports("api::Pear has gained field age");
+}
+
+#[test]
+fn a_field_may_follow_its_unexported_type_to_a_new_name() {
+    let checkout = Checkout::new();
+    checkout.replace(LIBRARY, "Seed", "Pip");
+    checkout.write(EXCEPTIONS, "# The same type.\nrust api::Core: field seed: private::Seed");
+    checkout.add(None);
     assert_eq!(checkout.problems(), "");
 }

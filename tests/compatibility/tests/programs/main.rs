@@ -13,15 +13,18 @@
 mod dbf227e;
 #[rustfmt::skip]
 mod eb27553c;
+#[rustfmt::skip]
+mod dfdbd306;
 
 use std::path::Path;
 
 use archive::digest::Digest;
 
 /// The files of releases, with their SHA-256.
-const FROZEN: [(&str, &str); 4] = [
+const FROZEN: [(&str, &str); 6] = [
     ("lists/dbf227e.txt", "33cc2eefaccfa99e1d50d15108ae02903f56d278f612518b240a9708b7b94c10"),
     ("lists/eb27553c.txt", "b7b9333bdebb64ea58ccf2998da705725604f729e46ad99ad826fb9b2956c169"),
+    ("lists/dfdbd306.txt", "9c1c46bef73e8b434681bf391e4bafa527e78b03cee6e9977471b3f56a94edea"),
     (
         "tests/programs/dbf227e.rs",
         "d28f46daddbcfa13907df7d7ee81f2334cb6d25d07ff91d7e51554bbac5ad597",
@@ -29,6 +32,10 @@ const FROZEN: [(&str, &str); 4] = [
     (
         "tests/programs/eb27553c.rs",
         "760d672625b61f8d00b0f1f845e86dd6117b79724124d3459083c43697196c80",
+    ),
+    (
+        "tests/programs/dfdbd306.rs",
+        "a8f41858ee67d3aa87f6d48bfbdc40f1253033300cbb5f79ce879b022da52c6e",
     ),
 ];
 
@@ -40,6 +47,22 @@ fn the_program_of_dbf227e_runs() {
 #[test]
 fn the_program_of_eb27553c_runs() {
     eb27553c::main();
+}
+
+#[test]
+fn the_program_of_dfdbd306_runs() {
+    dfdbd306::main();
+}
+
+/// Any other file there would count as a release, and so allow a released type to grow.
+#[test]
+fn every_list_of_a_release_has_a_checksum() {
+    for entry in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("lists")).unwrap() {
+        let file = format!("lists/{}", entry.unwrap().file_name().display());
+        let is_editable = file == "lists/unreleased.txt" || file == "lists/exceptions.txt";
+        let is_frozen = FROZEN.iter().any(|(frozen, _)| *frozen == file);
+        assert!(is_editable || is_frozen, "{file} is not in FROZEN; add it, or delete the file");
+    }
 }
 
 #[test]
