@@ -25,6 +25,7 @@ use crate::error::Usage;
 const EXIT_USAGE: u8 = 2;
 
 fn main() -> ExitCode {
+    static_glibc::disable_nss_modules();
     let args: Args = cli::parse();
     let may_lose_output = args.command.may_lose_output();
     match run(args) {

@@ -36,6 +36,7 @@ use crate::process::{args, config};
 const STACK_SIZE: usize = 8 << 20;
 
 fn main() -> ExitCode {
+    static_glibc::disable_nss_modules();
     let args = args::Args::parse();
     let runtime = Builder::new_multi_thread().enable_all().thread_stack_size(STACK_SIZE).build();
     match runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(start(&args))) {

@@ -38,6 +38,7 @@ use crate::hooks::{etcd_version, install, pre_stop};
 use crate::restore::args::RunArgs;
 
 fn main() -> ExitCode {
+    static_glibc::disable_nss_modules();
     match Args::parse().command {
         Command::Guard(args) => guard(*args),
         Command::Run(args) => restore(*args),

@@ -26,6 +26,7 @@ use crate::kubernetes::Kubernetes;
 use crate::sidecar::Exited;
 
 fn main() -> ExitCode {
+    static_glibc::disable_nss_modules();
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return failed(&error.into()),
