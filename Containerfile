@@ -32,7 +32,10 @@ COPY . .
 ARG PROFILE=release
 RUN set -e; \
     cpu=$(cat /cpu); gnu=$cpu-linux-gnu; target=$cpu-unknown-linux-gnu; \
-    if command -v rustup; then rustup target add $target; fi; \
+    if command -v rustup; then \
+      rustup show active-toolchain || rustup toolchain install --no-self-update; \
+      rustup target add $target; \
+    fi; \
     export CARGO_TARGET_$(echo $target | tr a-z- A-Z_)_LINKER=$gnu-gcc CARGO_TARGET_DIR=/target; \
     programs='etcd-operator etcd-restore-init etcd-backup-sidecar'; \
     cargo build --locked --profile $PROFILE --target $target $(printf -- '--package %s ' $programs); \

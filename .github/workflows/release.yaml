@@ -35,6 +35,8 @@ jobs:
           # Windows runners have no NASM, which aws-lc would otherwise need.
           AWS_LC_SYS_PREBUILT_NASM: 1
         run: |
+          # Installs the toolchain of rust-toolchain.toml, which `target add` does not do from rustup 1.30 on.
+          rustup toolchain install --no-self-update
           rustup target add "$TARGET"
           cargo install --locked --path crates/kubectl-etcd --target "$TARGET" --root packed
           cp LICENSE packed/bin/
