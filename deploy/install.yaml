@@ -650,7 +650,7 @@ spec:
                         maxLength: 253
                         type: string
                       volumeSizeInMB:
-                        description: Size of the volume in MiB. It has to hold maxBackups snapshots and one more.
+                        description: "Size of the volume in MiB. It must hold the backups that maxBackups and retention select, one more that is being written, the change log and the backups that it starts from, and all backups with keep: true. Each restore in place adds one of those. Backups that were read within the last day, and those of earlier clusters of this name, also stay on the volume."
                         format: int64
                         type: integer
                         x-kubernetes-validations:
@@ -696,7 +696,7 @@ spec:
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
                           - message: must be a quantity, such as 500m for CPU or 512Mi for memory
-                            rule: isQuantity(string(self))
+                            rule: type(self) in [int] || isQuantity(self)
                         description: "Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                         maxProperties: 16
                         type: object
@@ -707,7 +707,7 @@ spec:
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
                           - message: must be a quantity, such as 500m for CPU or 512Mi for memory
-                            rule: isQuantity(string(self))
+                            rule: type(self) in [int] || isQuantity(self)
                         description: "Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                         maxProperties: 16
                         type: object
@@ -1007,7 +1007,7 @@ spec:
                     x-kubernetes-validations:
                     - message: quotaBackendBytes must be 16Mi to 100Gi, such as 8Gi
                       rule: >-
-                        string(self).matches('^[0-9]{1,15}([.][0-9]{1,3})?(Ki|Mi|Gi|k|M|G)?$') &&
+                        string(self).matches('^\\d{1,15}([.]\\d{1,3})?([KMG]i|[kMG])?$') &&
                         quantity(string(self)).compareTo(quantity('16Mi')) >= 0 &&
                         quantity(string(self)).compareTo(quantity('100Gi')) <= 0
                   snapshotCount:
@@ -1020,7 +1020,7 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - message: "autoCompactionRetention must be a duration, such as 1h or 30m, or 0 to keep all; for a number of revisions, add autoCompactionMode: Revision"
-                  rule: "!has(self.autoCompactionRetention) || (has(self.autoCompactionMode) && self.autoCompactionMode == 'Revision') || string(self.autoCompactionRetention) == '0' || string(self.autoCompactionRetention).matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && string(self.autoCompactionRetention).matches('[1-9]')"
+                  rule: "!has(self.autoCompactionRetention) || (has(self.autoCompactionMode) && self.autoCompactionMode == 'Revision') || string(self.autoCompactionRetention) == '0' || string(self.autoCompactionRetention).matches('^(\\\\d{1,6}h)?(\\\\d{1,6}m)?(\\\\d{1,6}s)?$') && string(self.autoCompactionRetention).matches('[1-9]')"
                 - message: "autoCompactionMode: Revision needs the number of revisions to keep, such as autoCompactionRetention: 10000"
                   rule: "!has(self.autoCompactionMode) || self.autoCompactionMode != 'Revision' || (has(self.autoCompactionRetention) && string(self.autoCompactionRetention).matches('^(0|[1-9][0-9]{0,8})$'))"
               hibernated:
@@ -2078,7 +2078,7 @@ spec:
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
                           - message: must be a quantity, such as 500m for CPU or 512Mi for memory
-                            rule: isQuantity(string(self))
+                            rule: type(self) in [int] || isQuantity(self)
                         description: "Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                         maxProperties: 16
                         type: object
@@ -2089,7 +2089,7 @@ spec:
                           x-kubernetes-int-or-string: true
                           x-kubernetes-validations:
                           - message: must be a quantity, such as 500m for CPU or 512Mi for memory
-                            rule: isQuantity(string(self))
+                            rule: type(self) in [int] || isQuantity(self)
                         description: "Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                         maxProperties: 16
                         type: object
@@ -2912,7 +2912,7 @@ spec:
                                   x-kubernetes-int-or-string: true
                                   x-kubernetes-validations:
                                   - message: must be a quantity, such as 500m for CPU or 512Mi for memory
-                                    rule: isQuantity(string(self))
+                                    rule: type(self) in [int] || isQuantity(self)
                                 description: "Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                                 maxProperties: 16
                                 type: object
@@ -2923,7 +2923,7 @@ spec:
                                   x-kubernetes-int-or-string: true
                                   x-kubernetes-validations:
                                   - message: must be a quantity, such as 500m for CPU or 512Mi for memory
-                                    rule: isQuantity(string(self))
+                                    rule: type(self) in [int] || isQuantity(self)
                                 description: "Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/"
                                 maxProperties: 16
                                 type: object
@@ -3869,7 +3869,7 @@ spec:
                 description: Ready voting members out of spec.size, such as 3/3.
                 type: string
               recoveries:
-                description: Number of recoveries from a lost quorum that were started.
+                description: "Number of times that the operator began to replace the cluster's data with a backup: after a lost quorum, for a restore in place, or to resume from a hibernation without volumes."
                 format: int32
                 type: integer
               restore:

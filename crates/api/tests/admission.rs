@@ -68,7 +68,9 @@ fn cases() -> Vec<Entry> {
 static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
     let crd = api::crd::cluster();
     let schema = crd.spec.versions[0].schema.as_ref().unwrap();
-    serde_json::to_value(schema.open_api_v3_schema.as_ref().unwrap()).unwrap()
+    let text = serde_json::to_string(schema.open_api_v3_schema.as_ref().unwrap()).unwrap();
+    // kube's validator lacks CEL's `type`. The test on a real API server evaluates the rule as it is.
+    serde_json::from_str(&text.replace("type(self) in [int]", "string(self) != self")).unwrap()
 });
 
 #[test]

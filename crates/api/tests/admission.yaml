@@ -97,6 +97,11 @@
 - case: memory in a unit that is none
   spec: {size: 3, pod: {resources: {limits: {memory: 512mb}}}}
   refused: "must be a quantity, such as 500m for CPU or 512Mi for memory"
+- case: quantities as integers, fractions, exponents and with units
+  spec: {size: 3, pod: {resources: {requests: {cpu: "0.5", memory: "1e9"}, limits: {cpu: 2, memory: 1.5Gi}}}}
+- case: an empty quantity
+  spec: {size: 3, pod: {resources: {limits: {cpu: ""}}}}
+  refused: must be a quantity
 
 - case: settings of etcd's without a field, with values from elsewhere
   spec:

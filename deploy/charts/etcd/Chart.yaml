@@ -2,6 +2,6 @@ apiVersion: v2
 name: etcd
 description: An etcd cluster, run by the etcd operator
 type: application
-kubeVersion: ">=1.33.0-0"
+kubeVersion: ">=1.32.0-0"
 version: 0.1.0
 appVersion: 3.6.16

@@ -3,6 +3,11 @@
 //! Each rule is CEL, evaluated by the API server; its message says what to write instead. They
 //! stand together, by part of the spec, so that their wording stays alike; the fields name them. Where a rule checks a
 //! range, the schema does not check it too: the user would get two messages, one of them unclear.
+//!
+//! The API server refuses a CRD if the estimated cost of a rule, or of all rules, exceeds a budget. Before Kubernetes
+//! 1.34 the estimate ignores the `maxLength` of an int-or-string field and assumes 3 MiB
+//! (<https://github.com/kubernetes/kubernetes/pull/132837>). Each pass over such a field is therefore expensive, and a
+//! regular expression counts as one pass for every four of its characters.
 
 mod backup;
 mod etcd;
@@ -129,7 +134,10 @@ pub(crate) const DURATION: [Rule; 1] = [Rule {
 }];
 
 /// An amount of CPU, memory or storage; a bare number is one too.
+///
+/// The rule runs for up to 16 entries of a map, so one pass over the value takes half of its budget. `string(self)` or
+/// `type(self) == int` would each count as a second pass.
 pub(crate) const QUANTITY: [Rule; 1] = [Rule {
-    rule: "isQuantity(string(self))",
+    rule: "type(self) in [int] || isQuantity(self)",
     message: "must be a quantity, such as 500m for CPU or 512Mi for memory",
 }];

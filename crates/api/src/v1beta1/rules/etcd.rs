@@ -8,7 +8,7 @@ pub(crate) const ETCD: [Rule; 2] = [
         rule: "!has(self.autoCompactionRetention) || \
                (has(self.autoCompactionMode) && self.autoCompactionMode == 'Revision') || \
                string(self.autoCompactionRetention) == '0' || \
-               string(self.autoCompactionRetention).matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && \
+               string(self.autoCompactionRetention).matches('^(\\\\d{1,6}h)?(\\\\d{1,6}m)?(\\\\d{1,6}s)?$') && \
                string(self.autoCompactionRetention).matches('[1-9]')",
         message: "autoCompactionRetention must be a duration, such as 1h or 30m, or 0 to keep all; for a number of \
                   revisions, add autoCompactionMode: Revision",
@@ -24,7 +24,7 @@ pub(crate) const ETCD: [Rule; 2] = [
 
 /// A subset of what [`crate::quantity`] reads.
 pub(crate) const QUOTA: [Rule; 1] = [Rule {
-    rule: "string(self).matches('^[0-9]{1,15}([.][0-9]{1,3})?(Ki|Mi|Gi|k|M|G)?$') && \
+    rule: "string(self).matches('^\\\\d{1,15}([.]\\\\d{1,3})?([KMG]i|[kMG])?$') && \
            quantity(string(self)).compareTo(quantity('16Mi')) >= 0 && \
            quantity(string(self)).compareTo(quantity('100Gi')) <= 0",
     message: "quotaBackendBytes must be 16Mi to 100Gi, such as 8Gi",
