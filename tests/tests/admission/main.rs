@@ -1,13 +1,16 @@
 //! Checks everything under `deploy/` against a real API server: the definitions with their rules, the messages
-//! of refusals, the examples, the kustomizations.
+//! of refusals, the examples, the kustomizations. `name_lookups` checks the binaries that are released with them.
 //!
 //! Nearly all requests are dry runs. The tests store only the definitions, a `ConfigMap`, and paused clusters and a
 //! `Backup` in namespaces of their own. The tests run inside the local Kubernetes, as `cargo xtask kube exec` does.
 
 #![allow(clippy::indexing_slicing, reason = "a missing field of JSON reads as null")]
 
+mod cost;
+mod installing;
 mod manifests;
 mod merging;
+mod name_lookups;
 
 use std::{env, fs, future::Future, path::PathBuf, process::Stdio, time::Duration};
 
@@ -26,6 +29,7 @@ use kube::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
+use testbed::DEADLINE;
 
 /// Time limit of one request.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -178,18 +182,20 @@ async fn scale(clusters: &Api<Cluster>, size: i32) -> kube::Result<()> {
     clusters.patch_scale("kv", &PatchParams::default(), &patch).await.map(drop)
 }
 
+/// Every file counts, whatever its folder and its name.
 #[tokio::test]
 async fn examples_are_accepted() -> anyhow::Result<()> {
     let client = Box::pin(client_with_definition()).await?;
-    let mut accepted = 0;
-    for folder in ["examples", "examples/seed"] {
-        for file in fs::read_dir(deploy(folder)).context("reading the examples")? {
-            let file = file?.path();
-            if file.extension().is_some_and(|extension| extension == "yaml") {
-                let text = fs::read_to_string(&file)?;
-                accept_all(&client, &text).await.with_context(|| file.display().to_string())?;
-                accepted += 1;
+    let (mut accepted, mut paths) = (0, vec![deploy("examples"), deploy("network-policies")]);
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            for entry in fs::read_dir(&path)? {
+                paths.push(entry?.path());
             }
+        } else {
+            let text = fs::read_to_string(&path)?;
+            accept_all(&client, &text).await.with_context(|| path.display().to_string())?;
+            accepted += 1;
         }
     }
     ensure!(accepted >= 10, "only {accepted} examples were found");
@@ -354,5 +360,6 @@ fn deploy(folder: &str) -> PathBuf {
 }
 
 async fn in_time<T>(future: impl Future<Output = T>) -> anyhow::Result<T> {
-    tokio::time::timeout(LIMIT, future).await.context("no answer from Kubernetes within 30 s")
+    let outcome = tokio::time::timeout(LIMIT, future).await;
+    outcome.with_context(|| format!("no answer from Kubernetes: {DEADLINE} after {LIMIT:?}"))
 }
