@@ -32,7 +32,7 @@ use serde::Serialize;
 use crate::change_log::Locks;
 use crate::clock::now;
 use crate::cluster_archive::both::is_better;
-use crate::retention::bases;
+use crate::retention::{bases, unread_but_needed};
 
 pub(crate) use backup::escrowed;
 pub(crate) use side::Side;
@@ -215,7 +215,8 @@ impl Copier {
             return Ok(());
         }
         let runs = log::list(store, archive).await?;
-        let unwanted = self.unwanted(copied, &runs, wanted, Fate::Delete);
+        let pinned = wanted | &unread_but_needed(store, archive, copied).await?;
+        let unwanted = self.unwanted(copied, &runs, &pinned, Fate::Delete);
         let going = copied.backups.iter().filter(|one| unwanted.contains(&one.id));
         let going: Vec<&Listed> = going.filter_map(|one| one.listed.as_ref()).collect();
         if !going.is_empty()

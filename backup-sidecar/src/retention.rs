@@ -1,5 +1,6 @@
 //! Decides which backups of one cluster name `prune` deletes, and deletes change logs that nobody writes any more. The
-//! sidecar judges only the backups of its own UID, in `cluster_archive`.
+//! sidecar judges only the backups of its own UID, in `cluster_archive`. Every route that prunes spares the backups of
+//! [`unread_but_needed`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +14,7 @@ use archive::{
 };
 use archive_reader::{Backup, Catalog, Range};
 use bytes::Bytes;
+use encryption::Keys;
 use jiff::Timestamp;
 
 /// What is judged.
@@ -96,9 +98,37 @@ pub(crate) fn bases(catalog: &Catalog, now: Timestamp) -> Vec<Base> {
 
 /// A backup whose key is missing counts, so that the log is whole again when the key is back.
 pub(crate) fn base(backup: &Backup, now: Timestamp) -> Base {
-    let needs_key =
-        backup.stored.is_unread && backup.listed.as_ref().is_some_and(Listed::is_encrypted);
+    let needs_key = is_unread(backup) && backup.listed.as_ref().is_some_and(Listed::is_encrypted);
     Base { is_sound: backup.is_good() || needs_key, ..backup.base(Some(now)) }
+}
+
+/// The backups of an archive that need other keys or a later release, and that must stay: those that no good backup
+/// supersedes, and those that a change log continues. Only their manifests could tell which of them are spare.
+pub(crate) async fn unread_but_needed(
+    store: &Keyed,
+    archive: &ArchivePath,
+    catalog: &Catalog,
+) -> archive::Result<BTreeSet<BackupId>> {
+    let own = || catalog.backups.iter().filter(|one| one.archive == *archive);
+    let mut needed: BTreeSet<_> = own().filter(|one| is_unread(one)).map(|one| one.id).collect();
+    if needed.is_empty() {
+        return Ok(needed);
+    }
+    let newest_good = own().filter(|one| one.is_good()).map(|one| one.id).max();
+    // A store with keys hides an unencrypted log.
+    let without_keys = Keyed::new(store.inner().clone(), Keys::default());
+    let runs = log::list(&without_keys, archive).await?;
+    let is_continued = |revision: u64| {
+        let mut pieces = runs.iter().flat_map(|run| &run.pieces);
+        pieces.any(|it| (it.name.first.saturating_sub(1)..=it.name.last).contains(&revision))
+    };
+    needed.retain(|id| Some(*id) > newest_good || is_continued(id.revision()));
+    Ok(needed)
+}
+
+/// Whether the backup needs other keys or a later release, and its listing shows no damage.
+fn is_unread(backup: &Backup) -> bool {
+    backup.stored.is_unread && backup.listed.as_ref().is_some_and(|it| it.flaw(None).is_none())
 }
 
 /// Deletes a change log that was removed from the policy, a day after its last write, if a backup has its last

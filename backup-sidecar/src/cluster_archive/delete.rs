@@ -12,7 +12,7 @@ use archive::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{ClusterArchive, with_timeout};
-use crate::retention::{delete_discontinued_log, delete_unencrypted_log};
+use crate::retention::{delete_discontinued_log, delete_unencrypted_log, unread_but_needed};
 
 /// Thousands of deletions take minutes.
 const DELETE_TIMEOUT: Duration = Duration::from_mins(10);
@@ -61,7 +61,8 @@ impl ClusterArchive {
                 Some(keep) => self.needed_by_log(&catalog, now, keep).await?,
                 None => BTreeSet::new(),
             };
-            let pinned = &pinned | &needed;
+            let unread = unread_but_needed(&self.keyed, &self.path, &catalog).await?;
+            let pinned = &(&pinned | &needed) | &unread;
             let verdicts = retention::judge(&candidates, policy, &pinned, now);
             let unwanted = verdicts.iter().filter(|verdict| verdict.fate == Fate::Delete);
             let unwanted: BTreeSet<_> = unwanted.map(|one| one.id).collect();

@@ -20,6 +20,8 @@ use crate::cli::{config, output, progress::Bar};
 pub(super) struct OpenStore {
     pub location: StoreUrl,
     pub store: Arc<dyn Store>,
+    /// The same store.
+    pub keyed: Keyed,
     pub scope: Scope,
     pub source: StoreSource,
     /// Of the selected backups.
@@ -40,14 +42,15 @@ impl OpenStore {
         escrow: &[String],
     ) -> anyhow::Result<Self> {
         let (location, keys) = (config::location(&args.store)?, config::keys(&args.key, escrow)?);
-        let store = location.open(config::store_timeouts()?).await?;
-        let store: Arc<dyn Store> = Arc::new(Keyed::new(store, keys));
+        let keyed = Keyed::new(location.open(config::store_timeouts()?).await?, keys);
+        let store: Arc<dyn Store> = Arc::new(keyed.clone());
         let scope =
             Scope::new(scope.namespace.as_deref(), scope.cluster.as_deref(), scope.uid.as_deref());
         let source = StoreSource::new(store.clone(), &location.to_string(), scope.clone());
         Ok(Self {
             location,
             store,
+            keyed,
             scope,
             reader: Reader::new(source.clone()),
             source,

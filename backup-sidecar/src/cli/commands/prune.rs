@@ -11,6 +11,7 @@ use archive::{
     prune::{self, Pruned},
     retention::{Fate, Verdict},
 };
+use archive_reader::Catalog;
 
 use super::opened::OpenStore;
 use crate::cli::args::{KeepArgs, ScopeArgs, StoreArgs};
@@ -57,10 +58,17 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     let candidates = catalog.backups.iter().map(|it| it.candidate()).collect();
     let ranges = opened.reader.ranges(&catalog).await?;
     let stored = Stored { listed: &found, candidates, ranges: &ranges };
-    let (verdicts, is_shared) =
+    let (mut verdicts, is_shared) =
         retention::judge(store, stored, &args.keep.into(), now, args.dry_run).await?;
+    let spared = spare_unread(&opened, &catalog, &mut verdicts).await?;
     let left = abandoned::find(store, &folder, now).await?;
     drop(bar);
+    if spared {
+        output::warn(
+            "some backups are kept because they cannot be read; `list` says why. If a key is missing, prune with all \
+             keys or with none",
+        );
+    }
     if is_shared {
         output::remark(
             "several running clusters share this name, so the rules apply to each separately",
@@ -79,6 +87,26 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     let removed = abandoned::remove(store, &left).await?;
     drop(bar);
     print_summary(&pruned, removed)
+}
+
+/// Keeps the backups that cannot be read and may be needed. Returns whether that changed a verdict.
+async fn spare_unread(
+    opened: &OpenStore,
+    catalog: &Catalog,
+    verdicts: &mut [(&ArchivePath, Verdict)],
+) -> archive::Result<bool> {
+    let mut spared = false;
+    for archive in catalog.archives() {
+        let needed = retention::unread_but_needed(&opened.keyed, &archive, catalog).await?;
+        for (of, verdict) in &mut *verdicts {
+            if **of == archive && verdict.fate != Fate::Keep && needed.contains(&verdict.id) {
+                verdict.fate = Fate::Keep;
+                "it cannot be read, and may still be needed".clone_into(&mut verdict.why);
+                spared = true;
+            }
+        }
+    }
+    Ok(spared)
 }
 
 /// Sets or clears the keep mark. A dry run changes only the list in memory.
