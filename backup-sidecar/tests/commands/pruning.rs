@@ -2,9 +2,17 @@
 
 use testbed::{cluster::Cluster, programs::Version};
 
-use crate::harness::{Archive, Run};
+use crate::{
+    followed::Followed,
+    harness::{Archive, Run, add_key, output},
+    logged::stop,
+};
+
+/// A key that the golden archive, which is not encrypted, was never written with.
+const OTHER_KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/encrypted/key.txt");
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_no_rule_keeps_goes_and_a_dry_run_only_says_so() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -31,6 +39,7 @@ async fn what_no_rule_keeps_goes_and_a_dry_run_only_says_so() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn of_several_clusters_one_must_be_chosen() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -50,6 +59,7 @@ async fn of_several_clusters_one_must_be_chosen() {
 
 /// A restored etcd has another cluster ID, so its backups have another UID.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn after_a_restore_the_newest_is_first_and_pruning_goes_on() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -79,6 +89,7 @@ async fn after_a_restore_the_newest_is_first_and_pruning_goes_on() {
 
 /// Two clusters can share a name, for example two control planes with the same crontab.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn of_two_clusters_under_one_name_none_takes_the_place_of_the_others_backups() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -101,6 +112,7 @@ async fn of_two_clusters_under_one_name_none_takes_the_place_of_the_others_backu
 
 /// etcd's revision goes back after a restore with only etcdutl: the revisions continue from the backup's last revision.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_etcd_that_has_gone_back_does_not_go_on_under_its_uid() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -117,6 +129,7 @@ async fn an_etcd_that_has_gone_back_does_not_go_on_under_its_uid() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_without_its_data_is_no_newest_and_the_last_good_one_stays() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -167,6 +180,7 @@ async fn abandoned_uploads_in_an_archive_without_backups_are_deleted() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn another_etcd_with_the_same_cluster_id_is_refused_until_it_has_a_uid_of_its_own() {
     let archive = Archive::in_a_folder();
     let cluster = Cluster::start(Version::V3_6, 1).await;
@@ -199,6 +213,7 @@ async fn another_etcd_with_the_same_cluster_id_is_refused_until_it_has_a_uid_of_
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn another_etcd_at_the_same_revision_and_raft_index_is_not_unchanged() {
     let archive = Archive::in_a_folder();
     let cluster = Cluster::start(Version::V3_6, 1).await;
@@ -217,6 +232,7 @@ async fn another_etcd_at_the_same_revision_and_raft_index_is_not_unchanged() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_that_is_fetched_is_left_alone_for_a_day() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -232,6 +248,7 @@ async fn a_backup_that_is_fetched_is_left_alone_for_a_day() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_that_is_kept_stays_in_every_later_run_until_that_is_ended() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -260,6 +277,92 @@ async fn a_backup_that_is_kept_stays_in_every_later_run_until_that_is_ended() {
     assert_eq!(archive.json(&["show", oldest]).await["backup"]["isKept"], true);
     archive.run(&[&prune[..], &["--unkeep", oldest]].concat()).await;
     assert!(!archive.run(&["list"]).await.stdout.contains("kept"));
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and age"]
+async fn no_choice_of_keys_deletes_the_backup_that_the_change_log_starts_from() {
+    let (log, all, _) = Followed::encrypted(Version::V3_6).await;
+    let [old, new, wrong] = ["old.txt", "new.txt", "wrong.txt"].map(|it| log.archive.scratch(it));
+    log.archive.take(&log.cluster, &[]).await;
+    log.client.put(b"/fig", b"without a log").await.unwrap();
+    let child = log.begin().await;
+    let between = log.put("/fig", "green").await.to_string();
+    log.put("/fig", "ripe").await;
+    stop(child).await;
+    add_key(&new);
+    add_key(&wrong);
+    std::fs::copy(&all, &old).unwrap();
+    std::fs::write(&all, [&old, &new].map(|it| std::fs::read(it).unwrap()).concat()).unwrap();
+    log.archive.take(&log.cluster, &[]).await;
+    let ids = log.archive.ids().await;
+
+    // The backup from before the log is deleted if a newer one can be read.
+    for (keys, left) in
+        [(Some(&all), 2), (None, 2), (Some(&old), 2), (Some(&new), 2), (Some(&wrong), 3)]
+    {
+        let [mut pruned, mut copy] = [(); 2].map(|()| duplicate(&log.archive));
+        pruned.use_keys(keys.map(|it| &**it));
+        pruned.json(&["prune", "--keep-last=1"]).await;
+        pruned.run(&["copy", "--to", copy.url(), "--keep-last=1", "--keep-log=1h"]).await;
+        for archive in [&mut pruned, &mut copy] {
+            archive.use_keys(Some(&all));
+            assert_eq!(archive.run(&["get", "/fig", "--at", &between]).await.stdout, "green");
+        }
+        assert_eq!(pruned.ids().await, ids[..left], "{keys:?}");
+    }
+}
+
+/// With a key, unencrypted backups cannot be read, and their change log is hidden.
+#[tokio::test]
+async fn a_key_deletes_nothing_that_an_unencrypted_change_log_needs() {
+    let (archive, copy) = (Archive::golden(), Archive::golden());
+    let ids = archive.ids().await;
+    let flags = ["--keep-last=1", "--key-file", OTHER_KEY];
+
+    let pruned = archive.run(&[&["prune"][..], &flags].concat()).await;
+    archive.run(&[&["copy", "--to", copy.url()][..], &flags].concat()).await;
+
+    assert_eq!(pruned.code, Some(0), "{pruned:?}");
+    assert!(pruned.stderr.starts_with("warning: some backups are kept"), "{pruned:?}");
+    assert!(pruned.stdout.contains("it cannot be read, and may still be needed"), "{pruned:?}");
+    assert_eq!(archive.ids().await, ids);
+    assert_eq!(copy.ids().await, ids);
+}
+
+#[tokio::test]
+async fn a_backup_of_a_later_release_stays_as_long_as_the_change_log_continues_it() {
+    let archive = Archive::golden();
+    let (ids, file) = (archive.ids().await, archive.file("manifest-0000000000000004"));
+    let manifest = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(file, manifest.replace(r#""format": 1"#, r#""format": 99"#)).unwrap();
+
+    archive.json(&["prune", "--keep-last=1"]).await;
+    assert_eq!(archive.ids().await, ids);
+
+    std::fs::remove_dir_all(archive.scratch("v1/shop/kv/0e1f-77/log")).unwrap();
+    archive.json(&["prune", "--keep-last=1"]).await;
+    assert_eq!(archive.ids().await, ids[..1]);
+}
+
+/// Only the manifest shows that the data is too short.
+#[tokio::test]
+async fn with_the_wrong_key_a_truncated_backup_does_not_displace_the_last_good_one() {
+    let archive = Archive::golden();
+    std::fs::remove_dir_all(archive.scratch("v1/shop/kv/0e1f-77/log")).unwrap();
+    let newest = archive.file("manifest-0000000000000007");
+    std::fs::write(newest.with_file_name("data.db.gz"), "short").unwrap();
+
+    archive.json(&["prune", "--keep-last=1", "--key-file", OTHER_KEY]).await;
+
+    assert_eq!(archive.ids().await.len(), 2);
+}
+
+fn duplicate(archive: &Archive) -> Archive {
+    let other = Archive::in_a_folder();
+    let [from, to] = [archive, &other].map(|it| it.scratch("v1").display().to_string());
+    output("cp", &["-r", &from, &to]);
+    other
 }
 
 async fn once(archive: &Archive, cluster: &Cluster) -> serde_json::Value {

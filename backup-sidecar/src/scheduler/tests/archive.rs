@@ -1,7 +1,9 @@
 use std::time::Duration;
 
-use ::archive::layout::{ArchivePath, BackupId};
-use ::archive::store::Store;
+use ::archive::layout::{ArchivePath, BackupId, ENCRYPTED_DATA};
+use ::archive::log::RunId;
+use ::archive::store::{Keyed, Store};
+use archive_reader::Reader;
 
 use super::world::{Act, GZIPPED, World, manifest, put};
 use crate::cluster_archive::ClusterArchive;
@@ -41,6 +43,52 @@ async fn with_a_change_log_retention_keeps_the_first_backup_with_passwords() {
     let mut deleted: Vec<_> = pruned.unwrap().deleted.iter().map(BackupId::revision).collect();
     deleted.sort_unstable();
     assert_eq!(deleted, [2, 4]);
+}
+
+/// Stores a backup that only a later release can read.
+async fn put_unread(world: &World, revision: u8) -> BackupId {
+    let time = world.clock.now() - jiff::SignedDuration::from_mins((10 - revision).into());
+    let mut manifest = manifest(&world.archive, revision.into(), time, time);
+    manifest.format = 99;
+    put(&*world.store, &world.archive, &manifest, GZIPPED.into()).await;
+    manifest.id
+}
+
+#[tokio::test(start_paused = true)]
+async fn retention_keeps_the_unread_backups_that_the_change_log_continues() {
+    let world = World::new();
+    let (path, now) = (world.archive.clone(), world.clock.now());
+    for revision in [1, 2, 3, 4] {
+        put_unread(&world, revision).await;
+    }
+    put(&*world.store, &path, &manifest(&path, 5, now, now), GZIPPED.into()).await;
+    let name = "0000000000000003-0000000000000003-20260101T000000Z.gz".parse().unwrap();
+    let piece = RunId::new(now, 7).piece(&path, &name).unwrap();
+    world.store.put_if_absent(&piece, "plums".into(), None).await.unwrap();
+    let store = Keyed::new(world.store.clone(), encryption::Keys::default());
+    let archive = ClusterArchive::new(store, path, "memory://", world.clock.clone());
+    let policy = ::archive::retention::Policy { keep_last: Some(1), ..Default::default() };
+
+    let pruned = archive.prune(&policy, Some(jiff::SignedDuration::from_hours(24)), now).await;
+
+    let mut deleted: Vec<_> = pruned.unwrap().deleted.iter().map(BackupId::revision).collect();
+    deleted.sort_unstable();
+    assert_eq!(deleted, [1, 4]);
+}
+
+/// Otherwise the pieces before it would expire, and with them the good backup that they continue.
+#[tokio::test(start_paused = true)]
+async fn a_change_log_does_not_start_from_an_unread_backup_that_is_marked_as_damaged() {
+    let world = World::new();
+    let (id, path, now) = (put_unread(&world, 1).await, &world.archive, world.clock.now());
+    let reader = Reader::of_archive(world.store.clone(), path);
+    for (key, is_sound) in
+        [(path.object(id, ENCRYPTED_DATA), true), (path.verification(id, now, false), false)]
+    {
+        world.store.put_if_absent(&key.unwrap(), "{}".into(), None).await.unwrap();
+        let bases = crate::retention::bases(&reader.catalog().await.unwrap(), now);
+        assert_eq!(bases[0].is_sound, is_sound);
+    }
 }
 
 #[tokio::test(start_paused = true)]
