@@ -149,6 +149,7 @@ fn config(args: &DrillArgs, data_dir: &Path, peer_url: &str) -> Result<Config, R
     let (name, urls) = (Some(server::MEMBER.to_owned()), Some(peer_url.to_owned()));
     let run = RunArgs {
         common: args.common.clone(),
+        at: None,
         to: Some(archive::layout::LATEST.to_owned()),
         allow_inexact: true,
         data_dir: data_dir.to_owned(),

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use crate::harness::{Archive, Run};
+use crate::harness::{Archive, Run, output};
 
 const FIRST: &str = "0000000000000004-20261226T182128Z";
 const LAST_PIECE: &str = "0000000000000008-000000000000000a";
@@ -65,6 +65,72 @@ async fn a_time_without_a_log_means_the_backup_before_it_and_says_so() {
         let exact = run(&archive, &format!("keys --at {at}")).await;
         assert!(exact.stderr.starts_with("using revision "), "{exact:?}");
     }
+}
+
+#[tokio::test]
+async fn fetch_time_without_a_log_gives_the_backup_before_it_with_a_warning() {
+    let archive = Archive::golden();
+    remove(&archive, "/log/");
+    let second = "0000000000000007-20261226T182139Z";
+    for (time, id, why) in [
+        ("2026-12-26T18:21:35Z", FIRST, Some("no change log covers")),
+        ("2026-12-26T20:00:00Z", second, Some("no change log covers")),
+        ("2026-12-26T18:21:28Z", FIRST, None),
+    ] {
+        let run = run(&archive, &format!("fetch --time {time} -o kv.db --force --json")).await;
+        assert_eq!(run.code, Some(0), "{run:?}");
+        let fetched: serde_json::Value = serde_json::from_str(&run.stdout).unwrap();
+        assert_eq!(fetched["id"], id);
+        assert_eq!(fetched["inexact"].as_str().and_then(|it| it.get(..20)), why);
+        assert_eq!(run.stderr.starts_with("warning: "), why.is_some(), "{run:?}");
+        assert!(run.stderr.contains(&format!("from backup {id}")), "{run:?}");
+    }
+}
+
+#[tokio::test]
+async fn fetch_time_refuses_all_else_that_is_inexact() {
+    let archive = Archive::golden();
+    let is_refused = async |flags: &str, why: &str| {
+        let run = run(&archive, &format!("fetch {flags} -o kv.db")).await;
+        assert!(run.fails(1).contains(why), "{flags}: {run:?}");
+    };
+    is_refused("--time 2026-12-26T18:22:30Z", "no change log covers").await;
+    // A gap, and then a log that starts after that time.
+    for piece in ["0000000000000007-0000000000000007", "/0000000000000005-"] {
+        remove(&archive, piece);
+        is_refused("--time 2026-12-26T18:21:35Z", "no change log covers").await;
+    }
+    remove(&archive, "/log/");
+    is_refused("--at 2026-12-26T18:21:35Z", "no change log covers").await;
+    is_refused("--time 2100-01-01T00:00:00Z", "in the future").await;
+    is_refused("--time 2026-12-26T18:00:00Z", "the first is from").await;
+    is_refused("--time 9", "the nearest is 7").await;
+    let file = archive.file("manifest-0000000000000004").with_file_name("data.db.gz");
+    let long_ago = std::time::UNIX_EPOCH + std::time::Duration::from_hours(1);
+    std::fs::File::open(&file).unwrap().set_modified(long_ago).unwrap();
+    let of_file = format!("--time 2026-12-26T20:00:00Z --file {}", file.display());
+    is_refused(&of_file, "records no times").await;
+    remove(&archive, "20261226T182139Z/data");
+    is_refused("--time latest", "was skipped").await;
+    for flags in ["--at 4 --time 4", "--at 4 --revision 4", "--time 4 --revision 4"] {
+        assert_eq!(run(&archive, &format!("fetch {flags} -o kv.db")).await.code, Some(2));
+    }
+}
+
+#[tokio::test]
+async fn fetch_time_needs_the_key_of_an_encrypted_archive() {
+    let golden = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden/encrypted");
+    let mut archive = Archive::in_a_folder();
+    let [from, to] = [golden.join("v1"), archive.scratch("v1")].map(|it| it.display().to_string());
+    output("cp", &["-r", &from, &to]);
+    let fetch = "fetch --time 2026-12-27T06:01:30Z -o kv.db";
+    archive.use_keys(Some(&golden.join("key.txt")));
+    assert!(run(&archive, fetch).await.fails(1).contains("no change log covers"));
+    remove(&archive, "/log/");
+    let fetched = run(&archive, fetch).await;
+    assert!(fetched.code == Some(0) && fetched.stderr.starts_with("warning: "), "{fetched:?}");
+    archive.use_keys(None);
+    assert!(run(&archive, &format!("{fetch} --force")).await.fails(1).contains("needs the key"));
 }
 
 #[tokio::test]

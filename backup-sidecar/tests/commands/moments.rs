@@ -74,6 +74,7 @@ async fn any_revision_since_the_first_backup_can_be_fetched(version: Version) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_no_backup_has_is_refused_with_what_can_be_had() {
     let cluster = Cluster::start(V, 1).await;
     let (archive, client) = (Archive::in_a_folder(), cluster.client(0).await);
@@ -106,6 +107,7 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_mistake_is_found_and_the_value_before_it_is_printed() {
     let cluster = Cluster::start(V, 1).await;
     let (archive, client) = (Archive::in_a_folder(), cluster.client(0).await);

@@ -117,8 +117,12 @@ impl Reader {
         plan.pieces.clone_from(&choice.pieces);
         let inexact = self.date(&mut plan, &timeline, &choice, used).await;
         plan.with_users = with_users(&timeline, &choice, used);
-        plan.is_marked =
-            timeline.logs.iter().any(|log| log.uid == backup.archive.uid() && log.mark.is_some());
+        let log = timeline.logs.iter().find(|log| log.uid == backup.archive.uid());
+        plan.is_marked = log.is_some_and(|log| log.mark.is_some());
+        // For a time in the future, `used` is `Latest`.
+        plan.lacks_only_log = matches!(used, Moment::Time(_))
+            && inexact.is_some()
+            && log.is_some_and(|log| log.runs.is_empty());
         plan.inexact = why.or(unread.map(|why| missing_after(plan.revision, &why))).or(inexact);
         if target.is_latest() {
             note_skipped(&mut plan, &all.catalog, &backup);
@@ -249,6 +253,7 @@ fn note_file(plan: &mut RestorePlan) {
     plan.warnings.extend(file.caveat());
     if let Some(Moment::Time(wanted)) = plan.target.moment {
         let wanted = seconds(wanted);
+        plan.lacks_only_log = false;
         plan.inexact =
             Some(format!("a snapshot file records no times, so the state at {wanted} is unknown"));
     }

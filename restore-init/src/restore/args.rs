@@ -45,7 +45,11 @@ pub(crate) struct RunArgs {
 
     /// The moment to restore: a revision, a time such as 2026-11-24T03:00:00Z or '10m ago', or `latest`, which is the
     /// end of the change log. With --backup, the restore starts from that backup
-    #[arg(long, visible_alias = "at", value_name = "MOMENT", allow_hyphen_values = true)]
+    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true, conflicts_with = "to")]
+    pub at: Option<String>,
+
+    /// Like --at, but if the archive has no change log, a time means the last backup before it, with a warning
+    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
     pub to: Option<String>,
 
     /// If that exact state cannot be restored, restore the last one before it instead of refusing
@@ -96,7 +100,7 @@ pub(crate) struct CommonArgs {
     #[arg(long, value_parser = credentials::argument, value_name = "URL")]
     pub from: String,
 
-    /// The backup's ID, or `latest`. `run` restores the change log after a named backup only with --to
+    /// The backup's ID, or `latest`. `run` restores the change log after a named backup only with --at
     #[arg(long, value_name = "ID", default_value = "latest")]
     pub backup: String,
 

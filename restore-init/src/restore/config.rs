@@ -23,6 +23,9 @@ pub(crate) struct Config {
     pub from: From,
     /// [`Target::or_earlier`] is set if the user accepts an inexact result.
     pub target: Target,
+    /// Whether a time in an archive without a change log means the last backup before it. Scripts that were written for
+    /// release eb27553c rely on that with `--to`.
+    pub accepts_last_backup: bool,
     pub manifest_digest: Option<Digest>,
     pub uid: Option<String>,
     /// An absolute path without a slash at the end.
@@ -64,17 +67,16 @@ impl TryFrom<RunArgs> for Config {
         if backup.is_none() && args.common.manifest_digest.is_some() {
             return Err(usage("--manifest-digest applies to one backup; select it with --backup"));
         }
-        let to = args.to.as_deref().map(input::moment).transpose().map_err(usage)?;
+        let moment = args.at.as_ref().or(args.to.as_ref());
+        let to = moment.map(|text| input::moment(text)).transpose().map_err(usage)?;
         let mut target = to.unwrap_or_default();
         (target.backup, target.or_earlier) = (target.backup.or(backup), args.allow_inexact);
         if backup.is_some_and(|backup| Some(backup) != target.backup) {
             return Err(usage("--to and --backup name different backups; pass only one of them"));
         }
         // A relative time stays as it is written, so that a second run finds its own data directory.
-        let at = args
-            .to
-            .as_ref()
-            .map(|to| to.parse().map_or_else(|_| to.clone(), |it: Moment| it.to_string()));
+        let at =
+            moment.map(|to| to.parse().map_or_else(|_| to.clone(), |it: Moment| it.to_string()));
         let manifest_digest = args.common.manifest_digest.as_deref().map(str::parse).transpose();
         let from = from(&args.common)?;
         // Another file at the same path is another restore.
@@ -96,6 +98,7 @@ impl TryFrom<RunArgs> for Config {
         Ok(Self {
             from,
             target,
+            accepts_last_backup: args.to.is_some(),
             manifest_digest: manifest_digest.map_err(usage)?,
             data_dir: data_dir(&args.data_dir)?,
             member: MemberFlags::try_from(&args.member)?,

@@ -23,7 +23,10 @@ pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), Res
         return Err(RestoreError::OtherManifest { backup, found });
     }
     if let Some(why) = plan.inexact.clone().filter(|_| !config.target.or_earlier) {
-        return Err(RestoreError::Inexact { why, instead: plan.to_string() });
+        if !(config.accepts_last_backup && plan.lacks_only_log) {
+            return Err(RestoreError::Inexact { why, instead: plan.to_string() });
+        }
+        eprintln!("warning: the archive has no change log, so this restores {plan}");
     }
     print_namesakes(&plan);
     Ok((reader, plan))

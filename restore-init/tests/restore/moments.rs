@@ -5,6 +5,7 @@ use testbed::{on_each_version, programs::Version};
 
 use crate::{
     backup::Stored,
+    logged::Logged,
     network,
     original::{Original, Target, etcdctl},
     program::Program,
@@ -38,6 +39,7 @@ async fn any_revision_in_a_backup_comes_back_as_it_was(version: Version) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_no_backup_has_is_refused_with_what_can_be_had() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -66,6 +68,40 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_time_in_to_means_the_last_backup_only_without_a_change_log() {
+    const TIME: &str = "2026-11-22T16:50:00Z";
+    let Logged { backup, .. } = &Logged::start(V).await;
+    let sidecar = Sidecar::start(backup, []).await;
+    let programs =
+        |target: &Target| [Program::new(backup, target, V), network::exact(&sidecar, target)];
+    let is_refused = async |flags: [&str; 2], reason: &str| {
+        let target = Target::new();
+        for program in programs(&target) {
+            program.args(flags).run().await.failed(3, reason);
+        }
+    };
+    is_refused(["--to", TIME], "Inexact").await;
+
+    std::fs::remove_dir_all(backup.folder.path().join("v1/orchard/quince/0e1f-77/log")).unwrap();
+
+    is_refused(["--at", TIME], "Inexact").await;
+    is_refused(["--to", "2100-01-01T00:00:00Z"], "Inexact").await;
+    is_refused(["--to", &(backup.manifest.revision + 1).to_string()], "NoBackup").await;
+    let target = Target::new();
+    for program in programs(&target) {
+        let ended = program.args(["--to", TIME]).run().await;
+        let warning = ended.stderr.lines().find(|line| line.starts_with("warning: "));
+        assert!(warning.is_some_and(|it| it.ends_with(&backup.id())), "{}", ended.stderr);
+        let report = ended.restored();
+        assert_eq!(report.revision, Some(backup.manifest.revision));
+        assert!(report.log_refused.unwrap().starts_with("no change log covers"));
+        std::fs::remove_dir_all(target.data_dir()).unwrap();
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_sidecar_gives_any_revision_too_and_a_kill_is_made_good() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use archive::timeline::OtherUsers;
-use archive_reader::{Target, input};
+use archive_reader::{RestorePlan, Target, input};
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
 use super::opened::{Opened, private_folder};
@@ -24,9 +24,14 @@ pub(crate) struct FetchArgs {
     #[arg(long, value_name = "N", conflicts_with = "time")]
     pub revision: Option<u64>,
 
-    #[arg(long = "at", visible_alias = "time", value_name = "MOMENT", value_parser = input::moment,
+    #[arg(long, group = "time", value_name = "MOMENT", value_parser = input::moment,
           allow_hyphen_values = true, help = moment::HELP)]
-    pub time: Option<Target>,
+    pub at: Option<Target>,
+
+    /// Like --at, but if the archive has no change log, a time means the last backup before it, with a warning
+    #[arg(long = "time", group = "time", value_name = "MOMENT", value_parser = input::moment,
+          allow_hyphen_values = true)]
+    pub at_or_last_backup: Option<Target>,
 
     /// Keep the whole history up to the revision. By default, values that the change log overwrites are dropped as in a
     /// compaction, because the whole history may exceed etcd's quota
@@ -56,10 +61,11 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     } else if args.store.json || std::io::stdout().is_terminal() {
         return Err(Usage("`-o -` writes the database to the standard output; redirect that, and leave out --json".into()).into());
     }
-    let at = moment::combined(args.id.as_deref(), args.revision, args.time)?;
+    let at = args.at.or(args.at_or_last_backup);
+    let at = moment::combined(args.id.as_deref(), args.revision, at)?;
     let opened = Opened::new(&args.store, &args.scope).await?;
     let mut plan = opened.plan(args.choice.lenient(at)?).await?;
-    args.choice.check(&plan)?;
+    refuse_inexact(&args, &plan)?;
     let unwritten =
         || format!("cannot write {}; check the folder and its free space", args.output.display());
     let beside = args.output.parent().filter(|folder| !folder.as_os_str().is_empty());
@@ -68,7 +74,7 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     let folder = private_folder(beside, args.output.file_name().unwrap_or_default())
         .with_context(unwritten)?;
     let written = opened.database(&mut plan, folder.path(), args.keep_revisions).await?;
-    args.choice.check(&plan)?;
+    refuse_inexact(&args, &plan)?;
     let (id, revision, size) = (plan.manifest.id, plan.revision, written.size);
     if written.other_users == Some(OtherUsers::Opened)
         || opened.reader.lacks_later_passwords(&plan).await?
@@ -109,6 +115,14 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
         output::line(format!("it holds the data as it was at revision {revision}"))?;
     }
     written.remarks().iter().try_for_each(output::line)
+}
+
+/// Scripts that were written for release eb27553c rely on `--time` without a change log.
+fn refuse_inexact(args: &FetchArgs, plan: &RestorePlan) -> anyhow::Result<()> {
+    if args.at_or_last_backup.is_some() && plan.lacks_only_log {
+        return Ok(());
+    }
+    args.choice.check(plan)
 }
 
 fn refuse_existing(args: &FetchArgs) -> anyhow::Result<()> {
