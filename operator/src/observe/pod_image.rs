@@ -25,6 +25,8 @@ pub fn image_change(pod: &Pod) -> Option<ImageChange> {
     let version = noted.from_version.parse().ok()?;
     let statuses = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref());
     let etcd = container(statuses, ETCD_CONTAINER);
+    // The kubelet may start the abandoned image once more before it learns of a rollback.
+    let earlier_restarts = noted.restarts.saturating_add(i32::from(noted.back));
     Some(ImageChange {
         from: Image { reference: noted.from, version },
         since: noted.since,
@@ -34,7 +36,7 @@ pub fn image_change(pod: &Pod) -> Option<ImageChange> {
             let runs = etcd.state.as_ref().is_some_and(|state| state.running.is_some());
             etcd.restart_count > noted.restarts || noted.unheard && runs
         }),
-        failure: etcd.and_then(|etcd| image_failure(etcd, noted.restarts)),
+        failure: etcd.and_then(|etcd| image_failure(etcd, earlier_restarts)),
     })
 }
 

@@ -241,6 +241,32 @@ mod tests {
         }
     }
 
+    /// A failed rollback sends the member forward again, to the image that does not run.
+    #[test]
+    fn the_last_start_of_the_abandoned_image_does_not_fail_a_rollback() {
+        let exited = |code: i32| json!({"terminated": {"exitCode": code}});
+        let (runs, backs_off) = (json!({"running": {}}), waiting("CrashLoopBackOff"));
+        for (restarts, state, last, has_failed) in [
+            (4, &exited(1), exited(1), false),
+            (4, &backs_off, exited(0), false),
+            (5, &runs, exited(0), false),
+            (5, &runs, exited(1), false),
+            (5, &backs_off, exited(1), true),
+            (6, &runs, exited(1), true),
+            (3, &waiting("ErrImagePull"), exited(1), true),
+        ] {
+            let noted = json!({"from": "r.test/etcd:v3.7.3", "fromVersion": "3.7.3", "restarts": 3,
+                "back": true, "since": "2026-11-24T03:00:09Z"});
+            let pod: Pod = serde_json::from_value(json!({
+                "metadata": {"annotations": {annotations::IMAGE_CHANGE: noted.to_string()}},
+                "status": {"containerStatuses": [etcd(restarts, state, &last)]},
+            }))
+            .unwrap();
+            let failure = image_change(&pod).unwrap().failure;
+            assert_eq!(failure.is_some(), has_failed, "{restarts} {state} {last}");
+        }
+    }
+
     #[test]
     fn the_time_of_a_change_starts_when_the_node_is_back() {
         let changed = "2026-11-24T03:00:09Z";
