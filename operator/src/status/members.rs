@@ -72,11 +72,12 @@ fn member_status(
     let size = status.and_then(|status| i64::try_from(status.db_size).ok());
     let in_use = status.and_then(|status| i64::try_from(status.db_size_in_use).ok());
     let message = (!member.healthy).then(|| why_unhealthy(current, member.number, member.learner));
+    let error = message.as_deref().filter(|_| !restarts_as_planned(current, member.number));
     MemberStatus {
         id: Some(etcd::MemberId(member.id).to_string()),
         role,
         health,
-        last_error: last_error(earlier, message.as_deref()),
+        last_error: last_error(earlier, error),
         message,
         version: status
             .map(|status| status.version.clone())
@@ -100,11 +101,18 @@ fn without_quorum(current: &ClusterState, row: &MemberStatus, now: Timestamp) ->
     let mut after = row.clone();
     after.health = Health::Unhealthy;
     after.message = Some(why_unhealthy(current, number, false));
-    after.last_error = last_error(Some(row), after.message.as_deref());
+    let error = after.message.as_deref().filter(|_| !restarts_as_planned(current, number));
+    after.last_error = last_error(Some(row), error);
     after.node = node(current, number).or_else(|| row.node.clone());
     after.address = address(current, number).or_else(|| row.address.clone());
     after.since = since(Some(row), after.health, now);
     after
+}
+
+/// Whether the member's image is being changed, and nothing has gone wrong so far.
+fn restarts_as_planned(current: &ClusterState, number: Option<u32>) -> bool {
+    let revision = number.and_then(|number| current.observed.revisions.get(&number));
+    revision.and_then(|it| it.change.as_ref()).is_some_and(|change| change.failure.is_none())
 }
 
 /// The last error stays after the member has recovered, so that the user can read it later. The start of a new
@@ -282,6 +290,46 @@ mod tests {
         );
         assert_eq!((rows[0].raft_lag, rows[1].raft_lag), (None, Some(4096)));
         assert_eq!(rows[1].last_error.as_deref(), Some("it is crash-looping"));
+    }
+
+    #[test]
+    fn the_restart_for_another_image_leaves_no_last_error() {
+        let image =
+            planner::Image { reference: "r.test/etcd".into(), version: "3.6.16".parse().unwrap() };
+        let crash = planner::ImageFailure { why: "etcd exited with 2".into(), ended: true };
+        let earlier = json!([{"name": "orders-0003", "role": "Leader", "health": "Healthy"}]);
+        let earlier: Vec<MemberStatus> = serde_json::from_value(earlier).unwrap();
+        for failure in [None, Some(crash)] {
+            let has_failed = failure.is_some();
+            let change = planner::ImageChange {
+                from: image.clone(),
+                since: Timestamp::UNIX_EPOCH,
+                again: false,
+                back: false,
+                started: true,
+                failure,
+            };
+            let revision = planner::MemberRevision {
+                image: image.clone(),
+                reports: None,
+                storage_version: None,
+                lag: None,
+                change: Some(change),
+                pull: None,
+                template: None,
+                must_recreate: false,
+                unschedulable: None,
+                failure: None,
+            };
+            let mut current = current("");
+            current.observed.revisions.insert(3, revision);
+            let Membership::Known(members) = &mut current.observed.membership else { panic!() };
+            members.members[0].healthy = false;
+            let with_quorum = member_statuses(&current, &earlier, Timestamp::UNIX_EPOCH).remove(0);
+            for row in [with_quorum, without_quorum(&current, &earlier[0], Timestamp::UNIX_EPOCH)] {
+                assert!(row.message.is_some() && row.last_error.is_some() == has_failed, "{row:?}");
+            }
+        }
     }
 
     #[test]

@@ -4,7 +4,10 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition};
 use planner::PodState;
 
-use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER, RESTORE_CONTAINER, container};
+use crate::k8s::containers::{
+    CRASH_LOOP, ETCD_CONTAINER, GUARD_CONTAINER, RESTORE_CONTAINER, container,
+};
+use crate::observe::pod_image::image_change;
 use crate::observe::pods::restore;
 
 /// The exit code of `etcd-restore-init guard` if the data that was there is gone.
@@ -26,6 +29,9 @@ pub fn pod_state(pod: &Pod) -> PodState {
         if let Some(unfinished) = container(init, RESTORE_CONTAINER).and_then(restore::state) {
             return unfinished;
         }
+        if etcd.is_some_and(|etcd| waits_for_other_image(pod, etcd)) {
+            return PodState::Pending("etcd is restarting with another image".into());
+        }
         return etcd.map_or_else(|| PodState::Pending(pending(pod)), |etcd| main(etcd, since));
     }
     if exit_code(guard) == Some(DATA_LOST) || last_exit_code(guard) == Some(DATA_LOST) {
@@ -35,6 +41,15 @@ pub fn pod_state(pod: &Pod) -> PodState {
         return PodState::Gated;
     }
     waiting_or_failing(guard, since)
+}
+
+/// Whether etcd has ended and has not started with the image that its pod got. The kubelet reports
+/// a back-off then if it started that image in this pod a moment ago, although nothing has crashed
+/// since (`doBackOff` in `pkg/kubelet/kuberuntime` of Kubernetes).
+fn waits_for_other_image(pod: &Pod, etcd: &ContainerStatus) -> bool {
+    let waiting = etcd.state.as_ref().and_then(|state| state.waiting.as_ref());
+    let backs_off = waiting.is_some_and(|waiting| waiting.reason.as_deref() == Some(CRASH_LOOP));
+    (backs_off || exit_code(etcd).is_some()) && image_change(pod).is_some_and(|it| !it.started)
 }
 
 /// The state of the etcd container, once the guard has passed.
@@ -51,7 +66,7 @@ fn main(etcd: &ContainerStatus, since: Timestamp) -> PodState {
 fn waiting_or_failing(container: &ContainerStatus, since: Timestamp) -> PodState {
     let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref());
     match waiting {
-        Some(waiting) if waiting.reason.as_deref() == Some("CrashLoopBackOff") => {
+        Some(waiting) if waiting.reason.as_deref() == Some(CRASH_LOOP) => {
             PodState::CrashLooping(since)
         }
         Some(waiting) => {
@@ -162,6 +177,27 @@ mod tests {
         let etcd = (waiting("CrashLoopBackOff"), exited(2));
         let state = state_of("Running", &(exited(0), json!({})), &etcd);
         assert_eq!(state, PodState::CrashLooping(since()));
+    }
+
+    #[test]
+    fn the_restart_for_another_image_is_no_crash() {
+        let restarts = PodState::Pending("etcd is restarting with another image".into());
+        let backs_off = || waiting("CrashLoopBackOff");
+        for (restarts_before, state, expected) in [
+            (2, exited(0), restarts.clone()),
+            (2, backs_off(), restarts),
+            (2, waiting("ErrImagePull"), PodState::Pending("ErrImagePull".into())),
+            // The new image has run.
+            (1, backs_off(), PodState::CrashLooping(since())),
+        ] {
+            let guard = container(GUARD_CONTAINER, &exited(0), &json!({}));
+            let mut pod = pod("Running", &guard, &container(ETCD_CONTAINER, &state, &exited(0)));
+            let change = json!({"from": "r.test/etcd:v3.6.16", "fromVersion": "3.6.16",
+                "since": SINCE, "restarts": restarts_before});
+            let noted = pod.metadata.annotations.get_or_insert_default();
+            noted.insert(api::annotations::IMAGE_CHANGE.into(), change.to_string());
+            assert_eq!(pod_state(&pod), expected, "{restarts_before} {state}");
+        }
     }
 
     #[test]
