@@ -298,6 +298,7 @@ async fn step(
         init_image: &ctx.init_image,
         cluster: &decided.cluster,
         maintenance: &mut history.maintenance,
+        raft_snapshots: &mut history.raft_snapshots,
         sidecar,
         current: &decided.current,
         object: Arc::clone(&decided.current.cluster),

@@ -12,6 +12,7 @@ use crate::observe::lost_volume_nodes::LostVolumeNodes;
 use crate::observe::maintenance_tasks::MaintenanceTasks;
 use crate::observe::missing_pods::MissingPods;
 use crate::observe::old_etcd::OldEtcd;
+use crate::observe::raft_snapshots::RaftSnapshots;
 use crate::observe::refused_pods::RefusedPods;
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::refused_writes::RefusedWrites;
@@ -37,6 +38,8 @@ pub struct History {
     pub pinned_backup: BackupPin,
     /// The compaction or defragmentation that runs.
     pub maintenance: MaintenanceTasks,
+    /// The Raft index after which members need a snapshot for an upgrade.
+    pub raft_snapshots: RaftSnapshots,
     /// When etcd's authentication was last seen to be as the spec says.
     pub authentication: LastAuthentication,
     /// The connections to the running etcd that is copied.

@@ -37,6 +37,7 @@ pub mod old_members;
 pub mod pod_image;
 pub mod pod_shutdown;
 pub mod pods;
+pub mod raft_snapshots;
 pub mod record;
 pub mod refused_pods;
 pub mod refused_sizes;

@@ -5,7 +5,7 @@
 pub enum StepOutcome {
     /// The step is done, by this reconcile or an earlier one.
     Done,
-    /// etcd refuses the step for now, with this message.
+    /// etcd refuses the step for now or is not ready for it, with this message.
     NotYet(String),
     /// Kubernetes refuses a pod with the spec's template, in these words. The member keeps its pod.
     Refused(String),

@@ -92,7 +92,7 @@ fn behind(view: &ClusterView<'_>) -> Option<String> {
     Some(format!("waiting until {} has caught up", view.name(member)))
 }
 
-/// A start with 3.6 writes the snapshot that 3.7 needs only after the storage version has become 3.6.
+/// 3.7 needs a snapshot of 3.6 that was written after the storage version had become 3.6.
 fn old_storage_version(view: &ClusterView<'_>, rollout: &Rollout) -> Option<String> {
     let (from, to) = (&rollout.from.version, &rollout.to.version);
     if to.minor <= from.minor || !from.admits_more_learners() {

@@ -5,8 +5,9 @@
 //! quorum is needed, since one or two members have none while one of them is down.
 //!
 //! An image that fails stops the rollout, with one exception. etcd 3.7 cannot read log entries that 3.5 has written,
-//! and 3.6 keeps them until it takes a snapshot. A start with 3.6 takes that snapshot, since the cluster version has
-//! changed. So the member goes back to 3.6 and is tried once more. If it fails again, a new member replaces it.
+//! and 3.6 keeps them until it takes a snapshot. The operator triggers one before it changes the image, but its earlier
+//! releases did not. A start with 3.6 takes that snapshot too, since the cluster version has changed. So a member that
+//! exits goes back to 3.6 and is tried once more. If it fails again, a new member replaces it.
 //! (etcd 3.6.16 `server/etcdserver/apply/uber_apply.go` and `server.go`, `ForceSnapshot`.)
 
 use jiff::Timestamp;

@@ -10,6 +10,7 @@ pub mod in_place;
 pub mod maintenance;
 pub mod members;
 pub mod pods;
+pub mod raft_snapshot;
 pub mod restore;
 pub mod rollout;
 #[cfg(test)]
@@ -28,6 +29,7 @@ use crate::apply::{fault_points, objects};
 use crate::error::Error;
 use crate::k8s::cluster_status;
 use crate::observe::maintenance_tasks::MaintenanceTasks;
+use crate::observe::raft_snapshots::RaftSnapshots;
 use crate::observe::state::ClusterState;
 use crate::sidecar::client::SidecarClient;
 use crate::spec::ValidatedCluster;
@@ -43,6 +45,8 @@ pub struct StepRunner<'a> {
     pub cluster: &'a ValidatedCluster,
     /// The running compaction or defragmentation.
     pub maintenance: &'a mut MaintenanceTasks,
+    /// The Raft index after which members need a snapshot for an upgrade.
+    pub raft_snapshots: &'a mut RaftSnapshots,
     /// Calls the cluster's backup sidecar.
     pub sidecar: Option<Arc<SidecarClient>>,
     /// What was read.
@@ -61,6 +65,9 @@ impl StepRunner<'_> {
     }
 
     async fn take(&mut self, step: &Step) -> Result<StepOutcome, Error> {
+        if let Some(waiting) = Box::pin(self.wait_for_raft_snapshot(step)).await? {
+            return Ok(waiting);
+        }
         match step {
             Step::CreatePod { number, data } => self.create_member(*number, data).await,
             Step::MarkHasData { number } => self.mark_has_data(*number).await,

@@ -2,6 +2,7 @@
 
 pub mod images;
 pub mod maintenance;
+pub mod raft_snapshot;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use crate::apply::step::StepRunner;
 use crate::error::Error;
 use crate::observe::etcd::EtcdState;
 use crate::observe::maintenance_tasks::MaintenanceTasks;
+use crate::observe::raft_snapshots::RaftSnapshots;
 use crate::observe::state::ClusterState;
 use crate::spec::validate;
 use crate::status::outcome::StepOutcome;
@@ -139,6 +141,7 @@ async fn act_with(
         init_image: "guard:1",
         cluster,
         maintenance,
+        raft_snapshots: &mut RaftSnapshots::default(),
         sidecar: None,
         current,
         object,
