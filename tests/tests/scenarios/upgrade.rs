@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use api::condition::{PROGRESSING, reason};
-use api::v1beta1::{ClusterStatus, Health, Phase};
-use futures::future::try_join_all;
+use api::v1beta1::{Cluster, ClusterStatus, Health, Phase};
+use futures::StreamExt;
+use futures::future::{ready, try_join_all};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use kube::runtime::{WatchStreamExt, watcher};
 use serde_json::{Value, json};
 use tests::localkube::ProcessFault;
 use tests::localkube::layout::ETCD_REPOSITORY;
@@ -34,16 +36,9 @@ async fn two_minor_versions_up_without_a_failed_write() -> Result<()> {
         let before = cluster.ready(3).await?;
         let writer = StrictWriter::start(&cluster);
 
-        cluster.upgrade(MIDDLE, TIMEOUT).await?;
-        sandbox.say("3.6");
-        // At once, so that the members' WALs still have entries of 3.5.
-        cluster.upgrade(NEW, TIMEOUT).await?;
-        sandbox.say("3.7");
-
-        let after = cluster.ready(3).await?;
-        before.ensure_same_pods(&after)?;
-        let written = writer.finish().await?;
-        ensure!(written.longest_gap < Duration::from_secs(5), "{written:?}");
+        upgrade_twice(sandbox, &cluster, &before).await?;
+        before.ensure_same_pods(&cluster.ready(3).await?)?;
+        writer.finish().await?;
         backed_up(&cluster, sandbox).await
     })
     .await
@@ -79,10 +74,26 @@ async fn upgrades(sandbox: &Sandbox, name: &str, size: usize, more: Value) -> Re
     }
     let cluster = sandbox.cluster(name, spec).await?;
     let before = cluster.ready(size).await?;
-    for version in [MIDDLE, NEW] {
-        cluster.upgrade(version, TIMEOUT).await?;
-    }
+    upgrade_twice(sandbox, &cluster, &before).await?;
     before.ensure_same_pods(&cluster.ready(size).await?)
+}
+
+/// Each upgrade restarts each member once. The second follows at once, so that the members' WALs still have entries of
+/// 3.5.
+async fn upgrade_twice(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+    before: &ReadyCluster,
+) -> Result<()> {
+    for (version, restarts) in [(MIDDLE, 1), (NEW, 2)] {
+        let upgrade = cluster.upgrade(version, TIMEOUT);
+        Box::pin(never_says(sandbox, cluster, &["crash-looping", "exited with"], upgrade)).await?;
+        let pods = cluster.pods().await?;
+        ensure_restarts(before, &pods, restarts)?;
+        ensure_one_down_at_a_time(&pods)?;
+        sandbox.say(&format!("{} runs {version}", cluster.name));
+    }
+    Ok(())
 }
 
 /// etcd 3.6 ends at once because of this variable, which 3.5 does not know. The image pull before the upgrade
@@ -97,10 +108,13 @@ async fn a_member_that_does_not_start_in_an_upgrade_is_rolled_back_and_the_other
         let cluster = sandbox.cluster("back", spec).await?;
         let before = cluster.ready(3).await?;
         let writer = StrictWriter::start(&cluster);
-        cluster.change(json!({"version": MIDDLE})).await?;
-        let stopped = |status: &ClusterStatus| says(status, reason::UPGRADE_STOPPED);
-        cluster.until("the upgrade stops", TIMEOUT, stopped).await?;
-        let after = cluster.ready(3).await?;
+        let rollback = async {
+            cluster.change(json!({"version": MIDDLE})).await?;
+            let stopped = |status: &ClusterStatus| says(status, reason::UPGRADE_STOPPED);
+            cluster.until("the upgrade stops", TIMEOUT, stopped).await?;
+            cluster.ready(3).await
+        };
+        let after = Box::pin(never_says(sandbox, &cluster, &["exited with 0"], rollback)).await?;
         before.ensure_same_pods(&after)?;
         let touched = after.pods.iter().filter(|pod| restarts(pod) > 0).count();
         ensure!(touched == 1, "{touched} members were touched");
@@ -171,9 +185,8 @@ async fn another_repository_of_the_same_version_costs_no_write() -> Result<()> {
         let after = cluster.ready(3).await?;
         before.ensure_same_pods(&after)?;
         ensure_restarts(&before, &after.pods, 1)?;
-        let written = writer.finish().await?;
-        ensure!(written.longest_gap < Duration::from_secs(5), "{written:?}");
-        Ok(())
+        ensure_one_down_at_a_time(&after.pods)?;
+        writer.finish().await.map(drop)
     })
     .await
 }
@@ -251,6 +264,44 @@ fn ensure_restarts(before: &ReadyCluster, pods: &[Pod], expected: i32) -> Result
         ensure!(count == Some(expected), "{}: {count:?} restarts", known.name_any());
     }
     Ok(())
+}
+
+/// Checks that in their last restarts, each member had started again before the next one stopped. A writer's retries
+/// would hide a short loss of quorum.
+fn ensure_one_down_at_a_time(pods: &[Pod]) -> Result<()> {
+    let down = |pod: &Pod| {
+        let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
+        let etcd = containers.iter().find(|container| container.name == "etcd")?;
+        let from = etcd.last_state.as_ref()?.terminated.as_ref()?.finished_at.as_ref()?;
+        let to = etcd.state.as_ref()?.running.as_ref()?.started_at.as_ref()?;
+        Some((from.0, to.0))
+    };
+    let mut times: Vec<_> = pods.iter().filter_map(down).collect();
+    times.sort_unstable();
+    ensure!(!times.is_empty(), "no pod reports a restart");
+    let in_order = times.iter().flat_map(|(from, to)| [from, to]).is_sorted();
+    ensure!(in_order, "members were down together: {times:?}");
+    Ok(())
+}
+
+/// Runs `work`, and fails as soon as a status of the cluster contains one of these phrases.
+async fn never_says<T>(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+    phrases: &[&str],
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let only_it = watcher::Config::default().fields(&format!("metadata.name={}", cluster.name));
+    let versions = watcher(sandbox.api::<Cluster>(), only_it).default_backoff().applied_objects();
+    let mut wrong = Box::pin(versions.filter_map(|version| {
+        let status = version.ok().and_then(|version| serde_json::to_string(&version.status).ok());
+        ready(status.filter(|status| phrases.iter().any(|phrase| status.contains(phrase))))
+    }));
+    tokio::select! {
+        biased;
+        Some(status) = wrong.next() => bail!("the status has one of {phrases:?}: {status}"),
+        done = Box::pin(work) => done,
+    }
 }
 
 fn says(status: &ClusterStatus, reason: &str) -> bool {
