@@ -236,6 +236,7 @@ mod tests {
 
     /// After a restore etcd has the passwords of the backup, and the Secrets of a new cluster have others.
     #[tokio::test]
+    #[ignore = "needs etcd"]
     async fn users_get_the_passwords_of_the_secrets_also_once_authentication_is_on_on_real_etcd() {
         let etcd = Cluster::start(Version::V3_6, 1).await;
         let users = |root: &str, clients: &str| EtcdUsers {
@@ -260,6 +261,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs etcd"]
     async fn a_restore_never_widens_the_access_of_clients_on_real_etcd() {
         let version = Version::V3_6;
         let etcd = Cluster::start(version, 1).await;

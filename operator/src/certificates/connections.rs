@@ -221,6 +221,7 @@ mod tests {
 
     /// etcd writes each login to its log, and a cluster at rest must not write.
     #[tokio::test]
+    #[ignore = "needs etcd"]
     async fn it_signs_in_where_that_is_asked_for_and_once_on_real_etcd() {
         let version = Version::V3_6;
         let cluster = Cluster::start(version, 1).await;
@@ -259,6 +260,7 @@ mod tests {
 
     /// With `TLS.static` and a certificate without the name of root, the password counts.
     #[tokio::test]
+    #[ignore = "needs etcd"]
     async fn over_tls_it_signs_in_where_its_certificate_is_nobody_s_on_real_etcd() {
         let (now, folder) = (clock::now(), tempfile::tempdir().unwrap());
         let authority = new_authority("orders", now);

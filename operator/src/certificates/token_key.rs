@@ -120,6 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs etcd"]
     async fn a_key_recognizes_the_tokens_that_it_has_signed_on_real_etcd() {
         let folder = tempfile::tempdir().unwrap();
         let methods = [

@@ -333,6 +333,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs etcd"]
     async fn a_member_on_an_unreachable_node_is_given_up_early_only_with_a_quorum_on_real_etcd() {
         let folder = tempfile::tempdir().unwrap();
         let (etcd, ip) = crate::observe::missing_pods::tests::member(folder.path());

@@ -140,6 +140,7 @@ async fn answering(missing: &mut MissingPods, current: &ClusterState) -> Vec<u32
 
 /// The pod was deleted by force, and the container runtime of its node hangs.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_member_that_answers_at_its_last_address_runs_until_it_has_ended_on_real_etcd() {
     let folder = tempfile::tempdir().unwrap();
     let (mut etcd, ip) = member(folder.path());
