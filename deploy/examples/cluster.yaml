@@ -13,3 +13,7 @@ spec:
         resources: {requests: {storage: 2Gi}}
   backup:
     pv: {volumeSizeInMB: 2048}
+    # Stores every change, so that you can restore any second of the last 24 hours.
+    changeLog: {}
+    # Restores the newest backup on trial every day, and compares the result with the cluster.
+    drill: {}

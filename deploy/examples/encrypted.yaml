@@ -15,3 +15,5 @@ spec:
         resources: {requests: {storage: 2Gi}}
   backup:
     pv: {volumeSizeInMB: 2048}
+    changeLog: {}
+    drill: {}

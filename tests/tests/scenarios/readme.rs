@@ -10,6 +10,7 @@ const QUICKSTART: &str = include_str!("../../../docs/quickstart.md");
 const INSTALL: &str = include_str!("../../../deploy/install.yaml");
 
 /// Lines that build images are left out. The shared operator is deployed already, so its manifests are only checked.
+/// The quickstart begins with the same session, so its scenario creates the cluster for both pages.
 #[tokio::test]
 async fn a_first_cluster_comes_up_by_the_lines_of_the_readme() -> Result<()> {
     Sandbox::run("readme", async |sandbox| {
@@ -25,7 +26,9 @@ async fn a_first_cluster_comes_up_by_the_lines_of_the_readme() -> Result<()> {
             }
         }
         let session = README.split("```console\n").nth(1).and_then(|it| it.split("```").next());
-        shell.replay(sandbox, session.context("the README shows no output")?).await
+        let session = session.context("the README shows no output")?;
+        ensure!(QUICKSTART.contains(session), "the quickstart does not run the README's session");
+        Ok(())
     })
     .await
 }
@@ -34,7 +37,7 @@ async fn a_first_cluster_comes_up_by_the_lines_of_the_readme() -> Result<()> {
 async fn a_cluster_is_lost_and_comes_back_as_the_quickstart_shows() -> Result<()> {
     Sandbox::run("quickstart", async |sandbox| {
         let shell = Shell::new(sandbox).await?;
-        ensure!(QUICKSTART.contains("etcdctl get greeting\ngreeting\nhello\n"), "nothing is read");
+        ensure!(QUICKSTART.contains("farewell\ngoodbye\ngreeting\nhello\n"), "nothing is read");
         for block in QUICKSTART.split("```").skip(1).step_by(2) {
             match block.split_once('\n') {
                 Some(("console", session)) => shell.replay(sandbox, session).await?,
