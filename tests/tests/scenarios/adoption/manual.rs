@@ -13,7 +13,7 @@ use tests::localkube::layout::control_address;
 use tests::scenario::{OldEtcd, Poll, Sandbox, TIMEOUT, until};
 use tests::writer::{Address, Connect};
 
-use crate::shell::{Shell, commands};
+use crate::shell::{Shell, commands, steps};
 
 const PAGE: &str = include_str!("../../../../docs/move.md");
 
@@ -23,7 +23,7 @@ async fn a_stateful_set_moves_by_the_commands_of_the_manual() -> Result<()> {
     Sandbox::run("move-set", async |sandbox| {
         let old = OldEtcd::start(sandbox, api::image::DEFAULT_VERSION, None).await?;
         let before = old.fill(sandbox).await?;
-        let commands = commands(PAGE, "From a StatefulSet")?;
+        let commands = steps(PAGE, "From a StatefulSet")?;
         let commands = commands.replace(".shop.", &format!(".{}.", sandbox.namespace()));
         Shell::new(sandbox).await?.run(&commands).await?;
         has_moved(sandbox, &before).await
