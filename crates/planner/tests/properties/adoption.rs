@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use planner::{Member, Membership, OldMembers, RunningCluster, Step};
 use proptest::prelude::*;
+use proptest::test_runner::TestCaseResult;
 
-use crate::arbitrary::input;
-use crate::config;
 use crate::input::Input;
 use crate::maintenance::revision;
 use crate::plausible::{healthy_cluster, plausible};
+use crate::rules::{Planned, Rule, rules};
 
 /// The etcd member IDs of the old members start here.
 const OLD: u64 = 200;
@@ -55,20 +55,19 @@ pub(crate) fn adopted() -> BoxedStrategy<Input> {
         .boxed()
 }
 
-proptest! {
-    #![proptest_config(config())]
+pub(crate) const RULES: &[Rule] =
+    rules![an_old_member_is_removed_only_if_the_spec_adopts_its_cluster,];
 
-    /// The operator did not create it.
-    #[test]
-    fn an_old_member_is_removed_only_if_the_spec_adopts_its_cluster(input in input()) {
-        let Some(Step::RemoveOldMember { id }) = input.step() else { return Ok(()) };
-        let leaving = input.member(id).expect("a member is removed");
-        let members = input.members().expect("a membership");
-        prop_assert_eq!(leaving.number, None);
-        prop_assert_eq!(input.desired.adopts, Some(OldMembers::Leave));
-        prop_assert!(!input.observed.record.old_members.is_empty());
-        prop_assert!(members.leader.is_some_and(|leader| leader != id));
-        let managed = input.voters().into_iter().filter(|voter| voter.number.is_some());
-        prop_assert!(managed.count() >= input.desired.size);
-    }
+/// The operator did not create it.
+fn an_old_member_is_removed_only_if_the_spec_adopts_its_cluster(input: &Planned) -> TestCaseResult {
+    let Some(Step::RemoveOldMember { id }) = input.step() else { return Ok(()) };
+    let leaving = input.member(id).expect("a member is removed");
+    let members = input.members().expect("a membership");
+    prop_assert_eq!(leaving.number, None);
+    prop_assert_eq!(input.desired.adopts, Some(OldMembers::Leave));
+    prop_assert!(!input.observed.record.old_members.is_empty());
+    prop_assert!(members.leader.is_some_and(|leader| leader != id));
+    let managed = input.voters().into_iter().filter(|voter| voter.number.is_some());
+    prop_assert!(managed.count() >= input.desired.size);
+    Ok(())
 }

@@ -6,17 +6,17 @@ use planner::{Archive, Hibernation, MemberVolume, Membership, OrderState, Record
 use proptest::collection::btree_set;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
-use proptest::test_runner::TestRunner;
+use proptest::test_runner::{TestCaseResult, TestRunner};
 
-use crate::config;
 use crate::input::Input;
 use crate::plausible::{backup, plausible};
+use crate::rules::{Planned, Rule, rules};
 
 /// The last revision of the clusters.
 const REVISION: i64 = 100;
 
 /// A cluster whose spec says hibernated, at any point on the way, with a last backup that may lack something.
-fn hibernating() -> BoxedStrategy<Input> {
+pub(crate) fn hibernating() -> BoxedStrategy<Input> {
     let flags = (any::<[bool; 4]>(), prop::bool::weighted(0.8), prop::bool::weighted(0.8));
     let frozen =
         prop_oneof![2 => Just((0..9).collect::<BTreeSet<u32>>()), 1 => btree_set(0..9u32, 0..9)];
@@ -58,36 +58,38 @@ fn hibernating() -> BoxedStrategy<Input> {
         .boxed()
 }
 
-proptest! {
-    #![proptest_config(config())]
+pub(crate) const RULES: &[Rule] =
+    rules![a_hibernating_member_ends_only_if_its_data_is_stored_or_on_a_volume,];
 
-    /// Rule 3.
-    #[test]
-    fn a_hibernating_member_ends_only_if_its_data_is_stored_or_on_a_volume(input in hibernating()) {
-        let observed = &input.observed;
-        let is_ending = observed.record.hibernation.as_ref().filter(|it| it.ending);
-        let Some(hibernation) = is_ending.filter(|_| !input.desired.paused) else { return Ok(()) };
-        match input.step() {
-            Some(Step::DeletePod { .. }) => {
-                let backup = hibernation.backup.as_ref().expect("a backup");
-                prop_assert!(observed.archive.backups().contains(backup));
-                if input.members().is_some() {
-                    prop_assert!(backup.revision >= REVISION);
-                    let answer = |number: u32| observed.space.frozen.contains(&number);
-                    let mut voters = input.voters().into_iter().filter(|voter| voter.healthy);
-                    prop_assert!(voters.all(|voter| voter.number.is_some_and(answer)));
-                }
-            }
-            Some(Step::RecreatePod { number, .. }) => {
-                let volume = observed.volumes.get(&number).expect("a volume");
-                prop_assert!(!volume.terminating);
-            }
-            step => {
-                let is_record = matches!(step, None | Some(Step::SaveRecord(RecordChange::Hibernation(_))));
-                prop_assert!(is_record, "{step:?}");
+/// Rule 3.
+fn a_hibernating_member_ends_only_if_its_data_is_stored_or_on_a_volume(
+    input: &Planned,
+) -> TestCaseResult {
+    let observed = &input.observed;
+    let is_ending = observed.record.hibernation.as_ref().filter(|it| it.ending);
+    let Some(hibernation) = is_ending.filter(|_| !input.desired.paused) else { return Ok(()) };
+    match input.step() {
+        Some(Step::DeletePod { .. }) => {
+            let backup = hibernation.backup.as_ref().expect("a backup");
+            prop_assert!(observed.archive.backups().contains(backup));
+            if input.members().is_some() {
+                prop_assert!(backup.revision >= REVISION);
+                let answer = |number: u32| observed.space.frozen.contains(&number);
+                let mut voters = input.voters().into_iter().filter(|voter| voter.healthy);
+                prop_assert!(voters.all(|voter| voter.number.is_some_and(answer)));
             }
         }
+        Some(Step::RecreatePod { number, .. }) => {
+            let volume = observed.volumes.get(&number).expect("a volume");
+            prop_assert!(!volume.terminating);
+        }
+        step => {
+            let is_record =
+                matches!(step, None | Some(Step::SaveRecord(RecordChange::Hibernation(_))));
+            prop_assert!(is_record, "{step:?}");
+        }
     }
+    Ok(())
 }
 
 #[test]

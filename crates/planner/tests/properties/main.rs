@@ -12,18 +12,27 @@ mod hibernation;
 mod input;
 #[cfg(test)]
 mod maintenance;
+#[cfg(test)]
 mod membership;
 #[cfg(test)]
 mod plausible;
+#[cfg(test)]
 mod pods;
 #[cfg(test)]
 mod quorum_loss;
+#[cfg(test)]
 mod recovery;
 #[cfg(test)]
 mod rollout;
+#[cfg(test)]
+mod rules;
+#[cfg(test)]
 mod safety;
+#[cfg(test)]
 mod saving;
+#[cfg(test)]
 mod total;
+#[cfg(test)]
 mod volumes;
 
 use proptest::prelude::ProptestConfig;
@@ -32,9 +41,18 @@ use proptest::prelude::ProptestConfig;
 const CASES: u32 = 20_000;
 
 fn config() -> ProptestConfig {
+    with_cases(CASES)
+}
+
+/// For a property that generates inputs for itself alone. It gets all cases only with `THOROUGH_TESTS`.
+fn config_of_one() -> ProptestConfig {
+    with_cases(if std::env::var_os("THOROUGH_TESTS").is_some() { CASES } else { CASES / 10 })
+}
+
+fn with_cases(cases: u32) -> ProptestConfig {
     let default = ProptestConfig::default();
     let is_set = std::env::var_os("PROPTEST_CASES").is_some();
-    let cases = if is_set { default.cases } else { CASES };
+    let cases = if is_set { default.cases } else { cases };
     // A failure becomes a test in `behaviour`, not a file of seeds.
     ProptestConfig { cases, failure_persistence: None, ..default }
 }

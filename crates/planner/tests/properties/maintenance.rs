@@ -9,11 +9,12 @@ use planner::{
 use proptest::collection::{btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
+use proptest::test_runner::TestCaseResult;
 
-use crate::arbitrary::{input, time};
-use crate::config;
+use crate::arbitrary::time;
 use crate::input::{Input, majority};
 use crate::plausible::{healthy_cluster, plausible};
+use crate::rules::{Planned, Rule, rules};
 
 const QUOTA: u64 = 2_000_000_000;
 
@@ -126,69 +127,74 @@ pub(crate) fn revision(lag: u64) -> MemberRevision {
     }
 }
 
-proptest! {
-    #![proptest_config(config())]
+pub(crate) const RULES: &[Rule] = rules![
+    a_member_is_defragmented_only_while_all_are_healthy,
+    the_leader_of_several_is_never_defragmented,
+    defragmentation_keeps_a_quorum_unless_a_database_is_full,
+    nothing_is_compacted_that_auto_compaction_would_keep,
+    an_alarm_is_cleared_only_when_there_is_free_space,
+    after_a_failure_no_task_begins_for_ten_minutes,
+];
 
-    /// Rules 1 and 2: a member answers no request while it is defragmented.
-    #[test]
-    fn a_member_is_defragmented_only_while_all_are_healthy(input in input()) {
-        let Some(Step::Defragment { number }) = input.step() else { return Ok(()) };
-        let members = input.members().expect("a membership");
-        prop_assert!(members.members.iter().all(|it| !it.learner && input.is_healthy(it)));
-        prop_assert!(members.numbers().contains(&number));
-        prop_assert_eq!(&input.observed.space.running, &None);
-        prop_assert!(input.observed.revisions.values().all(|revision| revision.change.is_none()));
-        prop_assert_eq!(&input.observed.record.restore, &None);
-    }
+/// Rules 1 and 2: a member answers no request while it is defragmented.
+fn a_member_is_defragmented_only_while_all_are_healthy(input: &Planned) -> TestCaseResult {
+    let Some(Step::Defragment { number }) = input.step() else { return Ok(()) };
+    let members = input.members().expect("a membership");
+    prop_assert!(members.members.iter().all(|it| !it.learner && input.is_healthy(it)));
+    prop_assert!(members.numbers().contains(&number));
+    prop_assert_eq!(&input.observed.space.running, &None);
+    prop_assert!(input.observed.revisions.values().all(|revision| revision.change.is_none()));
+    prop_assert_eq!(&input.observed.record.restore, &None);
+    Ok(())
+}
 
-    #[test]
-    fn the_leader_of_several_is_never_defragmented(input in input()) {
-        let Some(Step::Defragment { number }) = input.step() else { return Ok(()) };
-        let leader = input.members().expect("a membership").leader.expect("a leader");
-        let led_by = input.member(leader).expect("a member").number;
-        prop_assert!(input.voters().len() == 1 || led_by != Some(number));
-    }
+fn the_leader_of_several_is_never_defragmented(input: &Planned) -> TestCaseResult {
+    let Some(Step::Defragment { number }) = input.step() else { return Ok(()) };
+    let leader = input.members().expect("a membership").leader.expect("a leader");
+    let led_by = input.member(leader).expect("a member").number;
+    prop_assert!(input.voters().len() == 1 || led_by != Some(number));
+    Ok(())
+}
 
-    /// Free space alone is no reason to leave clients without a quorum.
-    #[test]
-    fn defragmentation_keeps_a_quorum_unless_a_database_is_full(input in input()) {
-        let Some(Step::Defragment { .. }) = input.step() else { return Ok(()) };
-        let is_full = input.observed.space.alarms.iter().any(|it| it.kind == AlarmKind::NoSpace);
-        prop_assert!(is_full || input.healthy_voters() > majority(input.voters().len()));
-    }
+/// Free space alone is no reason to leave clients without a quorum.
+fn defragmentation_keeps_a_quorum_unless_a_database_is_full(input: &Planned) -> TestCaseResult {
+    let Some(Step::Defragment { .. }) = input.step() else { return Ok(()) };
+    let is_full = input.observed.space.alarms.iter().any(|it| it.kind == AlarmKind::NoSpace);
+    prop_assert!(is_full || input.healthy_voters() > majority(input.voters().len()));
+    Ok(())
+}
 
-    #[test]
-    fn nothing_is_compacted_that_auto_compaction_would_keep(input in input()) {
-        let Some(Step::Compact { revision }) = input.step() else { return Ok(()) };
-        let space = &input.observed.space;
-        prop_assert!(space.alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace));
-        match input.desired.auto_compaction {
-            AutoCompaction::Off => prop_assert!(false, "it is off"),
-            AutoCompaction::Periodic(_) => prop_assert_eq!(Some(revision), space.past),
-            AutoCompaction::Revision(kept) => prop_assert!(revision + kept <= space.revision),
-        }
+fn nothing_is_compacted_that_auto_compaction_would_keep(input: &Planned) -> TestCaseResult {
+    let Some(Step::Compact { revision }) = input.step() else { return Ok(()) };
+    let space = &input.observed.space;
+    prop_assert!(space.alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace));
+    match input.desired.auto_compaction {
+        AutoCompaction::Off => prop_assert!(false, "it is off"),
+        AutoCompaction::Periodic(_) => prop_assert_eq!(Some(revision), space.past),
+        AutoCompaction::Revision(kept) => prop_assert!(revision + kept <= space.revision),
     }
+    Ok(())
+}
 
-    /// The next write would raise a NOSPACE alarm again. A CORRUPT alarm names the member whose data differs, so it
-    /// stays.
-    #[test]
-    fn an_alarm_is_cleared_only_when_there_is_free_space(input in input()) {
-        let Some(Step::ClearAlarm(alarm)) = input.step() else { return Ok(()) };
-        let members = &input.members().expect("a membership").members;
-        if members.iter().all(|member| member.id != alarm.member) && alarm.member != 0 {
-            return Ok(());
-        }
-        prop_assert_eq!(alarm.kind, AlarmKind::NoSpace);
-        for member in members {
-            let database = &input.observed.space.databases[&member.number.expect("a managed member")];
-            prop_assert!(database.size < database.quota / 100 * 95);
-        }
+/// The next write would raise a NOSPACE alarm again. A CORRUPT alarm names the member whose data differs, so it
+/// stays.
+fn an_alarm_is_cleared_only_when_there_is_free_space(input: &Planned) -> TestCaseResult {
+    let Some(Step::ClearAlarm(alarm)) = input.step() else { return Ok(()) };
+    let members = &input.members().expect("a membership").members;
+    if members.iter().all(|member| member.id != alarm.member) && alarm.member != 0 {
+        return Ok(());
     }
+    prop_assert_eq!(alarm.kind, AlarmKind::NoSpace);
+    for member in members {
+        let database = &input.observed.space.databases[&member.number.expect("a managed member")];
+        prop_assert!(database.size < database.quota / 100 * 95);
+    }
+    Ok(())
+}
 
-    #[test]
-    fn after_a_failure_no_task_begins_for_ten_minutes(input in input()) {
-        let Some(Step::Defragment { .. } | Step::Compact { .. }) = input.step() else { return Ok(()) };
-        let Some(failure) = &input.observed.space.failure else { return Ok(()) };
-        prop_assert!(input.now.duration_since(failure.at) >= jiff::SignedDuration::from_mins(10));
-    }
+fn after_a_failure_no_task_begins_for_ten_minutes(input: &Planned) -> TestCaseResult {
+    let Some(Step::Defragment { .. } | Step::Compact { .. }) = input.step() else { return Ok(()) };
+    let Some(failure) = &input.observed.space.failure else { return Ok(()) };
+    prop_assert!(input.now.duration_since(failure.at) >= jiff::SignedDuration::from_mins(10));
+    Ok(())
 }

@@ -7,13 +7,15 @@ use planner::{
     RecordChange, Restore, RestoreCause, RestoreSource, RestoreStage, Step, UnusableBackup,
 };
 use proptest::prelude::*;
+use proptest::test_runner::TestCaseResult;
 
 use crate::arbitrary::input;
-use crate::config;
 use crate::input::{Input, majority};
 use crate::quorum_loss::{gone, quorum_lost, unmanaged};
+use crate::rules::{Planned, Rule, rules};
 
-fn any_input() -> BoxedStrategy<Input> {
+/// Any input. Most are clusters that have lost their quorum.
+pub(crate) fn any_input() -> BoxedStrategy<Input> {
     prop_oneof![3 => quorum_lost(), 1 => input()].boxed()
 }
 
@@ -38,7 +40,7 @@ pub(crate) fn is_in(held: DataPosition, backup: &BackupRef) -> bool {
 }
 
 /// A recovery that the record does not have yet.
-fn begun(input: &Input) -> Option<Restore> {
+fn begun(input: &Planned) -> Option<Restore> {
     let Some(Step::SaveRecord(RecordChange::Restore(restore))) = input.step() else { return None };
     let RestoreCause::Recovery(attempt) = restore.cause else { return None };
     (attempt > input.observed.record.recoveries).then_some(restore)
@@ -94,237 +96,261 @@ fn survivors(input: &Input) -> BTreeSet<u32> {
     recorded.chain(others).chain(volumes).collect()
 }
 
-proptest! {
-    #![proptest_config(config())]
+pub(crate) const RULES: &[Rule] = rules![
+    no_recovery_begins_without_evidence,
+    a_recovery_that_needs_a_person_begins_only_with_the_approval_of_this_loss,
+    nothing_is_deleted_or_restored_while_unmanaged_members_may_hold_data,
+    the_fullest_survivor_is_saved,
+    no_survivor_is_deleted_before_all_its_data_is_stored,
+    no_backup_older_than_the_data_of_a_survivor_is_restored,
+    a_first_member_is_restored_from_the_recorded_backup,
+    a_restore_ends_only_with_its_own_first_member,
+    a_recovery_is_cancelled_only_by_the_quorum_itself,
+    a_new_restore_has_a_new_order_id_and_number,
+    only_the_recorded_survivor_is_ordered,
+    a_restore_is_recorded_before_its_first_step,
+];
 
-    /// Rule 4.
-    #[test]
-    fn no_recovery_begins_without_evidence(input in any_input()) {
-        if begun(&input).is_some() {
-            prop_assert!(is_lost(&input));
-            prop_assert!(input.observed.trusted_membership().is_err(), "a quorum answers");
+/// Rule 4.
+fn no_recovery_begins_without_evidence(input: &Planned) -> TestCaseResult {
+    if begun(input).is_some() {
+        prop_assert!(is_lost(input));
+        prop_assert!(input.observed.trusted_membership().is_err(), "a quorum answers");
+    }
+    Ok(())
+}
+
+/// Rule 4: a pod that vanished from an unreadable node is no evidence by itself.
+fn a_recovery_that_needs_a_person_begins_only_with_the_approval_of_this_loss(
+    input: &Planned,
+) -> TestCaseResult {
+    if begun(input).is_none() {
+        return Ok(());
+    }
+    let record = &input.observed.record;
+    let unreadable = voters(input).iter().any(|number| {
+        record.members[number].node == NodeState::Unknown
+            && !input.observed.pods.contains_key(number)
+            && !input.observed.volumes.contains_key(number)
+            && !input.observed.still_running.contains(number)
+    });
+    if input.desired.quorum_loss == QuorumLossPolicy::Manual || unreadable {
+        let lost: BTreeSet<u32> = voters(input).intersection(&gone(input)).copied().collect();
+        let names: Vec<String> =
+            lost.iter().map(|number| input.desired.cluster.member(*number)).collect();
+        let approved = input.desired.approved.clone().unwrap_or_default();
+        let managed = approved.split(',').filter(|name| !name.starts_with("foreign-"));
+        prop_assert_eq!(managed.collect::<Vec<_>>().join(","), names.join(","));
+    }
+    Ok(())
+}
+
+/// Rules 4 and 5: unmanaged members vote and may hold the most data, and the operator cannot ask them.
+fn nothing_is_deleted_or_restored_while_unmanaged_members_may_hold_data(
+    input: &Planned,
+) -> TestCaseResult {
+    if unmanaged(input).is_empty() || input.observed.trusted_membership().is_ok() {
+        return Ok(());
+    }
+    let restore = input.observed.record.restore.as_ref();
+    if restore.is_some_and(|restore| restore.cause == RestoreCause::Manual) {
+        return Ok(());
+    }
+    match input.step() {
+        Some(Step::DeletePod { number }) if number < input.first() && input.may_hold_data() => {
+            prop_assert!(!survivors(input).contains(&number));
+        }
+        Some(Step::CreatePod { data, .. }) => prop_assert!(!matches!(data, PodData::Backup(_))),
+        Some(Step::SaveRecord(RecordChange::Restore(after))) => {
+            let is_saving = matches!(after.stage, RestoreStage::Saving { .. });
+            prop_assert!(is_saving || begun(input).is_none());
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Rule 5: of the survivors that report their position, the one with the most data is saved. No backup is restored
+/// instead.
+fn the_fullest_survivor_is_saved(input: &Planned) -> TestCaseResult {
+    let Some(restore) = begun(input) else { return Ok(()) };
+    let left = survivors(input);
+    let positions: Vec<DataPosition> =
+        left.iter().filter_map(|number| input.observed.leaderless.get(number).copied()).collect();
+    match restore.stage {
+        RestoreStage::Saving { survivor, .. } => {
+            prop_assert!(left.contains(&survivor));
+            prop_assert_eq!(Some(&input.observed.leaderless[&survivor]), positions.iter().max());
+        }
+        RestoreStage::Restoring { backup, saved } => {
+            prop_assert!(left.is_empty() && saved.is_none());
+            prop_assert!(listed(input).contains(&backup) || is_origin(input, &backup));
         }
     }
+    Ok(())
+}
 
-    /// Rule 4: a pod that vanished from an unreadable node is no evidence by itself.
-    #[test]
-    fn a_recovery_that_needs_a_person_begins_only_with_the_approval_of_this_loss(
-        input in any_input()
-    ) {
-        if begun(&input).is_none() {
-            return Ok(());
-        }
-        let record = &input.observed.record;
-        let unreadable = voters(&input).iter().any(|number| {
-            record.members[number].node == NodeState::Unknown
-                && !input.observed.pods.contains_key(number)
-                && !input.observed.volumes.contains_key(number)
-                && !input.observed.still_running.contains(number)
-        });
-        if input.desired.quorum_loss == QuorumLossPolicy::Manual || unreadable {
-            let lost: BTreeSet<u32> = voters(&input).intersection(&gone(&input)).copied().collect();
-            let names: Vec<String> =
-                lost.iter().map(|number| input.desired.cluster.member(*number)).collect();
-            let approved = input.desired.approved.clone().unwrap_or_default();
-            let managed = approved.split(',').filter(|name| !name.starts_with("foreign-"));
-            prop_assert_eq!(managed.collect::<Vec<_>>().join(","), names.join(","));
-        }
+/// Rule 5.
+fn no_survivor_is_deleted_before_all_its_data_is_stored(input: &Planned) -> TestCaseResult {
+    let Some(Step::DeletePod { number }) = input.step() else { return Ok(()) };
+    let Some(restore) = &input.observed.record.restore else { return Ok(()) };
+    if number >= restore.first || !survivors(input).contains(&number) {
+        return Ok(());
     }
-
-    /// Rules 4 and 5: unmanaged members vote and may hold the most data, and the operator cannot ask them.
-    #[test]
-    fn nothing_is_deleted_or_restored_while_unmanaged_members_may_hold_data(input in any_input()) {
-        if unmanaged(&input).is_empty() || input.observed.trusted_membership().is_ok() {
-            return Ok(());
-        }
-        let restore = input.observed.record.restore.as_ref();
-        if restore.is_some_and(|restore| restore.cause == RestoreCause::Manual) {
-            return Ok(());
-        }
-        match input.step() {
-            Some(Step::DeletePod { number }) if number < input.first() && input.may_hold_data() => {
-                prop_assert!(!survivors(&input).contains(&number));
-            }
-            Some(Step::CreatePod { data, .. }) => prop_assert!(!matches!(data, PodData::Backup(_))),
-            Some(Step::SaveRecord(RecordChange::Restore(after))) => {
-                let is_saving = matches!(after.stage, RestoreStage::Saving { .. });
-                prop_assert!(is_saving || begun(&input).is_none());
-            }
-            _ => {}
-        }
+    if restore.cause == RestoreCause::Manual {
+        prop_assert!(!input.observed.pods[&number].marked);
+        return Ok(());
     }
+    let RestoreStage::Restoring { saved: Some(saved), .. } = &restore.stage else {
+        return Err(TestCaseError::fail("nothing was saved"));
+    };
+    prop_assert!(is_lost(input), "no evidence");
+    prop_assert!(listed(input).contains(saved), "not in the archive");
+    prop_assert!(is_in(input.observed.leaderless[&number], saved));
+    prop_assert!(unmanaged(input).is_empty(), "an unmanaged member may hold more");
+    Ok(())
+}
 
-    /// Rule 5: of the survivors that report their position, the one with the most data is saved. No backup is restored
-    /// instead.
-    #[test]
-    fn the_fullest_survivor_is_saved(input in any_input()) {
-        let Some(restore) = begun(&input) else { return Ok(()) };
-        let left = survivors(&input);
-        let positions: Vec<DataPosition> = left
-            .iter()
-            .filter_map(|number| input.observed.leaderless.get(number).copied())
-            .collect();
-        match restore.stage {
-            RestoreStage::Saving { survivor, .. } => {
-                prop_assert!(left.contains(&survivor));
-                prop_assert_eq!(Some(&input.observed.leaderless[&survivor]), positions.iter().max());
-            }
-            RestoreStage::Restoring { backup, saved } => {
-                prop_assert!(left.is_empty() && saved.is_none());
-                prop_assert!(listed(&input).contains(&backup) || is_origin(&input, &backup));
-            }
+/// Rules 5 and 6: which backup is restored, and which one follows a refused backup.
+fn no_backup_older_than_the_data_of_a_survivor_is_restored(input: &Planned) -> TestCaseResult {
+    let Some(Step::SaveRecord(RecordChange::Restore(restore))) = input.step() else {
+        return Ok(());
+    };
+    let RestoreStage::Restoring { backup, saved } = &restore.stage else { return Ok(()) };
+    let is_refused = |backup: &BackupRef| restore.refused.contains(&backup.id);
+    // Once all backups were refused, the newest is tried again.
+    let is_again = listed(input).iter().all(is_refused);
+    prop_assert!(!is_refused(backup) || is_again || restore.cause == RestoreCause::Manual);
+    let known = input.observed.record.cluster_id;
+    match saved {
+        Some(saved) if saved != backup => {
+            prop_assert!(known.is_some() && backup.cluster_id == known);
+            prop_assert!((backup.revision, backup.applied) >= (saved.revision, saved.applied));
         }
+        None if is_origin(input, backup) => {}
+        None if restore.cause != RestoreCause::Manual => {
+            let usable = listed(input).iter().filter(|b| is_again || !is_refused(b));
+            prop_assert_eq!(usable.map(|b| b.revision).max(), Some(backup.revision));
+            prop_assert!(newer_unusable(input, backup).all(|unusable| !unusable.is_unread));
+            let message = &input.plan().message;
+            let is_named = |unusable: &UnusableBackup| message.contains(&unusable.id);
+            prop_assert!(is_again || newer_unusable(input, backup).all(is_named), "{}", message);
+        }
+        _ => {}
     }
-
-    /// Rule 5.
-    #[test]
-    fn no_survivor_is_deleted_before_all_its_data_is_stored(input in any_input()) {
-        let Some(Step::DeletePod { number }) = input.step() else { return Ok(()) };
-        let Some(restore) = &input.observed.record.restore else { return Ok(()) };
-        if number >= restore.first || !survivors(&input).contains(&number) {
-            return Ok(());
-        }
-        if restore.cause == RestoreCause::Manual {
-            prop_assert!(!input.observed.pods[&number].marked);
-            return Ok(());
-        }
-        let RestoreStage::Restoring { saved: Some(saved), .. } = &restore.stage else {
-            return Err(TestCaseError::fail("nothing was saved"));
-        };
-        prop_assert!(is_lost(&input), "no evidence");
-        prop_assert!(listed(&input).contains(saved), "not in the archive");
-        prop_assert!(is_in(input.observed.leaderless[&number], saved));
-        prop_assert!(unmanaged(&input).is_empty(), "an unmanaged member may hold more");
+    // The backup of the survivor stays recorded during the same recovery.
+    let before = input.observed.record.restore.as_ref().filter(|b| b.cause == restore.cause);
+    let before = before.filter(|before| before.cause != RestoreCause::Manual);
+    if let Some(RestoreStage::Restoring { saved: before, .. }) = before.map(|before| &before.stage)
+    {
+        prop_assert_eq!(before, saved);
     }
+    Ok(())
+}
 
-    /// Rules 5 and 6: which backup is restored, and which one follows a refused backup.
-    #[test]
-    fn no_backup_older_than_the_data_of_a_survivor_is_restored(input in any_input()) {
-        let Some(Step::SaveRecord(RecordChange::Restore(restore))) = input.step() else { return Ok(()) };
-        let RestoreStage::Restoring { backup, saved } = &restore.stage else { return Ok(()) };
-        let is_refused = |backup: &BackupRef| restore.refused.contains(&backup.id);
-        // Once all backups were refused, the newest is tried again.
-        let is_again = listed(&input).iter().all(is_refused);
-        prop_assert!(!is_refused(backup) || is_again || restore.cause == RestoreCause::Manual);
-        let known = input.observed.record.cluster_id;
-        match saved {
-            Some(saved) if saved != backup => {
-                prop_assert!(known.is_some() && backup.cluster_id == known);
-                prop_assert!((backup.revision, backup.applied) >= (saved.revision, saved.applied));
-            }
-            None if is_origin(&input, backup) => {}
-            None if restore.cause != RestoreCause::Manual => {
-                let usable = listed(&input).iter().filter(|b| is_again || !is_refused(b));
-                prop_assert_eq!(usable.map(|b| b.revision).max(), Some(backup.revision));
-                prop_assert!(newer_unusable(&input, backup).all(|unusable| !unusable.is_unread));
-                let message = input.plan().message;
-                let is_named = |unusable: &UnusableBackup| message.contains(&unusable.id);
-                prop_assert!(is_again || newer_unusable(&input, backup).all(is_named), "{}", message);
-            }
-            _ => {}
-        }
-        // The backup of the survivor stays recorded during the same recovery.
-        let before = input.observed.record.restore.as_ref().filter(|b| b.cause == restore.cause);
-        let before = before.filter(|before| before.cause != RestoreCause::Manual);
-        if let Some(RestoreStage::Restoring { saved: before, .. }) = before.map(|before| &before.stage) {
-            prop_assert_eq!(before, saved);
-        }
+/// Rule 6.
+fn a_first_member_is_restored_from_the_recorded_backup(input: &Planned) -> TestCaseResult {
+    let Some(Step::CreatePod { data: PodData::Backup(from), .. }) = input.step() else {
+        return Ok(());
+    };
+    let restore = input.observed.record.restore.clone().expect("recorded first");
+    let RestoreStage::Restoring { backup, .. } = restore.stage else {
+        return Err(TestCaseError::fail("nothing is chosen yet"));
+    };
+    prop_assert_eq!(from, backup);
+    let pods = &input.observed.pods;
+    prop_assert!(
+        pods.values()
+            .all(|pod| pod.terminating || pod.marked && restore.cause == RestoreCause::Manual)
+    );
+    if restore.cause != RestoreCause::Manual {
+        prop_assert!(unmanaged(input).is_empty(), "an unmanaged member may serve");
+        prop_assert!(survivors(input).is_empty(), "{:?} may run", survivors(input));
+        prop_assert!(is_lost(input));
     }
+    Ok(())
+}
 
-    /// Rule 6.
-    #[test]
-    fn a_first_member_is_restored_from_the_recorded_backup(input in any_input()) {
-        let Some(Step::CreatePod { data: PodData::Backup(from), .. }) = input.step() else { return Ok(()) };
-        let restore = input.observed.record.restore.clone().expect("recorded first");
-        let RestoreStage::Restoring { backup, .. } = restore.stage else {
-            return Err(TestCaseError::fail("nothing is chosen yet"));
-        };
-        prop_assert_eq!(from, backup);
-        let pods = &input.observed.pods;
-        prop_assert!(pods.values().all(|pod| pod.terminating || pod.marked && restore.cause == RestoreCause::Manual));
-        if restore.cause != RestoreCause::Manual {
-            prop_assert!(unmanaged(&input).is_empty(), "an unmanaged member may serve");
-            prop_assert!(survivors(&input).is_empty(), "{:?} may run", survivors(&input));
-            prop_assert!(is_lost(&input));
-        }
+/// The restored cluster is never taken for the lost one, nor the other way round.
+fn a_restore_ends_only_with_its_own_first_member(input: &Planned) -> TestCaseResult {
+    let Some(Step::FinishRestore { cluster_id, number }) = input.step() else { return Ok(()) };
+    let restore = input.observed.record.restore.clone().expect("recorded first");
+    let members = input.members().expect("a membership");
+    prop_assert_eq!(members.cluster_id, cluster_id);
+    prop_assert_ne!(input.observed.record.cluster_id, Some(cluster_id));
+    prop_assert!(members.numbers().iter().all(|number| *number >= restore.first));
+    let pod = &input.observed.pods[&number];
+    let RestoreStage::Restoring { backup, .. } = restore.stage else { panic!("nothing is chosen") };
+    prop_assert_eq!(&pod.role, &PodRole::Restored(backup.id));
+    prop_assert!(pod.marked && !pod.terminating);
+    Ok(())
+}
+
+/// Rule 7.
+fn a_recovery_is_cancelled_only_by_the_quorum_itself(input: &Planned) -> TestCaseResult {
+    if input.step() != Some(Step::SaveRecord(RecordChange::RecoveryCancelled)) {
+        return Ok(());
     }
+    let restore = input.observed.record.restore.clone().expect("a recovery");
+    prop_assert!(restore.cause != RestoreCause::Manual);
+    let members = input.observed.trusted_membership().expect("a quorum that answers");
+    prop_assert!(members.numbers().iter().any(|number| *number < restore.first));
+    Ok(())
+}
 
-    /// The restored cluster is never taken for the lost one, nor the other way round.
-    #[test]
-    fn a_restore_ends_only_with_its_own_first_member(input in any_input()) {
-        let Some(Step::FinishRestore { cluster_id, number }) = input.step() else { return Ok(()) };
-        let restore = input.observed.record.restore.clone().expect("recorded first");
-        let members = input.members().expect("a membership");
-        prop_assert_eq!(members.cluster_id, cluster_id);
-        prop_assert_ne!(input.observed.record.cluster_id, Some(cluster_id));
-        prop_assert!(members.numbers().iter().all(|number| *number >= restore.first));
-        let pod = &input.observed.pods[&number];
-        let RestoreStage::Restoring { backup, .. } = restore.stage else { panic!("nothing is chosen") };
-        prop_assert_eq!(&pod.role, &PodRole::Restored(backup.id));
-        prop_assert!(pod.marked && !pod.terminating);
+/// The id of an order is never used for two backups.
+fn a_new_restore_has_a_new_order_id_and_number(input: &Planned) -> TestCaseResult {
+    let Some(Step::SaveRecord(RecordChange::Restore(restore))) = input.step() else {
+        return Ok(());
+    };
+    let mut after = input.observed.record.clone();
+    after.restore = Some(restore.clone());
+    if let Some(id) = after.order_id() {
+        prop_assert_ne!(Some(id), input.observed.record.order_id());
     }
-
-    /// Rule 7.
-    #[test]
-    fn a_recovery_is_cancelled_only_by_the_quorum_itself(input in any_input()) {
-        if input.step() != Some(Step::SaveRecord(RecordChange::RecoveryCancelled)) {
-            return Ok(());
-        }
-        let restore = input.observed.record.restore.clone().expect("a recovery");
-        prop_assert!(restore.cause != RestoreCause::Manual);
-        let members = input.observed.trusted_membership().expect("a quorum that answers");
-        prop_assert!(members.numbers().iter().any(|number| *number < restore.first));
+    let before = input.observed.record.restore.as_ref();
+    if before.is_none_or(|before| before.cause != restore.cause) {
+        prop_assert!(input.used().iter().all(|used| *used < restore.first));
+        prop_assert!(restore.first >= input.observed.record.next_number);
     }
+    Ok(())
+}
 
-    /// The id of an order is never used for two backups.
-    #[test]
-    fn a_new_restore_has_a_new_order_id_and_number(input in any_input()) {
-        let Some(Step::SaveRecord(RecordChange::Restore(restore))) = input.step() else { return Ok(()) };
-        let mut after = input.observed.record.clone();
-        after.restore = Some(restore.clone());
-        if let Some(id) = after.order_id() {
-            prop_assert_ne!(Some(id), input.observed.record.order_id());
-        }
-        let before = input.observed.record.restore.as_ref();
-        if before.is_none_or(|before| before.cause != restore.cause) {
-            prop_assert!(input.used().iter().all(|used| *used < restore.first));
-            prop_assert!(restore.first >= input.observed.record.next_number);
-        }
+/// The order belongs to the recorded recovery, and nothing was deleted for that yet.
+fn only_the_recorded_survivor_is_ordered(input: &Planned) -> TestCaseResult {
+    let Some(Step::OrderBackup { id, member: Some(number) }) = input.step() else { return Ok(()) };
+    prop_assert_eq!(input.observed.record.order_id(), Some(id));
+    let stage = input.observed.record.restore.clone().map(|restore| restore.stage);
+    let is_saved =
+        matches!(stage, Some(RestoreStage::Saving { survivor, .. }) if survivor == number);
+    prop_assert!(is_saved);
+    Ok(())
+}
+
+/// Rule 3: no step of a restore is made before the restore is recorded.
+fn a_restore_is_recorded_before_its_first_step(input: &Planned) -> TestCaseResult {
+    if input.observed.record.restore.is_some() {
+        return Ok(());
     }
-
-    /// The order belongs to the recorded recovery, and nothing was deleted for that yet.
-    #[test]
-    fn only_the_recorded_survivor_is_ordered(input in any_input()) {
-        let Some(Step::OrderBackup { id, member: Some(number) }) = input.step() else { return Ok(()) };
-        prop_assert_eq!(input.observed.record.order_id(), Some(id));
-        let stage = input.observed.record.restore.clone().map(|restore| restore.stage);
-        let is_saved = matches!(stage, Some(RestoreStage::Saving { survivor, .. }) if survivor == number);
-        prop_assert!(is_saved);
-    }
-
-    /// Rule 3: no step of a restore is made before the restore is recorded.
-    #[test]
-    fn a_restore_is_recorded_before_its_first_step(input in any_input()) {
-        if input.observed.record.restore.is_some() {
-            return Ok(());
-        }
-        let step = input.step();
-        let is_of_a_restore = matches!(
+    let step = input.step();
+    let is_of_a_restore = matches!(
+        step,
+        Some(
+            Step::CreatePod { data: PodData::Backup(_), .. }
+                | Step::OrderBackup { member: Some(_), .. }
+                | Step::FinishRestore { .. }
+                | Step::SaveRecord(RecordChange::RecoveryCancelled)
+        )
+    );
+    prop_assert!(!is_of_a_restore);
+    // Without a quorum the planner only records a restore or lets members return on their volumes.
+    if input.may_hold_data() && input.observed.membership == Membership::Unknown {
+        let is_written = matches!(step, None | Some(Step::SaveRecord(RecordChange::Restore(_))));
+        let returns = matches!(
             step,
-            Some(
-                Step::CreatePod { data: PodData::Backup(_), .. }
-                    | Step::OrderBackup { member: Some(_), .. }
-                    | Step::FinishRestore { .. }
-                    | Step::SaveRecord(RecordChange::RecoveryCancelled)
-            )
+            Some(Step::CreatePod { data: PodData::Volume { .. }, .. } | Step::RecreatePod { .. })
         );
-        prop_assert!(!is_of_a_restore);
-        // Without a quorum the planner only records a restore or lets members return on their volumes.
-        if input.may_hold_data() && input.observed.membership == Membership::Unknown {
-            let is_written = matches!(step, None | Some(Step::SaveRecord(RecordChange::Restore(_))));
-            let returns =
-                matches!(step, Some(Step::CreatePod { data: PodData::Volume { .. }, .. } | Step::RecreatePod { .. }));
-            prop_assert!(is_written || returns);
-        }
+        prop_assert!(is_written || returns);
     }
+    Ok(())
 }

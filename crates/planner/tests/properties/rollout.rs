@@ -10,12 +10,13 @@ use planner::{
 use proptest::collection::{btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
+use proptest::test_runner::TestCaseResult;
 
-use crate::arbitrary::{NOW, input, time};
-use crate::config;
+use crate::arbitrary::{NOW, time};
 use crate::input::Input;
 use crate::plausible::healthy_cluster;
 use crate::quorum_loss::archive;
+use crate::rules::{Planned, Rule, rules};
 
 /// The hash of the spec's template.
 const DESIRED_TEMPLATE: &str = "now";
@@ -217,7 +218,7 @@ fn failing(ended: bool) -> StartFailure {
 }
 
 /// The change of an image that the planner decides on, and whether it is a rollback.
-fn set_image(input: &Input) -> Option<(u32, Image, bool)> {
+fn set_image(input: &Planned) -> Option<(u32, Image, bool)> {
     let Some(Step::SetImage { number, image, .. }) = input.step() else { return None };
     let revision = &input.observed.revisions[&number];
     let is_back = revision.change.as_ref().is_some_and(|change| change.from == image);
@@ -237,176 +238,202 @@ fn is_pulled(input: &Input, number: u32, reference: &str) -> bool {
     state == Some(&PullState::Done) || refusal.is_some_and(is_late)
 }
 
-proptest! {
-    #![proptest_config(config())]
+pub(crate) const RULES: &[Rule] = rules![
+    a_running_member_is_changed_only_while_all_are_healthy,
+    a_running_pod_is_recreated_only_on_its_volume_and_while_all_are_healthy_or_it_ends,
+    a_healthy_member_is_removed_only_after_its_successor_has_joined,
+    a_template_fails_only_while_a_member_is_missing,
+    no_member_that_serves_is_rolled_back,
+    no_change_is_over_before_the_member_has_started_again,
+    a_changed_member_that_does_not_start_is_not_left_alone,
+    a_rollout_changes_its_target_only_while_no_member_is_being_changed,
+    the_leader_of_several_is_never_restarted,
+    members_get_only_the_target_image_of_the_rollout,
+    a_member_gets_an_image_only_after_the_pull_or_if_that_was_refused,
+    members_are_changed_only_after_the_pull_and_the_backup,
+];
 
-    /// Rules 1 and 2: a running member restarts only while the membership is full, all members are healthy and no other
-    /// is being changed.
-    #[test]
-    fn a_running_member_is_changed_only_while_all_are_healthy(input in input()) {
-        let Some((number, _, is_back)) = set_image(&input) else { return Ok(()) };
-        if is_back && input.observed.revisions[&number].change.is_some() {
-            return Ok(());
-        }
-        let members = input.members().expect("a membership");
-        prop_assert!(members.members.iter().all(|member| !member.learner && input.is_healthy(member)));
-        prop_assert_eq!(input.voters().len(), input.desired.size);
-        prop_assert!(input.observed.revisions.values().all(|revision| revision.change.is_none()));
-        let runs = |pod: &planner::MemberPod| matches!(pod.state, PodState::Running { .. });
-        let pods = members.numbers().into_iter().map(|number| &input.observed.pods[&number]);
-        prop_assert!(pods.into_iter().all(runs));
+/// Rules 1 and 2: a running member restarts only while the membership is full, all members are healthy and no other
+/// is being changed.
+fn a_running_member_is_changed_only_while_all_are_healthy(input: &Planned) -> TestCaseResult {
+    let Some((number, _, is_back)) = set_image(input) else { return Ok(()) };
+    if is_back && input.observed.revisions[&number].change.is_some() {
+        return Ok(());
     }
+    let members = input.members().expect("a membership");
+    prop_assert!(members.members.iter().all(|member| !member.learner && input.is_healthy(member)));
+    prop_assert_eq!(input.voters().len(), input.desired.size);
+    prop_assert!(input.observed.revisions.values().all(|revision| revision.change.is_none()));
+    let runs = |pod: &planner::MemberPod| matches!(pod.state, PodState::Running { .. });
+    let pods = members.numbers().into_iter().map(|number| &input.observed.pods[&number]);
+    prop_assert!(pods.into_iter().all(runs));
+    Ok(())
+}
 
-    /// The member loses no data with its pod, and all others are healthy. A pod that ends anyway needs only a quorum.
-    #[test]
-    fn a_running_pod_is_recreated_only_on_its_volume_and_while_all_are_healthy_or_it_ends(input in input()) {
-        let Some(Step::RecreatePod { number, .. }) = input.step() else { return Ok(()) };
-        let Some(revision) = input.observed.revisions.get(&number) else { return Ok(()) };
-        prop_assert!(input.observed.volumes.contains_key(&number));
-        if !matches!(input.observed.pods[&number].state, PodState::Running { .. }) {
-            return Ok(());
-        }
-        let member = input.voters().into_iter().find(|voter| voter.number == Some(number));
-        if let Some(leaving) = member.filter(|member| input.is_leaving(member)) {
-            prop_assert!(input.keeps_quorum_without(leaving));
-            return Ok(());
-        }
-        let is_moving = input.observed.sharing.moves == Some(number);
-        let is_outdated = is_moving || revision.template.as_ref().is_some_and(|it| *it != input.desired.template);
-        prop_assert!(is_outdated);
-        let members = input.members().expect("a membership");
-        prop_assert!(members.members.iter().all(|member| !member.learner && input.is_healthy(member)));
-        prop_assert_eq!(input.voters().len(), input.desired.size);
+/// The member loses no data with its pod, and all others are healthy. A pod that ends anyway needs only a quorum.
+fn a_running_pod_is_recreated_only_on_its_volume_and_while_all_are_healthy_or_it_ends(
+    input: &Planned,
+) -> TestCaseResult {
+    let Some(Step::RecreatePod { number, .. }) = input.step() else { return Ok(()) };
+    let Some(revision) = input.observed.revisions.get(&number) else { return Ok(()) };
+    prop_assert!(input.observed.volumes.contains_key(&number));
+    if !matches!(input.observed.pods[&number].state, PodState::Running { .. }) {
+        return Ok(());
+    }
+    let member = input.voters().into_iter().find(|voter| voter.number == Some(number));
+    if let Some(leaving) = member.filter(|member| input.is_leaving(member)) {
+        prop_assert!(input.keeps_quorum_without(leaving));
+        return Ok(());
+    }
+    let is_moving = input.observed.sharing.moves == Some(number);
+    let is_outdated =
+        is_moving || revision.template.as_ref().is_some_and(|it| *it != input.desired.template);
+    prop_assert!(is_outdated);
+    let members = input.members().expect("a membership");
+    prop_assert!(members.members.iter().all(|member| !member.learner && input.is_healthy(member)));
+    prop_assert_eq!(input.voters().len(), input.desired.size);
+    prop_assert!(input.observed.revisions.values().all(|revision| revision.change.is_none()));
+    let leader = members.leader.and_then(|leader| input.member(leader));
+    prop_assert!(input.voters().len() == 1 || leader.and_then(|it| it.number) != Some(number));
+    Ok(())
+}
+
+/// A member that is replaced for its template is removed only while there is one more than desired.
+fn a_healthy_member_is_removed_only_after_its_successor_has_joined(
+    input: &Planned,
+) -> TestCaseResult {
+    let Some(Step::RemoveMember { id, number }) = input.step() else { return Ok(()) };
+    let rollout = input.observed.record.rollout.as_ref();
+    let is_recreated = rollout.is_some_and(|rollout| {
+        rollout.recreating == Some(number) && !rollout.replaced.contains(&number)
+    });
+    let leaving = input.member(id).expect("a member is removed");
+    let pod = input.pod_of(leaving).map(|pod| (&pod.state, &pod.node));
+    let runs = matches!(pod, Some((PodState::Running { .. }, planner::NodeState::Ready)));
+    if is_recreated && runs && input.is_healthy(leaving) && !leaving.learner {
+        prop_assert!(input.healthy_voters() > input.desired.size);
+    }
+    Ok(())
+}
+
+/// A template fails once, only while a member is missing, and only if there is a last good one.
+fn a_template_fails_only_while_a_member_is_missing(input: &Planned) -> TestCaseResult {
+    let Some(Step::SaveRecord(RecordChange::FailedTemplate(failed))) = input.step() else {
+        return Ok(());
+    };
+    let record = &input.observed.record;
+    prop_assert_eq!(&failed.template, &input.desired.template);
+    let before = record.failed_template.as_ref().map(|before| &before.template);
+    prop_assert!(before != Some(&failed.template));
+    prop_assert!(
+        record.last_good_template.as_ref().is_some_and(|last_good| *last_good != failed.template)
+    );
+    let Some(members) = input.members() else { return Ok(()) };
+    let is_whole = input.voters().len() >= input.desired.size;
+    let is_up = |member| input.is_healthy(member) && input.pod_of(member).is_some();
+    let numbers = members.numbers();
+    let mut others =
+        input.observed.revisions.iter().filter(|(number, _)| !numbers.contains(number));
+    let has_failed_successor =
+        others.any(|(_, revision)| revision.failure.as_ref().is_some_and(|fails| fails.ended));
+    prop_assert!(!is_whole || has_failed_successor || !members.members.iter().all(is_up));
+    Ok(())
+}
+
+/// A member is rolled back after a failure or a timeout. The timeout is shorter if the spec no longer asks for its
+/// image.
+fn no_member_that_serves_is_rolled_back(input: &Planned) -> TestCaseResult {
+    let Some((number, _, true)) = set_image(input) else { return Ok(()) };
+    let Some(change) = &input.observed.revisions[&number].change else { return Ok(()) };
+    let waited = input.now.duration_since(change.since);
+    let image = &input.observed.revisions[&number].image;
+    let rollout = input.observed.record.rollout.as_ref().expect("an upgrade is under way");
+    let is_wanted = input.desired.image.as_ref() == Some(image) && rollout.to == *image;
+    let is_overdue = waited >= input.desired.replace_after
+        || !is_wanted && waited >= SignedDuration::from_secs(15);
+    prop_assert!(change.failure.is_some() || is_overdue);
+    Ok(())
+}
+
+/// Rule 2: until the restart, the old container answers.
+fn no_change_is_over_before_the_member_has_started_again(input: &Planned) -> TestCaseResult {
+    let Some(Step::ConfirmImage { number }) = input.step() else { return Ok(()) };
+    prop_assert!(input.observed.revisions[&number].change.as_ref().is_some_and(|it| it.started));
+    Ok(())
+}
+
+/// No member is left with an image that does not start, whatever the spec asks for.
+fn a_changed_member_that_does_not_start_is_not_left_alone(input: &Planned) -> TestCaseResult {
+    let listed = input.members().map(planner::Members::numbers).unwrap_or_default();
+    let has_failed =
+        |change: &ImageChange| change.failure.is_some() && !change.started && !change.back;
+    // A member that was recreated with its own image has no other to return to. An unschedulable one has not been
+    // started.
+    let is_left = |(number, revision): (&u32, &MemberRevision)| {
+        let change = revision.change.as_ref().filter(|change| change.from != revision.image);
+        let is_placed = revision.unschedulable.is_none();
+        listed.contains(number) && is_placed && change.is_some_and(has_failed)
+    };
+    let is_upgraded = input.observed.record.rollout.is_some() && !input.desired.paused;
+    if is_upgraded && input.observed.revisions.iter().any(is_left) {
+        prop_assert!(input.step().is_some());
+    }
+    Ok(())
+}
+
+/// Otherwise the new target would hide the member that is being changed.
+fn a_rollout_changes_its_target_only_while_no_member_is_being_changed(
+    input: &Planned,
+) -> TestCaseResult {
+    let Some(Step::SaveRecord(RecordChange::Rollout(after))) = input.step() else { return Ok(()) };
+    if input.observed.record.rollout.as_ref().is_some_and(|before| before.to != after.to) {
         prop_assert!(input.observed.revisions.values().all(|revision| revision.change.is_none()));
+    }
+    Ok(())
+}
+
+fn the_leader_of_several_is_never_restarted(input: &Planned) -> TestCaseResult {
+    let Some((number, _, false)) = set_image(input) else { return Ok(()) };
+    let members = input.members().expect("a membership");
+    if input.voters().len() > 1 {
         let leader = members.leader.and_then(|leader| input.member(leader));
-        prop_assert!(input.voters().len() == 1 || leader.and_then(|it| it.number) != Some(number));
+        let led_by = leader.and_then(|leader| leader.number);
+        prop_assert!(led_by.is_some() && led_by != Some(number));
     }
+    Ok(())
+}
 
-    /// A member that is replaced for its template is removed only while there is one more than desired.
-    #[test]
-    fn a_healthy_member_is_removed_only_after_its_successor_has_joined(input in input()) {
-        let Some(Step::RemoveMember { id, number }) = input.step() else { return Ok(()) };
-        let rollout = input.observed.record.rollout.as_ref();
-        let is_recreated = rollout.is_some_and(|rollout| {
-            rollout.recreating == Some(number) && !rollout.replaced.contains(&number)
-        });
-        let leaving = input.member(id).expect("a member is removed");
-        let pod = input.pod_of(leaving).map(|pod| (&pod.state, &pod.node));
-        let runs = matches!(pod, Some((PodState::Running { .. }, planner::NodeState::Ready)));
-        if is_recreated && runs && input.is_healthy(leaving) && !leaving.learner {
-            prop_assert!(input.healthy_voters() > input.desired.size);
-        }
+fn members_get_only_the_target_image_of_the_rollout(input: &Planned) -> TestCaseResult {
+    let Some((number, image, is_back)) = set_image(input) else { return Ok(()) };
+    if is_back {
+        return Ok(());
     }
+    let rollout = input.observed.record.rollout.as_ref().expect("an upgrade");
+    prop_assert_eq!(&image, &rollout.to);
+    prop_assert!(rollout.stopped.is_none() && rollout.rolling);
+    prop_assert!(input.observed.revisions[&number].image.reference != image.reference);
+    Ok(())
+}
 
-    /// A template fails once, only while a member is missing, and only if there is a last good one.
-    #[test]
-    fn a_template_fails_only_while_a_member_is_missing(input in input()) {
-        let Some(Step::SaveRecord(RecordChange::FailedTemplate(failed))) = input.step() else { return Ok(()) };
-        let record = &input.observed.record;
-        prop_assert_eq!(&failed.template, &input.desired.template);
-        let before = record.failed_template.as_ref().map(|before| &before.template);
-        prop_assert!(before != Some(&failed.template));
-        prop_assert!(record.last_good_template.as_ref().is_some_and(|last_good| *last_good != failed.template));
-        let Some(members) = input.members() else { return Ok(()) };
-        let is_whole = input.voters().len() >= input.desired.size;
-        let is_up = |member| input.is_healthy(member) && input.pod_of(member).is_some();
-        let numbers = members.numbers();
-        let mut others = input.observed.revisions.iter().filter(|(number, _)| !numbers.contains(number));
-        let has_failed_successor =
-            others.any(|(_, revision)| revision.failure.as_ref().is_some_and(|fails| fails.ended));
-        prop_assert!(!is_whole || has_failed_successor || !members.members.iter().all(is_up));
-    }
+/// The kubelet ends the old container before it pulls the new image.
+fn a_member_gets_an_image_only_after_the_pull_or_if_that_was_refused(
+    input: &Planned,
+) -> TestCaseResult {
+    let Some((number, image, false)) = set_image(input) else { return Ok(()) };
+    prop_assert!(is_pulled(input, number, &image.reference));
+    Ok(())
+}
 
-    /// A member is rolled back after a failure or a timeout. The timeout is shorter if the spec no longer asks for its
-    /// image.
-    #[test]
-    fn no_member_that_serves_is_rolled_back(input in input()) {
-        let Some((number, _, true)) = set_image(&input) else { return Ok(()) };
-        let Some(change) = &input.observed.revisions[&number].change else { return Ok(()) };
-        let waited = input.now.duration_since(change.since);
-        let image = &input.observed.revisions[&number].image;
-        let rollout = input.observed.record.rollout.as_ref().expect("an upgrade is under way");
-        let is_wanted = input.desired.image.as_ref() == Some(image) && rollout.to == *image;
-        let is_overdue = waited >= input.desired.replace_after
-            || !is_wanted && waited >= SignedDuration::from_secs(15);
-        prop_assert!(change.failure.is_some() || is_overdue);
+fn members_are_changed_only_after_the_pull_and_the_backup(input: &Planned) -> TestCaseResult {
+    let Some(Step::SaveRecord(RecordChange::Rollout(after))) = input.step() else { return Ok(()) };
+    let before = input.observed.record.rollout.as_ref();
+    if !after.rolling || before.is_some_and(|before| before.rolling) {
+        return Ok(());
     }
-
-    /// Rule 2: until the restart, the old container answers.
-    #[test]
-    fn no_change_is_over_before_the_member_has_started_again(input in input()) {
-        let Some(Step::ConfirmImage { number }) = input.step() else { return Ok(()) };
-        prop_assert!(input.observed.revisions[&number].change.as_ref().is_some_and(|it| it.started));
-    }
-
-    /// No member is left with an image that does not start, whatever the spec asks for.
-    #[test]
-    fn a_changed_member_that_does_not_start_is_not_left_alone(input in input()) {
-        let listed = input.members().map(planner::Members::numbers).unwrap_or_default();
-        let has_failed = |change: &ImageChange| change.failure.is_some() && !change.started && !change.back;
-        // A member that was recreated with its own image has no other to return to. An unschedulable one has not been
-        // started.
-        let is_left = |(number, revision): (&u32, &MemberRevision)| {
-            let change = revision.change.as_ref().filter(|change| change.from != revision.image);
-            let is_placed = revision.unschedulable.is_none();
-            listed.contains(number) && is_placed && change.is_some_and(has_failed)
-        };
-        let is_upgraded = input.observed.record.rollout.is_some() && !input.desired.paused;
-        if is_upgraded && input.observed.revisions.iter().any(is_left) {
-            prop_assert!(input.step().is_some());
-        }
-    }
-
-    /// Otherwise the new target would hide the member that is being changed.
-    #[test]
-    fn a_rollout_changes_its_target_only_while_no_member_is_being_changed(input in input()) {
-        let Some(Step::SaveRecord(RecordChange::Rollout(after))) = input.step() else { return Ok(()) };
-        if input.observed.record.rollout.as_ref().is_some_and(|before| before.to != after.to) {
-            prop_assert!(input.observed.revisions.values().all(|revision| revision.change.is_none()));
-        }
-    }
-
-    #[test]
-    fn the_leader_of_several_is_never_restarted(input in input()) {
-        let Some((number, _, false)) = set_image(&input) else { return Ok(()) };
-        let members = input.members().expect("a membership");
-        if input.voters().len() > 1 {
-            let leader = members.leader.and_then(|leader| input.member(leader));
-            let led_by = leader.and_then(|leader| leader.number);
-            prop_assert!(led_by.is_some() && led_by != Some(number));
-        }
-    }
-
-    #[test]
-    fn members_get_only_the_target_image_of_the_rollout(input in input()) {
-        let Some((number, image, is_back)) = set_image(&input) else { return Ok(()) };
-        if is_back {
-            return Ok(());
-        }
-        let rollout = input.observed.record.rollout.as_ref().expect("an upgrade");
-        prop_assert_eq!(&image, &rollout.to);
-        prop_assert!(rollout.stopped.is_none() && rollout.rolling);
-        prop_assert!(input.observed.revisions[&number].image.reference != image.reference);
-    }
-
-    /// The kubelet ends the old container before it pulls the new image.
-    #[test]
-    fn a_member_gets_an_image_only_after_the_pull_or_if_that_was_refused(input in input()) {
-        let Some((number, image, false)) = set_image(&input) else { return Ok(()) };
-        prop_assert!(is_pulled(&input, number, &image.reference));
-    }
-
-    #[test]
-    fn members_are_changed_only_after_the_pull_and_the_backup(input in input()) {
-        let Some(Step::SaveRecord(RecordChange::Rollout(after))) = input.step() else { return Ok(()) };
-        let before = input.observed.record.rollout.as_ref();
-        if !after.rolling || before.is_some_and(|before| before.rolling) {
-            return Ok(());
-        }
-        let next = input.plan().image_to_pull;
-        prop_assert!(next.is_none_or(|next| is_pulled(&input, next.number, &after.to.reference)));
-        let is_free = matches!(input.observed.archive, planner::Archive::NoPolicy)
-            || after.from.version == after.to.version;
-        prop_assert!(is_free || after.backup.is_some());
-    }
+    let next = input.plan().image_to_pull.as_ref();
+    prop_assert!(next.is_none_or(|next| is_pulled(input, next.number, &after.to.reference)));
+    let is_free = matches!(input.observed.archive, planner::Archive::NoPolicy)
+        || after.from.version == after.to.version;
+    prop_assert!(is_free || after.backup.is_some());
+    Ok(())
 }

@@ -4,10 +4,11 @@ use jiff::{SignedDuration, Timestamp};
 use planner::{NodeState, PodData, PodState, RecordChange, Requeue, Restore, RestoreStage, Step};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
-use proptest::test_runner::TestRunner;
+use proptest::test_runner::{TestCaseResult, TestRunner};
 
 use crate::arbitrary::input;
-use crate::config;
+use crate::config_of_one;
+use crate::rules::{Planned, Rule, rules};
 
 /// Times at which arithmetic overflows.
 fn extreme_time() -> impl Strategy<Value = Timestamp> {
@@ -18,15 +19,17 @@ fn extreme_duration() -> impl Strategy<Value = SignedDuration> {
     prop_oneof![Just(SignedDuration::MIN), Just(SignedDuration::MAX), Just(SignedDuration::ZERO)]
 }
 
-proptest! {
-    #![proptest_config(config())]
+pub(crate) const RULES: &[Rule] = rules![every_plan_has_a_message,];
 
-    #[test]
-    fn every_plan_has_a_message(input in input()) {
-        let plan = input.plan();
-        prop_assert!(!plan.message.trim().is_empty());
-        prop_assert!(plan.step.is_none() || plan.requeue == Requeue::Soon);
-    }
+fn every_plan_has_a_message(input: &Planned) -> TestCaseResult {
+    let plan = input.plan();
+    prop_assert!(!plan.message.trim().is_empty());
+    prop_assert!(plan.step.is_none() || plan.requeue == Requeue::Soon);
+    Ok(())
+}
+
+proptest! {
+    #![proptest_config(config_of_one())]
 
     #[test]
     fn extreme_inputs_give_a_plan(
