@@ -4,7 +4,7 @@ use std::{env, process::Output};
 
 use tokio::{process::Command, time::timeout};
 
-use crate::TIMEOUT;
+use crate::{DEADLINE, TIMEOUT};
 
 /// This variable is set in the child.
 const CHILD: &str = "TESTBED_ALONE";
@@ -26,9 +26,14 @@ pub async fn alone(test: &str) -> bool {
     }
     let mut command = Command::new("unshare");
     command.args(["--map-root-user", "--net", "--mount", "sh", "-c", SCRIPT]);
-    command.arg(env::current_exe().unwrap()).args(["--exact", test, "--nocapture"]);
+    command.arg(env::current_exe().unwrap()).args([
+        "--exact",
+        test,
+        "--nocapture",
+        "--include-ignored",
+    ]);
     command.env(CHILD, "yes").kill_on_drop(true);
-    let output = timeout(TIMEOUT * 3, command.output()).await.expect("the child ends").unwrap();
+    let output = timeout(TIMEOUT * 3, command.output()).await.expect(DEADLINE).unwrap();
     let Output { status, stdout, stderr } = output;
     let said = [stdout, stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
     assert!(status.success() && said.contains("1 passed"), "{status}: {said}");

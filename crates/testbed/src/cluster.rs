@@ -108,7 +108,7 @@ impl Cluster {
 pub async fn connect(url: &str, timeouts: Timeouts) -> MemberClient {
     let endpoint = Endpoint { url: url.to_owned(), server_name: None };
     until(&format!("{url} accepts connections"), async || {
-        MemberClient::connect(&endpoint, &timeouts).await.ok()
+        Box::pin(MemberClient::connect(&endpoint, &timeouts)).await.ok()
     })
     .await
 }

@@ -25,32 +25,27 @@ mod endless;
 pub mod kubeadm;
 pub mod member;
 pub mod minio;
+mod noise;
 pub mod programs;
 pub mod s3;
 mod store_process;
 pub mod tls;
+mod waiting;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 pub use alone::alone;
 #[allow(deprecated, reason = "this is where it is exported")]
 pub use deprecated::PATIENCE;
 pub use endless::endless;
+pub use noise::noise;
+pub use waiting::{eventually, until, within};
 
 /// The timeout of tests, long enough for a loaded machine.
 pub const TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Calls `ask` every 50 ms until it returns a value; panics with `what` after [`TIMEOUT`].
-pub async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(answer) = ask().await {
-            return answer;
-        }
-        assert!(start.elapsed() < TIMEOUT, "{what}: not seen within {TIMEOUT:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
+/// Marks the panic of a wait that ran out. Only a test that failed with it is retried, so never use it for wrong data.
+pub const DEADLINE: &str = "deadline missed";
 
 /// Makes three tests of one async function that takes a version of etcd.
 #[macro_export]
@@ -60,16 +55,19 @@ macro_rules! on_each_version {
             use $crate::programs::Version;
 
             #[tokio::test]
+            #[ignore = "needs etcd"]
             async fn on_etcd_3_5() {
                 super::$name(Version::V3_5).await;
             }
 
             #[tokio::test]
+            #[ignore = "needs etcd"]
             async fn on_etcd_3_6() {
                 super::$name(Version::V3_6).await;
             }
 
             #[tokio::test]
+            #[ignore = "needs etcd"]
             async fn on_etcd_3_7() {
                 super::$name(Version::V3_7).await;
             }

@@ -9,7 +9,7 @@ use std::{
     time::Instant,
 };
 
-use crate::{TIMEOUT, programs::Version};
+use crate::{DEADLINE, TIMEOUT, programs::Version};
 
 static MEMBERS: AtomicU8 = AtomicU8::new(1);
 
@@ -83,7 +83,13 @@ impl Process {
         self.kill();
         let log = self.folder.join(format!("{}.log", self.place.name));
         let log = File::options().create(true).append(true).open(log).unwrap();
-        let child = Command::new(self.version.program("etcd"))
+        let mut etcd = Command::new(self.version.program("etcd"));
+        // nextest runs many tests at once, and these settings save about a third of their CPU time. A killed etcd still
+        // loses nothing. Benchmarks must keep the defaults.
+        if std::env::var_os("NEXTEST").is_some() {
+            etcd.arg("--unsafe-no-fsync").env("GOMAXPROCS", "1");
+        }
+        let child = etcd
             .args(["--name", &self.place.name])
             .arg("--data-dir")
             .arg(self.data_dir())
@@ -91,6 +97,8 @@ impl Process {
             .args(["--advertise-client-urls", &self.place.client_url])
             .args(["--listen-peer-urls", &self.place.peer_listener])
             .args(["--initial-advertise-peer-urls", &self.place.peer_url])
+            // The cheapest password hash. The default makes each login slow on purpose.
+            .arg("--bcrypt-cost=4")
             .args(&self.flags)
             .envs(self.verifies.then_some(("ETCD_VERIFY", "all")))
             .stdin(Stdio::null())
@@ -137,7 +145,7 @@ pub fn send_signal(id: u32, name: &str) {
     assert!(sent.success(), "no process {id} to send SIG{name} to");
     let begun = Instant::now();
     while name == "STOP" && !is_stopped(id) {
-        assert!(begun.elapsed() < TIMEOUT, "process {id} does not stop");
+        assert!(begun.elapsed() < TIMEOUT, "{DEADLINE}: process {id} does not stop");
         std::thread::yield_now();
     }
 }

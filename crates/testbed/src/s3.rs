@@ -101,7 +101,8 @@ impl Server {
             .args([flag("volume.port", &volume), flag("volume.port.grpc", &(volume + 1))])
             .args([flag("filer.port", &filer), flag("filer.port.grpc", &(filer + 1))])
             .args([flag("s3.port", &s3), flag("s3.port.grpc", &(s3 + 1))])
-            .arg("-master.electionTimeout=1s")
+            // Without `peers=none`, the first write after each start waits five seconds.
+            .args(["-master.peers=none", "-master.electionTimeout=1s"])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)
@@ -225,7 +226,7 @@ fn program() -> PathBuf {
     let path = programs::cache().join(format!("tools/weed-{VERSION}/bin/weed"));
     assert!(
         path.is_file(),
-        "{} is missing: run `cargo xtask test --fast` once, which installs it",
+        "{} is missing: run `cargo xtask test` once, which installs it",
         path.display()
     );
     path
