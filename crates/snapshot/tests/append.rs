@@ -57,7 +57,7 @@ fn cluster() -> NewCluster {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 40, failure_persistence: None, max_shrink_time: 30_000, ..ProptestConfig::default() })]
+    #![proptest_config(support::cases::config(160))]
 
     #[test]
     fn appending_gives_the_rows_of_a_rebuild_in_a_sound_tree(
@@ -123,6 +123,7 @@ fn long_history() -> History {
 
 /// `etcdutl snapshot status` also runs bbolt's own check of all pages.
 #[test]
+#[ignore = "needs etcdutl"]
 fn bbolt_finds_no_fault_in_a_tree_that_grew_at_any_height() {
     for (taken, page_size) in [(1, 4096), (3, 1024), (40, 4096), (2000, 1024), (2990, 16384)] {
         let (whole, part) = (long_history(), long_history().until(taken));

@@ -55,7 +55,7 @@ fn write(buckets: &Buckets, page_size: u32) -> Vec<u8> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 150, failure_persistence: None, max_shrink_time: 30_000, ..ProptestConfig::default() })]
+    #![proptest_config(support::cases::config(150))]
 
     #[test]
     fn any_tree_is_whole_and_holds_every_row(mut buckets in buckets(), power in 10u32..17, seed: u64) {

@@ -28,7 +28,7 @@ fn page_sizes() -> impl Strategy<Value = usize> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, max_shrink_time: 30_000, ..ProptestConfig::default() })]
+    #![proptest_config(support::cases::config(300))]
 
     #[test]
     fn any_history_is_read_whole_by_both(

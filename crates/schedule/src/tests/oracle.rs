@@ -98,8 +98,12 @@ fn check(text: &str, name: &str, time: Timestamp) -> Result<(), TestCaseError> {
     Ok(())
 }
 
+fn cases() -> u32 {
+    if std::env::var_os("THOROUGH_TESTS").is_some() { 6000 } else { 1500 }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(6000))]
+    #![proptest_config(ProptestConfig::with_cases(cases()))]
 
     #[test]
     fn the_next_run_is_the_one_that_croner_finds(text in expression(), (zone, time) in instant()) {

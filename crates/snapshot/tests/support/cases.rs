@@ -11,6 +11,13 @@ use super::{
     writer::{Random, Writer},
 };
 
+/// All these cases with `THOROUGH_TESTS`, and otherwise a quarter of them.
+pub fn config(all: u32) -> ProptestConfig {
+    let cases = if std::env::var_os("THOROUGH_TESTS").is_some() { all } else { all / 4 };
+    let default = ProptestConfig::default();
+    ProptestConfig { cases, failure_persistence: None, max_shrink_time: 30_000, ..default }
+}
+
 pub fn revisions() -> impl Strategy<Value = Vec<Vec<history::Change>>> {
     let size = prop_oneof![8 => 0u16..60, 2 => 0u16..2000, 1 => 0u16..60000];
     let one: BoxedStrategy<history::Change> = (0u8..30, option::weighted(0.8, size)).boxed();
@@ -84,9 +91,7 @@ pub fn branches_with_one_child(bytes: &[u8], page_size: usize) -> usize {
     while let Some(page) = pages.next() {
         found += usize::from(is_branch(&page));
         let overflow = u32::from_le_bytes(page[12..16].try_into().unwrap());
-        for _ in 0..overflow {
-            pages.next();
-        }
+        pages.by_ref().take(overflow.try_into().unwrap()).for_each(drop);
     }
     found
 }
