@@ -14,16 +14,14 @@ use std::time::{Duration, Instant};
 
 use api::leaving::{AT_ONCE, END, END_CODE, STAY};
 use testbed::{
-    TIMEOUT,
     cluster::Cluster,
     member::{Place, memory},
     programs::Version,
-    until,
+    until, within,
 };
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
-use tokio::time::timeout;
 
 testbed::on_each_version!(
     it_stays_as_long_as_an_operator_asks_and_ends_when_it_may,
@@ -52,7 +50,7 @@ fn leave(cluster: &Cluster, limit: &str) -> Child {
 
 /// Waits for the end of the hook and returns its output.
 async fn end(hook: Child) -> String {
-    let ended = timeout(TIMEOUT, hook.wait_with_output()).await.expect("the hook ends").unwrap();
+    let ended = within("the hook exits", hook.wait_with_output()).await.unwrap();
     assert!(ended.status.success(), "a kubelet reports a hook that fails");
     String::from_utf8(ended.stderr).unwrap()
 }
@@ -136,8 +134,8 @@ async fn a_member_of_a_deleted_cluster_ends_at_once_and_keeps_what_it_acknowledg
     until("etcd has ended", async || memory(etcd, "VmRSS:").is_none().then_some(())).await;
     cluster.members[0].restart();
     let client = cluster.client(0).await;
-    let value = until("the key", async || client.get(b"pears").await.ok().flatten()).await.value;
-    assert_eq!(value, b"12");
+    let read = until("etcd serves again", async || client.get(b"pears").await.ok()).await;
+    assert_eq!(read.expect("the key").value, b"12");
 }
 
 async fn a_learner_has_no_vote(version: Version) {

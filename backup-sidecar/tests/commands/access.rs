@@ -55,6 +55,7 @@ async fn under(umask: &str, command: &Command) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn only_the_owner_reads_backups_and_what_is_fetched_whatever_the_umask() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     for umask in ["000", "022", "077"] {
@@ -74,6 +75,7 @@ async fn only_the_owner_reads_backups_and_what_is_fetched_whatever_the_umask() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_archive_that_others_could_read_is_closed_with_the_next_backup() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -116,6 +118,7 @@ impl<'a> Users<'a> {
 
 /// A pod whose runAsUser was changed, on a volume that belongs to its fsGroup.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn on_a_volume_another_user_of_the_group_goes_on_with_the_archive() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -143,6 +146,7 @@ async fn on_a_volume_another_user_of_the_group_goes_on_with_the_archive() {
 
 /// A person runs the program first, and cron runs it later as another user.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_by_root_stops_none_of_the_folder_s_owner() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -159,6 +163,7 @@ async fn a_backup_by_root_stops_none_of_the_folder_s_owner() {
 
 /// A folder in which every user may write, for example on a volume without fsGroup.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn no_backup_fails_for_files_that_are_another_users() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();

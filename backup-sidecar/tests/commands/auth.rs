@@ -58,6 +58,7 @@ async fn with_a_password_only_root_takes_backups(version: Version) {
 
 /// A login needs a quorum, so the program must not log in if authentication is off.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_survivor_is_backed_up_with_an_unneeded_password() {
     let mut cluster = Cluster::start(VERSION, 3).await;
     cluster.client(0).await.put(b"plum", b"red").await.unwrap();
@@ -157,6 +158,7 @@ fn certificates(folder: &Path, places: &[Place]) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn by_certificate_root_takes_backups_without_a_password_and_without_quorum() {
     let mut orchard = Orchard::start(3).await;
     let archive = Archive::in_a_folder();

@@ -72,6 +72,7 @@ fn newest_data(archive: &Archive) -> PathBuf {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn after_a_kill_at_each_point_all_that_is_listed_is_whole() {
     let pair = Pair::new().await;
     for point in ["mid-copy", "copy-before-read-back", "copy-after-data"] {
@@ -92,6 +93,7 @@ async fn after_a_kill_at_each_point_all_that_is_listed_is_whole() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn nothing_that_happens_to_the_first_store_harms_the_copy() {
     let pair = Pair::new().await;
     assert_eq!(pair.copy(&[]).await, [2, 0, 0]);
@@ -117,6 +119,7 @@ async fn nothing_that_happens_to_the_first_store_harms_the_copy() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn planted_names_take_no_genuine_objects_place() {
     let mut pair = Pair::new().await;
     let piece = pair.log.pieces(pair.last).remove(0);
@@ -150,6 +153,7 @@ async fn planted_names_take_no_genuine_objects_place() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_false_merge_that_was_copied_without_the_key_replaces_nothing_later() {
     let mut pair = Pair::new().await;
     let piece = pair.log.pieces(pair.last).remove(0);
@@ -177,6 +181,7 @@ async fn a_changed_manifest_in_the_copy_does_not_replace_the_true_one() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_lost_escrowed_key_does_not_mark_the_backup() {
     let pair = Pair::new().await;
     let first = &pair.log.archive;
@@ -189,6 +194,7 @@ async fn a_lost_escrowed_key_does_not_mark_the_backup() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn damage_is_repaired_in_both_directions() {
     let pair = Pair::new().await;
     pair.copy(&[]).await;
@@ -206,6 +212,7 @@ async fn damage_is_repaired_in_both_directions() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_damaged_backup_is_named_and_not_copied() {
     let pair = Pair::new().await;
     flip(&newest_data(&pair.log.archive), 900);
@@ -219,6 +226,7 @@ async fn a_damaged_backup_is_named_and_not_copied() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_copy_has_its_own_retention_and_needs_no_key() {
     let (mut log, _, _) = Followed::encrypted(V).await;
     let mut ids = Vec::new();
@@ -236,6 +244,7 @@ async fn the_copy_has_its_own_retention_and_needs_no_key() {
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn a_bucket_with_its_own_variables_gets_the_copy_and_never_the_first_stores_keys() {
     let (server, mut pair) = tokio::join!(Server::start(), Pair::new());
     pair.far = Archive::on(&server, "far").await;

@@ -12,6 +12,7 @@ async fn one_backup() -> (Archive, String) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_flipped_bit_is_found_recorded_and_refused() {
     let (archive, id) = one_backup().await;
     assert_eq!(archive.run(&["verify", &id]).await.code, Some(0));
@@ -44,6 +45,7 @@ async fn a_flipped_bit_is_found_recorded_and_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn data_that_is_gone_or_cut_is_a_finding_too() {
     let (archive, id) = one_backup().await;
     let data = archive.file("data.db.gz");
@@ -58,6 +60,7 @@ async fn data_that_is_gone_or_cut_is_a_finding_too() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_damaged_manifest_is_shown_beside_the_good_ones() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -75,6 +78,7 @@ async fn a_damaged_manifest_is_shown_beside_the_good_ones() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_file_that_is_there_is_replaced_only_by_force() {
     let (archive, id) = one_backup().await;
     let file = archive.scratch("kv.db");

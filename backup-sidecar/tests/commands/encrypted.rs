@@ -82,6 +82,7 @@ async fn a_stored_archive_of_format_2_opens() {
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn all_commands_read_an_encrypted_bucket() {
     let server = Server::start().await;
     let mut log = Followed::new(V, Archive::on(&server, "plums").await).await;
@@ -108,6 +109,7 @@ async fn all_commands_read_an_encrypted_bucket() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_rotation_loses_nothing_and_a_missing_key_is_no_damage() {
     let (log, key_file, _) = Followed::encrypted(V).await;
     let (mut revisions, mut files) = (Vec::new(), Vec::new());
@@ -139,6 +141,7 @@ async fn a_rotation_loses_nothing_and_a_missing_key_is_no_damage() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn follow_puts_a_new_key_into_escrow_and_a_loss_of_escrow_is_reported() {
     let (log, key_file, _) = Followed::encrypted(V).await;
     let (archive, escrow) = (&log.archive, add_key(&log.archive.scratch("escrow.txt")));
@@ -163,6 +166,7 @@ async fn follow_puts_a_new_key_into_escrow_and_a_loss_of_escrow_is_reported() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_unencrypted_backup_is_neither_written_by_accident_nor_restored_with_a_key() {
     let (mut log, key_file, _) = Followed::encrypted(V).await;
     log.archive.take(&log.cluster, &[]).await;
@@ -181,6 +185,7 @@ async fn an_unencrypted_backup_is_neither_written_by_accident_nor_restored_with_
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn nothing_forged_is_restored() {
     let (log, key_file, public) = Followed::encrypted(V).await;
     let child = log.begin().await;
@@ -233,6 +238,7 @@ async fn nothing_forged_is_restored() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_bad_key_file_gets_one_sentence_and_one_from_windows_works() {
     let (log, key_file, public) = Followed::encrypted(V).await;
     let key = std::fs::read_to_string(&key_file).unwrap();

@@ -63,6 +63,7 @@ async fn killed(archive: &Archive, cluster: &Cluster, fault: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn no_stage_leaves_half_a_backup_in_a_folder() {
     if let Some(url) = inside() {
         return is_gone_after_a_day(&url).await;
@@ -73,6 +74,7 @@ async fn no_stage_leaves_half_a_backup_in_a_folder() {
 
 /// etcd 3.5 has no storage version, and its code for snapshots differs from that of 3.6 and 3.7.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn no_stage_leaves_half_a_backup_of_etcd_3_5_in_a_folder() {
     if let Some(url) = inside() {
         return is_gone_after_a_day(&url).await;
@@ -82,6 +84,7 @@ async fn no_stage_leaves_half_a_backup_of_etcd_3_5_in_a_folder() {
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn no_stage_leaves_half_a_backup_on_s3() {
     if let Some(url) = inside() {
         return is_gone_after_a_day(&url).await;

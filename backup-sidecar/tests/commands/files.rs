@@ -118,6 +118,7 @@ fn bomb(snapshot: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_bad_file_gets_one_sentence_and_nothing_is_stored() {
     let archive = Archive::in_a_folder();
     let (_, good) = saved(V, &archive).await;
@@ -158,6 +159,7 @@ async fn a_bad_file_gets_one_sentence_and_nothing_is_stored() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_import_from_a_pipe_is_encrypted_has_no_time_and_takes_no_clusters_name() {
     let mut archive = Archive::in_a_folder();
     let (cluster, snapshot) = saved(V, &archive).await;
@@ -183,6 +185,7 @@ async fn an_import_from_a_pipe_is_encrypted_has_no_time_and_takes_no_clusters_na
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn put_back_takes_keys_from_a_file_but_not_into_a_stranger() {
     let archive = Archive::in_a_folder();
     let ((cluster, snapshot), other) = tokio::join!(saved(V, &archive), Cluster::start(V, 1));
@@ -201,6 +204,7 @@ async fn put_back_takes_keys_from_a_file_but_not_into_a_stranger() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_history_of_a_file_names_the_file_and_no_backup() {
     let archive = Archive::in_a_folder();
     let (cluster, _) = saved(V, &archive).await;

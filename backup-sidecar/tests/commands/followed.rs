@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use archive::log::PieceName;
 use etcd::MemberClient;
-use testbed::{cluster::Cluster, programs::Version, until};
+use testbed::{cluster::Cluster, eventually, programs::Version, until};
 use tokio::process::{Child, Command};
 
 use crate::{
@@ -77,7 +77,7 @@ impl Followed {
         // The wait uses `list`, because reading a backup would protect the backup from pruning.
         let end = format!(" to {revision}\n");
         let has_it = async || self.archive.run(&["list"]).await.stdout.contains(&end).then_some(());
-        until("the log has the put", has_it).await;
+        eventually("the log has the put", has_it).await;
         revision
     }
 

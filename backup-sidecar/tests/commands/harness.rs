@@ -9,7 +9,8 @@ use std::{
 use archive::manifest::Manifest;
 use serde_json::Value;
 use tempfile::TempDir;
-use testbed::{TIMEOUT, cluster::Cluster, s3};
+pub use testbed::noise;
+use testbed::{cluster::Cluster, s3, within};
 use tokio::process::{Child, Command};
 
 /// A store for backups, with its flags for the program.
@@ -137,7 +138,7 @@ impl Archive {
     /// process cannot change safely.
     pub async fn inside(&self, test: &str, more: &[(&str, &str)]) {
         let child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", test, "--nocapture"])
+            .args(["--exact", test, "--nocapture", "--include-ignored"])
             .env(INSIDE, &self.url)
             .envs(self.environment.clone())
             .envs(more.iter().copied())
@@ -207,8 +208,8 @@ impl Archive {
 
 impl Run {
     pub async fn of(child: Child) -> Self {
-        let output = tokio::time::timeout(TIMEOUT, child.wait_with_output()).await;
-        let Output { status, stdout, stderr } = output.expect("the program ends").unwrap();
+        let output = within("the program exits", child.wait_with_output()).await;
+        let Output { status, stdout, stderr } = output.unwrap();
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
         Self { code: status.code(), stdout: text(stdout), stderr: text(stderr) }
     }
@@ -237,18 +238,6 @@ fn files_below(folder: &Path) -> Vec<PathBuf> {
         .collect();
     files.sort();
     files
-}
-
-/// Random bytes, which gzip cannot compress.
-pub fn noise(length: usize) -> Vec<u8> {
-    let mut state = 0x2545_f491_4f6c_dd1d_u64;
-    let mut next = || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state.to_le_bytes()[3]
-    };
-    (0..length).map(|_| next()).collect()
 }
 
 /// Writes this number of MiB of random bytes into the database.

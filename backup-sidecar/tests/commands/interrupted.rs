@@ -73,6 +73,7 @@ async fn a_member_that_restarts_in_mid_stream_fails_the_backup_and_the_next_one_
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn a_store_that_dies_in_mid_stream_fails_the_backup_and_the_next_one_works() {
     let mut server = s3::Server::start().await;
     let archive = Archive::on(&server, "plums").await;
@@ -90,6 +91,7 @@ async fn a_store_that_dies_in_mid_stream_fails_the_backup_and_the_next_one_works
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_fetch_that_is_interrupted_leaves_no_file() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -115,6 +117,7 @@ async fn a_fetch_that_is_interrupted_leaves_no_file() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_interrupted_backup_is_reported_and_nothing_of_it_is_left() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();

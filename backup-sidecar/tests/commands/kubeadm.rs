@@ -53,6 +53,7 @@ async fn nothing_but_a_name_is_needed_on_a_control_plane_node(version: Version) 
 
 /// Runs the command of the manifest's container with the manifest's volumes.
 #[tokio::test]
+#[ignore = "needs unshare"]
 async fn the_command_lines_of_the_ready_cron_job_back_up_and_prune() {
     let test = "kubeadm::the_command_lines_of_the_ready_cron_job_back_up_and_prune";
     if !testbed::alone(test).await {
@@ -84,6 +85,7 @@ async fn the_command_lines_of_the_ready_cron_job_back_up_and_prune() {
 }
 
 #[tokio::test]
+#[ignore = "needs unshare"]
 async fn a_missing_certificate_is_distinguished_from_a_member_that_is_dead() {
     if !testbed::alone("kubeadm::a_missing_certificate_is_distinguished_from_a_member_that_is_dead")
         .await

@@ -2,17 +2,17 @@
 
 use std::os::unix::process::ExitStatusExt;
 
-use testbed::{TIMEOUT, until};
-use tokio::time::timeout;
+use testbed::{until, within};
 
 use crate::{followed::Followed, logged::stop};
 
 async fn die_at(log: &Followed, point: &str) {
-    let ended = timeout(TIMEOUT, log.command().env(fault::VARIABLE, point).output()).await;
-    assert_eq!(ended.expect(point).unwrap().status.signal(), Some(6));
+    let ended = within(point, log.command().env(fault::VARIABLE, point).output()).await;
+    assert_eq!(ended.unwrap().status.signal(), Some(6));
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn killed_after_each_piece_the_log_has_no_gap() {
     let log = Followed::in_a_folder().await;
     let child = log.begin().await;
@@ -30,6 +30,7 @@ async fn killed_after_each_piece_the_log_has_no_gap() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn killed_within_a_merge_nothing_is_lost_and_the_small_pieces_go_later() {
     let log = Followed::in_a_folder().await;
     let child = log.begin().await;

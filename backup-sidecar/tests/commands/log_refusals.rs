@@ -49,6 +49,7 @@ async fn in_a_folder(version: Version) {
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn in_a_bucket() {
     let server = Server::start().await;
     let log = Followed::new(Version::V3_6, Archive::on(&server, "plums").await).await;

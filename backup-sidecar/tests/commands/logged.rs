@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
-use testbed::{cluster::Cluster, member::send_signal, programs::Version, until};
+use testbed::{
+    cluster::Cluster, eventually, member::send_signal, programs::Version, until, within,
+};
 use tokio::process::Child;
 
 use crate::{
@@ -33,7 +35,7 @@ async fn follow(archive: &Archive, cluster: &Cluster) -> Child {
 /// Sends SIGTERM, so that `follow` stores the changes that it has received, and waits for the exit.
 pub async fn stop(child: Child) {
     send_signal(child.id().unwrap(), "TERM");
-    assert!(child.wait_with_output().await.unwrap().status.success());
+    assert!(within("follow exits", child.wait_with_output()).await.unwrap().status.success());
 }
 
 pub async fn fetch(archive: &Archive, words: &[&str]) -> (Value, std::path::PathBuf) {
@@ -84,6 +86,7 @@ async fn a_time_is_what_was_written_by_then(version: Version) {
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn any_revision_and_any_time_come_back_from_a_bucket() {
     let server = testbed::s3::Server::start().await;
     any_revision(Version::V3_7, Archive::on(&server, "plums").await).await;
@@ -95,7 +98,7 @@ async fn any_revision(version: Version, archive: Archive) {
     let begun = work(version, &cluster, 2).await;
     let child = follow(&archive, &cluster).await;
     let last = work(version, &cluster, 8).await;
-    until("the log has the last write", async || {
+    eventually("the log has the last write", async || {
         let file = archive.scratch("last.db");
         let words = ["fetch", "--force", "-o", file.to_str().unwrap(), "--revision"];
         let run = archive.run(&[&words[..], &[&last.to_string()]].concat()).await;
@@ -168,6 +171,7 @@ async fn any_time(version: Version, archive: Archive) {
         let begun = Timestamp::now();
         let revision = client.put(b"/fig", begun.to_string().as_bytes()).await.unwrap();
         writes.push((begun, Timestamp::now(), revision));
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
     stop(child).await;
     for tenth in [23, 30, 41, 47] {
@@ -187,6 +191,7 @@ async fn any_time(version: Version, archive: Archive) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_backup_that_a_change_log_begins_with_is_listed_and_not_pruned() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let (archive, client) = (Archive::in_a_folder(), cluster.client(0).await);
@@ -226,6 +231,7 @@ async fn the_backup_that_a_change_log_begins_with_is_listed_and_not_pruned() {
 
 /// Both runs begin right after their backup, so no row shows which run belongs to which backup.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn of_two_histories_a_backup_goes_on_with_the_run_in_its_manifest() {
     let mut log = Followed::in_a_folder().await;
     let mut backups = Vec::new();
@@ -236,7 +242,7 @@ async fn of_two_histories_a_backup_goes_on_with_the_run_in_its_manifest() {
         assert_eq!(place["revision"], 2);
         backups.push((id, value));
         log.client.put(b"/fig", value.as_bytes()).await.unwrap();
-        until("the run has it", async || (log.pieces(3).len() == backups.len()).then_some(()))
+        eventually("the run has it", async || (log.pieces(3).len() == backups.len()).then_some(()))
             .await;
         stop(child).await;
         if backups.len() == 1 {
@@ -256,6 +262,7 @@ async fn of_two_histories_a_backup_goes_on_with_the_run_in_its_manifest() {
 
 #[tokio::test]
 #[expect(clippy::disallowed_methods, reason = "the time is what is tested")]
+#[ignore = "needs etcd"]
 async fn the_changes_around_a_moment_are_shown_without_values() {
     let log = Followed::in_a_folder().await;
     log.archive.take(&log.cluster, &[]).await;
@@ -283,7 +290,7 @@ async fn the_changes_around_a_moment_are_shown_without_values() {
     let rows: Vec<_> = shown.lines().skip(1).map(without_time).collect();
     assert_eq!(rows[..2], ["14 created /plum/21", "15 deleted /plum/10"], "{shown}");
     assert_eq!(rows[11..], ["15 and 2 more", "16 changed /fig"], "{shown}");
-    let shown = until("the present means the last revision", async || {
+    let shown = eventually("the present means the last revision", async || {
         let shown = log.archive.json(&["show", "--time", &Timestamp::now().to_string()]).await;
         (shown["revision"] == 16).then_some(shown)
     })
@@ -294,6 +301,7 @@ async fn the_changes_around_a_moment_are_shown_without_values() {
 
 /// The log lacks the second key of a revision. Neither a hash nor a key's version reveals this gap.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_change_that_the_log_lacks_is_found_by_the_next_backup() {
     let mut log = Followed::in_a_folder().await;
     let child = log.begin().await;

@@ -73,6 +73,7 @@ fn widget(color: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_cannot_be_decoded_is_named_and_fails_the_command() {
     let scene = Scene::with(&[
         ("/registry/secrets/shop/db", SECRET),
@@ -110,6 +111,7 @@ async fn what_cannot_be_decoded_is_named_and_fails_the_command() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_wrong_name_is_a_usage_error_and_a_wrong_prefix_a_warning() {
     let scene = Scene::with(&[("/registry/secrets/shop/db", SECRET)]).await;
     for (line, words) in [
@@ -135,6 +137,7 @@ async fn a_wrong_name_is_a_usage_error_and_a_wrong_prefix_a_warning() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_key_that_looks_like_a_name_is_still_a_key() {
     let scene = Scene::with(&[
         ("secret/db", b"fig"),
@@ -152,6 +155,7 @@ async fn a_key_that_looks_like_a_name_is_still_a_key() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_namespace_is_put_back_without_its_neighbours() {
     let keys = [
         "/registry/example.com/widgets/shop/a",
@@ -176,6 +180,7 @@ async fn a_namespace_is_put_back_without_its_neighbours() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn put_back_warns_of_an_object_that_was_already_being_deleted() {
     let key = "/registry/secrets/shop/db";
     let scene = Scene::with(&[(key, SECRET), (key, DELETING), (key, b"")]).await;
@@ -186,6 +191,7 @@ async fn put_back_warns_of_an_object_that_was_already_being_deleted() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn custom_resources_are_found_after_their_definition_is_deleted() {
     let key = "/registry/example.com/widgets/shop/a";
     let scene = Scene::with(&[(DEFINITION_KEY, DEFINITION), (key, &widget("red"))]).await;
@@ -205,6 +211,7 @@ async fn custom_resources_are_found_after_their_definition_is_deleted() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_patch_shows_what_changed_inside_each_value() {
     let locked = |data: &str| format!("k8s:enc:aescbc:v1:one:{data}").into_bytes();
     let scene = Scene::with(&[

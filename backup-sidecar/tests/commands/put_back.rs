@@ -68,6 +68,7 @@ async fn keys_become_what_they_were_and_others_are_left_alone(version: Version) 
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_is_changed_after_the_preview_is_left_alone_and_named() {
     let cluster = Cluster::start(V, 1).await;
     let (archive, client) = (Archive::in_a_folder(), cluster.client(0).await);
@@ -102,6 +103,7 @@ async fn what_is_changed_after_the_preview_is_left_alone_and_named() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn another_etcd_is_distinguished() {
     let cluster = Cluster::start(V, 1).await;
     let archive = Archive::in_a_folder();

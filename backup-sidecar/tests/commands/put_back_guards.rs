@@ -58,6 +58,7 @@ impl Shop {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn yes_does_what_the_preview_showed_and_nothing_else() {
     let shop = Shop::new(&[], &["/p/a", "/p/b", "/p/c"]).await;
     shop.back_up().await;
@@ -95,6 +96,7 @@ async fn yes_does_what_the_preview_showed_and_nothing_else() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_command_that_failed_stays_tied_to_its_preview() {
     let shop = Shop::new(&[], &["/p/a"]).await;
     shop.back_up().await;
@@ -109,6 +111,7 @@ async fn a_command_that_failed_stays_tied_to_its_preview() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_terminal_gets_a_prompt() {
     let shop = Shop::new(&[], &["/p/a"]).await;
     shop.back_up().await;
@@ -122,6 +125,7 @@ async fn a_terminal_gets_a_prompt() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn single_keys_several_prefixes_and_only_what_is_missing() {
     let shop = Shop::new(&[], &["/a/1", "/b/1", "/c/1", "/db", "/db-replica"]).await;
     shop.back_up().await;
@@ -138,6 +142,7 @@ async fn single_keys_several_prefixes_and_only_what_is_missing() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_time_that_no_log_covers_is_not_written_without_the_flag() {
     let shop = Shop::new(&[], &["/app/a"]).await;
     let start = shop.archive.take(&shop.cluster, &[]).await.id.start();
@@ -152,6 +157,7 @@ async fn a_time_that_no_log_covers_is_not_written_without_the_flag() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_unrelated_etcd_is_refused_even_with_the_same_cluster_id() {
     let mut shop = Shop::new(&[], &["/a"]).await;
     shop.back_up().await;
@@ -176,6 +182,7 @@ async fn an_unrelated_etcd_is_refused_even_with_the_same_cluster_id() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn leases_are_compared_and_come_back_if_they_are_alive() {
     let shop = Shop::new(&[], &["/m/plain"]).await;
     let [alive, expired, new] = [(); 3].map(|()| shop.grant());
@@ -203,6 +210,7 @@ async fn leases_are_compared_and_come_back_if_they_are_alive() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn it_works_within_the_limits_of_the_server_and_names_what_never_fits() {
     let names: Vec<_> = (0..40).map(|number| format!("/b/{number:02}")).collect();
     let names: Vec<_> = names.iter().map(String::as_str).collect();

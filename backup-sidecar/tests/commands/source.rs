@@ -5,6 +5,7 @@ use testbed::{cluster::Cluster, member::Place, programs::Version, until};
 use crate::harness::{Archive, Run};
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_follower_is_asked_and_the_others_are_found_by_one_endpoint() {
     let cluster = Cluster::start(Version::V3_6, 3).await;
     let archive = Archive::in_a_folder();
@@ -79,6 +80,7 @@ async fn a_learner_is_asked_only_by_name_before_a_recovery(version: Version) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn endpoints_of_two_clusters_are_refused() {
     let (one, other) =
         tokio::join!(Cluster::start(Version::V3_6, 1), Cluster::start(Version::V3_6, 1));

@@ -106,6 +106,7 @@ async fn a_backup_is_left_out_only_when_nothing_has_changed(version: Version) {
 
 /// Without a limit the memory would grow by more than a hundred MiB.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_of_a_larger_database_takes_no_more_memory() {
     let archive = Archive::in_a_folder();
     let peak = async |megabytes| {
@@ -129,6 +130,7 @@ async fn a_backup_of_a_larger_database_takes_no_more_memory() {
 
 /// etcd accepts no writes while it computes the hash of all keys.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn only_a_scheduled_backup_without_a_uid_has_etcd_hash_its_keys() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -145,6 +147,7 @@ async fn only_a_scheduled_backup_without_a_uid_has_etcd_hash_its_keys() {
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn a_backup_goes_to_s3_and_comes_back() {
     let server = s3::Server::start().await;
     let archive = Archive::on(&server, "plums").await;
@@ -170,6 +173,7 @@ async fn a_backup_goes_to_s3_and_comes_back() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn two_at_once_on_one_archive_are_two_whole_backups() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -184,6 +188,7 @@ async fn two_at_once_on_one_archive_are_two_whole_backups() {
 
 /// A cluster is frozen and backed up in this way before its members stop for a hibernation.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_frozen_etcd_is_backed_up_with_its_last_write() {
     let cluster = Cluster::start(Version::V3_6, 3).await;
     let archive = Archive::in_a_folder();

@@ -71,6 +71,7 @@ fn start(files: &Files, folder: &Path) -> Process {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn etcdctls_flags_lead_to_an_etcd_that_asks_for_a_certificate() {
     let (files, data) = (Files::new(), tempfile::tempdir().unwrap());
     let etcd = start(&files, data.path());

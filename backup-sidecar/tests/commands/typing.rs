@@ -79,6 +79,7 @@ async fn the_examples_in_the_help_can_be_pasted_at_any_width() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn keys_and_values_of_any_bytes_can_be_listed_and_read() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let (archive, client) = (Archive::in_a_folder(), cluster.client(0).await);
@@ -119,6 +120,7 @@ async fn keys_and_values_of_any_bytes_can_be_listed_and_read() {
 
 /// `etcdutl snapshot restore --bump-revision` writes a row without a key.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn rows_that_are_not_keys_never_appear() {
     let mut cluster = Cluster::start(Version::V3_6, 1).await;
     let (before, archive) = (Archive::in_a_folder(), Archive::in_a_folder());

@@ -4,7 +4,9 @@ use std::path::Path;
 use std::process::Stdio;
 
 use serde_json::Value;
-use testbed::{TIMEOUT, cluster::Cluster, member::send_signal, programs::Version, until};
+use testbed::{
+    DEADLINE, TIMEOUT, cluster::Cluster, eventually, member::send_signal, programs::Version, within,
+};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
@@ -29,7 +31,7 @@ impl Page {
         let input = if more.contains(&PLUGIN[0]) { Stdio::piped() } else { Stdio::null() };
         let mut child = command.stdin(input).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        match timeout(TIMEOUT, lines.next_line()).await.unwrap().unwrap() {
+        match within("the URL is printed", lines.next_line()).await.unwrap() {
             Some(url) => Self { child, url },
             None => panic!("{:?}", Run::of(child).await),
         }
@@ -48,7 +50,7 @@ impl Page {
             format!("{method} {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.unwrap();
         let mut response = String::new();
-        timeout(TIMEOUT, stream.read_to_string(&mut response)).await.unwrap().unwrap();
+        within("the response ends", stream.read_to_string(&mut response)).await.unwrap();
         (response[9..12].parse().unwrap(), response)
     }
 
@@ -66,7 +68,7 @@ impl Page {
         assert!(is_installed, "the npm packages are missing: run `cargo xtask page`");
         let mut node = Command::new("node");
         node.current_dir(folder).args(["tests/walks.js", name, &self.url]).kill_on_drop(true);
-        let ran = timeout(3 * TIMEOUT, node.output()).await.unwrap().unwrap();
+        let ran = timeout(3 * TIMEOUT, node.output()).await.expect(DEADLINE).unwrap();
         assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
         String::from_utf8(ran.stdout).unwrap().lines().map(str::to_owned).collect()
     }
@@ -88,6 +90,7 @@ async fn stop(child: Child) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_spike_leads_to_commands_that_bring_the_deleted_keys_back() {
     let (log, ..) = Followed::encrypted(Version::V3_6).await;
     let (client, url) = (&log.client, &log.cluster.members[0].place.client_url);
@@ -123,6 +126,7 @@ async fn a_spike_leads_to_commands_that_bring_the_deleted_keys_back() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn holes_and_a_restore_are_shown_and_a_revision_of_two_histories_gets_its_backup() {
     let mut log = Followed::in_a_folder().await;
     let follow = log.begin().await;
@@ -148,6 +152,7 @@ async fn holes_and_a_restore_are_shown_and_a_revision_of_two_histories_gets_its_
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn without_a_change_log_the_page_says_so_and_offers_the_backups() {
     let (cluster, archive) = (Cluster::start(Version::V3_6, 1).await, Archive::in_a_folder());
     let id = archive.take(&cluster, &[]).await.id;
@@ -158,12 +163,14 @@ async fn without_a_change_log_the_page_says_so_and_offers_the_backups() {
 }
 
 #[tokio::test]
+#[ignore = "needs Chromium"]
 async fn an_empty_store_is_explained() {
     let archive = Archive::in_a_folder();
     assert!(Page::start(&archive, &[]).await.walk("empty").await.is_empty());
 }
 
 #[tokio::test]
+#[ignore = "needs Chromium"]
 async fn without_the_key_of_an_encrypted_store_the_page_asks_for_it() {
     let store = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/encrypted");
     let archive = Archive::in_a_folder();
@@ -206,7 +213,7 @@ async fn the_plugins_server_exits_when_its_input_closes_and_leaves_no_files() {
     let archive = Archive::golden();
     let mut page = Page::start(&archive, &PLUGIN).await;
     page.json("overview").await;
-    until("the log is counted", async || {
+    eventually("the log is counted", async || {
         let activity = page.json("activity?from=0&width=1&buckets=1").await;
         (activity["counted"] == 6).then_some(())
     })

@@ -8,6 +8,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn a_backup_that_is_read_back_changed_is_not_listed_and_not_blamed() {
     let (server, first) = (Server::start().await, Archive::golden());
     let far = Archive::on(&server, "far").await;
@@ -27,6 +28,7 @@ async fn a_backup_that_is_read_back_changed_is_not_listed_and_not_blamed() {
 }
 
 #[tokio::test]
+#[ignore = "needs MinIO"]
 async fn a_locked_copy_repairs_the_first_store_and_says_that_it_cannot_be_repaired() {
     let server = minio::Server::with_bucket("far", minio::Bucket::Locking).await;
     let far = format!("s3://far?endpoint={}&lock=compliance&lockDays=30000", server.endpoint());

@@ -12,6 +12,7 @@ type Meant = fn(&str) -> bool;
 const CHECK: &str = "check the access key, the secret key and the region";
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_bucket_that_was_removed_is_named_with_what_to_do() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
@@ -37,6 +38,7 @@ async fn a_bucket_that_was_removed_is_named_with_what_to_do() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn credentials_that_are_wrong_or_revoked_are_reported() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
@@ -60,6 +62,7 @@ async fn credentials_that_are_wrong_or_revoked_are_reported() {
 
 /// The credentials are revoked during the upload, and between the upload of the data and of the manifest.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn credentials_that_are_revoked_in_mid_backup_leave_nothing_in_the_list() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;

@@ -52,6 +52,7 @@ fn run(command: &mut Command) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_full_disk_is_reported_and_the_next_attempt_works_when_there_is_room() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     fill(&cluster, 20).await;

@@ -5,6 +5,7 @@ use testbed::{cluster::Cluster, endless, programs::Version};
 use crate::harness::{Archive, Run, fill};
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_member_whose_snapshot_comes_to_no_end_gives_way_to_another() {
     let cluster = Cluster::start(Version::V3_6, 3).await;
     let archive = Archive::in_a_folder();
@@ -21,6 +22,7 @@ async fn a_member_whose_snapshot_comes_to_no_end_gives_way_to_another() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn where_there_is_no_other_member_it_is_reported_and_the_next_backup_works() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();

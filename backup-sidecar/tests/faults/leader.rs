@@ -11,6 +11,7 @@ use crate::harness::{Archive, Run, fill};
 const MEGABYTES: usize = 64;
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_leader_that_is_killed_in_mid_stream_does_the_backup_no_harm() {
     let mut cluster = Cluster::start(Version::V3_6, 3).await;
     let archive = Archive::in_a_folder();

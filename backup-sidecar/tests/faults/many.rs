@@ -71,6 +71,7 @@ async fn newest(archive: &Archive) -> Manifest {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn five_thousand_backups_in_a_folder_are_listed_and_pruned() {
     let archive = Archive::in_a_folder();
     let folder = archive.scratch("");
@@ -91,6 +92,7 @@ async fn five_thousand_backups_in_a_folder_are_listed_and_pruned() {
 const MANIFEST: &str = "FAULTS_TEST_MANIFEST";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs SeaweedFS"]
 async fn more_backups_than_s3_lists_at_once_are_listed_and_pruned() {
     if let Some(url) = inside() {
         return write(&url, &std::env::var(MANIFEST).unwrap()).await;

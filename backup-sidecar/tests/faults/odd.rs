@@ -11,6 +11,7 @@ use crate::{
 
 /// Some stores accept a small backup and refuse a large one.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_store_that_refuses_checksums_of_parts_gets_large_backups_too() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
@@ -29,6 +30,7 @@ async fn a_store_that_refuses_checksums_of_parts_gets_large_backups_too() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_store_that_is_busy_at_the_first_call_is_waited_for() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
@@ -47,6 +49,7 @@ async fn a_store_that_is_busy_at_the_first_call_is_waited_for() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_store_with_an_authority_of_its_own_is_trusted_by_the_variable_of_every_aws_tool() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
@@ -68,6 +71,7 @@ async fn a_store_with_an_authority_of_its_own_is_trusted_by_the_variable_of_ever
 
 /// Values end in a line break in a Secret created with `echo`, or in a file from Windows.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn variables_with_line_ends_are_understood() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;

@@ -19,6 +19,7 @@ fn is_batch(head: &str) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_prune_that_is_killed_leaves_no_half_backup_in_the_list_and_the_next_goes_on() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;

@@ -57,6 +57,7 @@ impl Place {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_cannot_be_read_is_no_finding_and_no_file() {
     let place = Place::new().await;
     place
@@ -65,6 +66,7 @@ async fn what_cannot_be_read_is_no_finding_and_no_file() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_body_that_is_cut_again_and_again_is_read_to_its_end() {
     let place = Place::new().await;
     for run in place.read(Deed::CutAnswer).await {

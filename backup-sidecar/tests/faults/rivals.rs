@@ -24,17 +24,20 @@ async fn five_rounds(archive: &Archive) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn two_at_once_in_a_folder_are_both_whole() {
     five_rounds(&Archive::in_a_folder()).await;
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn two_at_once_on_s3_are_both_whole() {
     let server = Server::start().await;
     five_rounds(&Archive::on(&server, "plums").await).await;
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn two_that_prune_and_back_up_at_once_do_each_other_no_harm() {
     let server = Server::start().await;
     let archive = Archive::on(&server, "plums").await;

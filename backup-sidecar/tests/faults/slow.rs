@@ -10,6 +10,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_slow_store_gets_its_backup_however_long_it_takes() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
@@ -33,6 +34,7 @@ async fn a_slow_store_gets_its_backup_however_long_it_takes() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_hardly_moves_fails_in_a_sentence_and_the_next_attempt_works() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;

@@ -60,6 +60,7 @@ impl Stored {
 }
 
 #[tokio::test]
+#[ignore = "needs MinIO"]
 async fn undelete_brings_back_the_backups_and_the_log_of_a_locked_bucket() {
     let mut stored = Stored::in_bucket(Bucket::DefaultRetention).await;
     let listed = stored.succeeds(&["list"]).await.stdout;
@@ -97,6 +98,7 @@ brought back 2 backups; 12 objects in total, change logs included
 }
 
 #[tokio::test]
+#[ignore = "needs MinIO"]
 async fn a_backup_whose_data_is_gone_stays_hidden_and_fails_undelete() {
     let stored = Stored::in_bucket(Bucket::Versioned).await;
     let data = stored.keys().into_iter().find(|key| key.ends_with("data.db.gz")).unwrap();
@@ -113,6 +115,7 @@ async fn a_backup_whose_data_is_gone_stays_hidden_and_fails_undelete() {
 }
 
 #[tokio::test]
+#[ignore = "needs MinIO"]
 async fn prune_works_under_a_default_retention_and_writes_nothing() {
     let mut stored = Stored::in_bucket(Bucket::DefaultRetention).await;
     stored.hide_log();
@@ -130,6 +133,7 @@ async fn prune_works_under_a_default_retention_and_writes_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs MinIO"]
 async fn without_the_permission_to_delete_versions_prune_warns_once() {
     let mut stored = Stored::in_bucket(Bucket::Versioned).await;
     stored.hide_log();

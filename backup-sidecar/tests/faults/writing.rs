@@ -1,6 +1,6 @@
 //! A store that fails while a backup is written.
 
-use testbed::{cluster::Cluster, programs::Version, s3::Server, until};
+use testbed::{DEADLINE, TIMEOUT, cluster::Cluster, programs::Version, s3::Server, until};
 use tokio::process::Child;
 
 use crate::{
@@ -9,6 +9,9 @@ use crate::{
 };
 
 const BUCKET: &str = "plums";
+
+/// The requests that fail, how they fail, and words of the error message.
+type Fault = (fn(&str) -> bool, Deed, &'static str);
 
 /// A cluster, a store, and an archive that is used without the proxies.
 struct Place {
@@ -31,25 +34,29 @@ impl Place {
         once.spawn().unwrap()
     }
 
-    /// Checks that an attempt fails with this sentence, and that the next one works.
-    async fn fails(&self, meant: fn(&str) -> bool, deed: Deed, words: &str) {
-        let before = self.archive.ids().await;
-        let proxy =
-            Proxy::start(&self.server, move |head| if meant(head) { deed } else { Deed::Pass });
+    /// Checks that each attempt fails with its sentence, and that the next one works. They run at once, because they
+    /// spend most of their time in the pauses between retries.
+    async fn all_fail(&self, faults: &[Fault]) {
+        let before = [self.archive.take(&self.cluster, &[]).await.id.to_string()];
+        let attempts = faults.iter().map(|&(meant, deed, words)| async move {
+            let proxy =
+                Proxy::start(&self.server, move |head| if meant(head) { deed } else { Deed::Pass });
 
-        let run = Run::of(self.once_through(&proxy, "5s")).await;
+            let run = Run::of(self.once_through(&proxy, "5s")).await;
 
-        assert!(proxy.has_seen(meant), "{deed:?}: {run:?}");
-        let sentence = run.fails(1);
-        assert!(sentence.contains(words), "{deed:?}: {sentence}");
-        assert_eq!(self.archive.ids().await, before, "{deed:?}");
-        let next = self.archive.take(&self.cluster, &[]).await;
-        assert_eq!(self.archive.ids().await[0], next.id.to_string());
+            assert!(proxy.has_seen(meant), "{deed:?}: {run:?}");
+            let sentence = run.fails(1);
+            assert!(sentence.contains(words), "{deed:?}: {sentence}");
+        });
+        futures::future::join_all(attempts).await;
+        assert_eq!(self.archive.ids().await, before);
+        self.works().await;
     }
 
     /// Checks that an attempt without faults works, and that all stored backups are good.
     async fn works(&self) {
-        self.archive.take(&self.cluster, &[]).await;
+        let next = self.archive.take(&self.cluster, &[]).await;
+        assert_eq!(self.archive.ids().await[0], next.id.to_string());
         assert_eq!(self.archive.run(&["verify", "--all"]).await.code, Some(0));
     }
 }
@@ -75,29 +82,34 @@ const CANNOT: &str = "the store is failing or cannot be reached";
 const SLOWER: &str = "the store is throttling requests";
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_upload_of_parts_that_fails_is_no_backup() {
-    let place = Place::with(10).await;
-    place.fails(is_part, Deed::Refuse(500, "InternalError"), CANNOT).await;
-    place.fails(is_part, Deed::Refuse(503, "SlowDown"), SLOWER).await;
-    place.fails(is_part, Deed::CutRequest, CANNOT).await;
-    place.fails(is_part, Deed::DropAnswer, CANNOT).await;
-    place.fails(is_end, Deed::Refuse(500, "InternalError"), CANNOT).await;
-    place.fails(is_end, Deed::Lie, "finishing the upload of").await;
-    place.works().await;
+    let faults: [Fault; 6] = [
+        (is_part, Deed::Refuse(500, "InternalError"), CANNOT),
+        (is_part, Deed::Refuse(503, "SlowDown"), SLOWER),
+        (is_part, Deed::CutRequest, CANNOT),
+        (is_part, Deed::DropAnswer, CANNOT),
+        (is_end, Deed::Refuse(500, "InternalError"), CANNOT),
+        (is_end, Deed::Lie, "finishing the upload of"),
+    ];
+    Place::with(10).await.all_fail(&faults).await;
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_success_for_what_is_not_stored_is_no_success() {
-    let place = Place::with(0).await;
-    place.fails(is_data, Deed::Lie, "data.db.gz is not in the store").await;
-    place.fails(is_data, Deed::CutRequest, CANNOT).await;
-    place.fails(is_look_at_data, Deed::Shorten, "bytes were written, but the store shows").await;
-    place.fails(is_manifest, Deed::Lie, "is not in the store").await;
-    place.fails(is_manifest, Deed::Refuse(500, "InternalError"), CANNOT).await;
-    place.works().await;
+    let faults: [Fault; 5] = [
+        (is_data, Deed::Lie, "data.db.gz is not in the store"),
+        (is_data, Deed::CutRequest, CANNOT),
+        (is_look_at_data, Deed::Shorten, "bytes were written, but the store shows"),
+        (is_manifest, Deed::Lie, "is not in the store"),
+        (is_manifest, Deed::Refuse(500, "InternalError"), CANNOT),
+    ];
+    Place::with(0).await.all_fail(&faults).await;
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn one_failure_of_the_store_is_outlasted() {
     let place = Place::with(10).await;
     let first = std::sync::atomic::AtomicBool::new(true);
@@ -114,16 +126,19 @@ async fn one_failure_of_the_store_is_outlasted() {
 async fn begun(place: &Place) -> (Proxy, Child) {
     let slow = |head: &str| if is_part(head) { Deed::Slow(128 << 10) } else { Deed::Pass };
     let proxy = Proxy::start(&place.server, slow);
-    let child = place.once_through(&proxy, "4s");
+    let child = place.once_through(&proxy, "3s");
     until("a part is on its way", async || proxy.has_seen(is_part).then_some(())).await;
     (proxy, child)
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_store_that_stands_still_in_mid_upload_times_out() {
     let place = Place::with(10).await;
-    let (_proxy, child) = begun(&place).await;
+    let (_proxy, mut child) = begun(&place).await;
     place.server.signal("STOP");
+    // The program's retries alone take most of the usual timeout.
+    tokio::time::timeout(TIMEOUT * 2, child.wait()).await.expect(DEADLINE).unwrap();
     let run = Run::of(child).await;
     place.server.signal("CONT");
     assert!(run.fails(1).contains("check the connection to the store"), "{}", run.stderr);
@@ -132,6 +147,7 @@ async fn a_store_that_stands_still_in_mid_upload_times_out() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_store_that_is_killed_in_mid_part_fails_the_backup() {
     let mut place = Place::with(10).await;
     let (_proxy, child) = begun(&place).await;

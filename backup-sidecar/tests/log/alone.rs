@@ -6,6 +6,7 @@ use testbed::{TIMEOUT, until};
 use crate::scene::Scene;
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn follow_shortens_its_log_and_deletes_only_its_own_backups() {
     let scene = Scene::new().await;
     let foreign = scene.archive.take(&scene.cluster, &[]).await.id;
@@ -35,6 +36,7 @@ async fn follow_shortens_its_log_and_deletes_only_its_own_backups() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_deleted_run_json_is_written_again() {
     let scene = Scene::new().await;
     let follow = scene.follow(&[]).await;
@@ -47,6 +49,7 @@ async fn a_deleted_run_json_is_written_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_compaction_up_to_the_end_of_the_log_needs_no_backup() {
     let scene = Scene::new().await;
     let follow = scene.follow(&[]).await;

@@ -17,6 +17,7 @@ async fn a_wrong_password_ends_follow(version: Version) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_expired_token_is_no_failure() {
     let archive = Archive::in_a_folder();
     let key = archive.scratch("signing-key");
@@ -30,6 +31,7 @@ async fn an_expired_token_is_no_failure() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn follow_fails_if_its_last_changes_are_not_stored() {
     let scene = Scene::new().await;
     let follow = scene.follow(&[]).await;
@@ -53,6 +55,7 @@ fn block_backups(scene: &Scene, archive: &str) -> std::path::PathBuf {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn follow_fails_if_its_log_has_no_backup() {
     let scene = Scene::new().await;
     block_backups(&scene, "_/kv/u1");
@@ -64,6 +67,7 @@ async fn follow_fails_if_its_log_has_no_backup() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_status_and_the_metric_show_a_failing_first_backup_and_an_unreachable_etcd() {
     let mut scene = Scene::new().await;
     let blocker = block_backups(&scene, "shop/kv/0e1f-77");
@@ -89,6 +93,7 @@ async fn the_status_and_the_metric_show_a_failing_first_backup_and_an_unreachabl
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn after_a_damaged_last_piece_the_log_restarts() {
     let scene = Scene::new().await;
     let follow = scene.follow(&[]).await;

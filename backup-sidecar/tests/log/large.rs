@@ -3,6 +3,7 @@
 use crate::scene::Scene;
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn catching_up_on_large_values_needs_no_backup() {
     let scene = Scene::new().await;
     let follow = scene.follow(&[]).await;
@@ -19,6 +20,7 @@ async fn catching_up_on_large_values_needs_no_backup() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_log_restarts_after_huge_revisions_and_takes_a_backup_before_it_pauses() {
     let scene = Scene::new().await;
     // A deletion carries only keys, so the keys are large.

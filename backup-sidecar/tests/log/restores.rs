@@ -64,6 +64,7 @@ async fn other_histories(scene: &Scene) -> Vec<bool> {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_log_moves_to_the_archive_of_a_new_cluster_id_and_back() {
     let (mut scene, follow) = followed(&[]).await;
     restore(&mut scene, &follow, &[OTHER_ID], 0).await;
@@ -84,6 +85,7 @@ async fn the_log_moves_to_the_archive_of_a_new_cluster_id_and_back() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_etcd_that_is_behind_its_backups_gets_a_new_archive_that_all_writers_use() {
     let (mut scene, follow) = followed(&[]).await;
     restore(&mut scene, &follow, &[], 0).await;
@@ -101,6 +103,7 @@ async fn an_etcd_that_is_behind_its_backups_gets_a_new_archive_that_all_writers_
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn revisions_that_are_written_twice_start_another_history() {
     // The new etcd is behind the end of the log, or ahead of it.
     for puts in [3, 12] {
@@ -121,6 +124,7 @@ async fn revisions_that_are_written_twice_start_another_history() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn with_a_fixed_uid_the_log_continues_unless_etcd_is_behind_its_backups() {
     let (mut scene, follow) = followed(&["--uid=u1"]).await;
     restore(&mut scene, &follow, &[OTHER_ID], 8).await;

@@ -8,8 +8,10 @@ use archive::{
     store::{Timeouts, files::Files},
 };
 use etcd::MemberClient;
-use testbed::{TIMEOUT, cluster::Cluster, member::send_signal, programs::Version, until};
-use tokio::{process::Child, time::timeout};
+use testbed::{
+    cluster::Cluster, eventually, member::send_signal, programs::Version, until, within,
+};
+use tokio::process::Child;
 
 use crate::harness::{Archive, output};
 
@@ -73,15 +75,17 @@ impl Scene {
     pub async fn is_logged(&self, value: &str) -> u64 {
         let revision = self.put(value).await;
         let has_it = |run: &Run| run.pieces.iter().any(|piece| piece.name.last == revision);
-        until("the log has the put", async || self.runs().await.iter().any(has_it).then_some(()))
-            .await;
+        eventually("the log has the put", async || {
+            self.runs().await.iter().any(has_it).then_some(())
+        })
+        .await;
         revision
     }
 
     /// Puts a value, and waits until it is what a restore of the latest state would return.
     pub async fn is_protected(&self, value: &str) {
         self.is_logged(value).await;
-        until("the put is the latest state", async || {
+        eventually("the put is the latest state", async || {
             let got = self.archive.run(&["get", "/fig", "--at=latest"]).await;
             (got.stdout.trim_end() == value).then_some(())
         })
@@ -135,7 +139,7 @@ impl Follow {
     }
 
     async fn code(&mut self) -> Option<i32> {
-        timeout(TIMEOUT, self.child.wait()).await.expect("follow exits").unwrap().code()
+        within("follow exits", self.child.wait()).await.unwrap().code()
     }
 }
 

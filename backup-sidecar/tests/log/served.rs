@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use serde_json::{Value, json};
-use testbed::{cluster::Cluster, programs::Version, until};
+use testbed::{cluster::Cluster, eventually, programs::Version, until};
 
 use crate::{
     following::{follow_with, reaches, stop},
@@ -21,6 +21,7 @@ async fn watches(cluster: &Cluster) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_log_is_written_flushed_shown_and_deleted_with_the_archive() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -34,7 +35,7 @@ async fn the_log_is_written_flushed_shown_and_deleted_with_the_archive() {
     let revision = client.put(b"/fig", b"leaf").await.unwrap();
 
     // Without this call the piece would stay open for five minutes.
-    until("the log is flushed", async || {
+    eventually("the log is flushed", async || {
         let flushed: Value = site.ask(Method::POST, "/v1/log/flush", "").await.json();
         (flushed["revision"] == revision).then_some(())
     })
@@ -71,6 +72,7 @@ async fn the_log_is_written_flushed_shown_and_deleted_with_the_archive() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn without_the_policy_there_is_no_watch_and_no_log() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -86,6 +88,7 @@ async fn without_the_policy_there_is_no_watch_and_no_log() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_day_after_it_has_left_the_policy_the_log_is_deleted() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -108,6 +111,7 @@ async fn a_day_after_it_has_left_the_policy_the_log_is_deleted() {
 
 /// Each writer sees another value at revision 3, as at two members whose data differs.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn two_writers_that_disagree_are_reported() {
     let mut cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -138,6 +142,6 @@ async fn two_writers_that_disagree_are_reported() {
     site.change("policy", json!({"backupIntervalInSecond": 3600, "changeLog": {}}));
     let _running = site.start(&archive, &[]).await;
 
-    let conflict = until("it is reported", async || site.status().await.log?.conflict).await;
+    let conflict = eventually("it is reported", async || site.status().await.log?.conflict).await;
     assert!(conflict.contains("different changes up to revision 3"), "{conflict}");
 }

@@ -2,7 +2,7 @@
 
 use etcd::{MemberClient, User};
 use serde_json::{Value, json};
-use testbed::{cluster::Cluster, programs::Version, until};
+use testbed::{cluster::Cluster, eventually, programs::Version, until};
 
 use crate::{
     following::{follow, follow_with, reaches, stop},
@@ -21,7 +21,7 @@ testbed::on_each_version!(
 /// Writes until the log has recorded the state of the users `times` times, and the archive has a backup. Returns the
 /// last revision.
 async fn until_noted(archive: &Archive, client: &MemberClient, times: usize) -> u64 {
-    until("the users are noted", async || {
+    eventually("the users are noted", async || {
         let revision = put(client).await;
         let is_noted = reaches(archive, revision).await.users.len() >= times;
         (is_noted && !archive.ids().await.is_empty()).then_some(())
@@ -65,7 +65,7 @@ async fn a_log_that_is_locked_out_records_that_there_are_passwords(version: Vers
     etcdctl(version, &cluster, "auth enable");
     let file = archive.scratch("kv.db");
     let words = ["fetch", "latest", "--force", "-o", file.to_str().unwrap()];
-    until("a restore without passwords is refused", async || {
+    eventually("a restore without passwords is refused", async || {
         archive.run(&words).await.stderr.contains("authentication was enabled after").then_some(())
     })
     .await;
@@ -78,7 +78,7 @@ async fn a_lockout_after_the_last_change_counts_for_that_revision(version: Versi
     etcdctl(version, &cluster, "auth enable");
     let file = archive.scratch("kv.db");
     let words = ["fetch", "--revision", &revision, "--force", "-o", file.to_str().unwrap()];
-    until("a restore without passwords is refused", async || {
+    eventually("a restore without passwords is refused", async || {
         archive.run(&words).await.stderr.contains("authentication was enabled after").then_some(())
     })
     .await;
@@ -91,7 +91,7 @@ async fn passwords_from_a_time_without_a_log_get_a_backup(version: Version) {
     stop(child).await;
     etcdctl(version, &cluster, "auth enable");
     let child = follow_with(&archive, &cluster, &["--user", "root:secret"]).await;
-    until("the newest backup has passwords", async || {
+    eventually("the newest backup has passwords", async || {
         (archive.json(&["list"]).await[0]["authEnabled"] == true).then_some(())
     })
     .await;
@@ -100,6 +100,7 @@ async fn passwords_from_a_time_without_a_log_get_a_backup(version: Version) {
 
 /// A watch outlives its token, while the request for a lease's time to live does not.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn no_change_and_no_lease_is_missing_while_tokens_expire() {
     let (version, archive) = (Version::V3_6, Archive::in_a_folder());
     let key = archive.scratch("signing-key");
@@ -124,7 +125,7 @@ async fn no_change_and_no_lease_is_missing_while_tokens_expire() {
         leases.push(lease);
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
-    until("every lease is in the log", async || {
+    eventually("every lease is in the log", async || {
         let log = reaches(&archive, last).await;
         leases.iter().all(|lease| log.leases.get(lease) == Some(&600)).then_some(())
     })

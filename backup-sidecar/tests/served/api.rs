@@ -21,6 +21,7 @@ fn refused(answer: &Answer, status: u16, reason: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_is_taken_now_read_ordered_and_deleted() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), s3::Server::start());
     let archive = Archive::on(&server, "plums").await;
@@ -90,6 +91,7 @@ async fn opens(site: &Site, archive: &Archive) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_manifest_has_the_spec_of_its_time_without_a_restart() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -110,6 +112,7 @@ async fn a_manifest_has_the_spec_of_its_time_without_a_restart() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn who_shows_no_certificate_of_the_authority_gets_no_answer_and_the_client_of_another_cluster_no_backup()
  {
     let cluster = Cluster::start(Version::V3_6, 1).await;
@@ -129,6 +132,7 @@ async fn who_shows_no_certificate_of_the_authority_gets_no_answer_and_the_client
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_reader_shows_everything_and_changes_nothing() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();

@@ -19,6 +19,7 @@ fn copied(status: &SidecarStatus) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_the_first_store_lacks_comes_from_the_copy() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let (first, far) = (Archive::in_a_folder(), Archive::in_a_folder());
@@ -64,6 +65,7 @@ async fn what_the_first_store_lacks_comes_from_the_copy() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_silent_copy_delays_nothing_and_a_silent_first_store_is_waited_for() {
     let (cluster, mut server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let (bucket, folder) = (Archive::on(&server, "plums").await, Archive::in_a_folder());
@@ -87,6 +89,7 @@ async fn a_silent_copy_delays_nothing_and_a_silent_first_store_is_waited_for() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_new_key_gets_a_backup_at_once_and_a_missing_one_is_reported() {
     let (cluster, archive) = (Cluster::start(Version::V3_6, 1).await, Archive::in_a_folder());
     let (site, file) = (Site::of(&cluster, &archive, 3600, 5), archive.scratch("key.txt"));

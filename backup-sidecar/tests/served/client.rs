@@ -16,11 +16,10 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
 };
 use serde::de::DeserializeOwned;
-use testbed::TIMEOUT;
+use testbed::within;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
-    time::timeout,
 };
 use tokio_rustls::TlsConnector;
 
@@ -131,5 +130,5 @@ async fn exchange(
         let body = body.collect().await?.to_bytes();
         Ok(Answer { status: parts.status.as_u16(), headers: parts.headers, body })
     };
-    timeout(TIMEOUT, exchange).await?
+    within("the sidecar responds", exchange).await
 }

@@ -34,6 +34,7 @@ async fn in_mid_upload(cluster: &Cluster, archive: &Archive) -> (Site, Running) 
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_that_is_under_way_is_finished_before_the_end() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
@@ -55,6 +56,7 @@ async fn a_backup_that_is_under_way_is_finished_before_the_end() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_sidecar_killed_during_an_upload_leaves_nothing_in_the_list_and_the_next_starts_over() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();

@@ -11,6 +11,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_store_that_dies_is_reported_with_since_and_why_and_backups_go_on_when_it_is_back() {
     let (cluster, mut server) = tokio::join!(Cluster::start(Version::V3_6, 1), s3::Server::start());
     let archive = Archive::on(&server, "plums").await;
@@ -46,6 +47,7 @@ async fn a_store_that_dies_is_reported_with_since_and_why_and_backups_go_on_when
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_member_whose_snapshot_comes_to_no_end_gives_way_to_another() {
     let cluster = Cluster::start(Version::V3_6, 3).await;
     let archive = Archive::in_a_folder();
@@ -61,6 +63,7 @@ async fn a_member_whose_snapshot_comes_to_no_end_gives_way_to_another() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_sidecar_that_starts_without_store_and_etcd_waits_for_both() {
     let (mut cluster, mut server) =
         tokio::join!(Cluster::start(Version::V3_6, 1), s3::Server::start());
@@ -88,6 +91,7 @@ async fn a_sidecar_that_starts_without_store_and_etcd_waits_for_both() {
 /// An address of the cluster leads to a member of another cluster. After a recovery it is the other way round: the
 /// configuration still has the ID of the lost cluster.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_etcd_with_another_id_than_configured_is_backed_up_only_if_the_order_names_its_id() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let id = cluster.client(0).await.status().await.unwrap().cluster_id.to_string();
@@ -132,6 +136,7 @@ async fn an_etcd_with_another_id_than_configured_is_backed_up_only_if_the_order_
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_member_of_another_cluster_among_the_endpoints_is_skipped() {
     let (ours, other) =
         tokio::join!(Cluster::start(Version::V3_6, 1), Cluster::start(Version::V3_6, 1));

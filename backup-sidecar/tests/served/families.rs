@@ -7,6 +7,7 @@ use api::ports;
 use crate::{client, harness::Archive, sidecar::Site};
 
 #[tokio::test]
+#[ignore = "needs unshare"]
 async fn with_its_defaults_a_sidecar_is_reached_by_ipv4_and_by_ipv6() {
     let test = "families::with_its_defaults_a_sidecar_is_reached_by_ipv4_and_by_ipv6";
     if !testbed::alone(test).await {

@@ -37,11 +37,13 @@ async fn both_are_safe(archive: &Archive) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn two_that_serve_one_folder_do_each_other_no_harm() {
     both_are_safe(&Archive::in_a_folder()).await;
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn two_that_serve_one_bucket_do_each_other_no_harm() {
     let server = s3::Server::start().await;
     both_are_safe(&Archive::on(&server, "plums").await).await;

@@ -14,7 +14,7 @@ use axum::http::Method;
 use rustls::ClientConfig;
 use serde_json::json;
 use tempfile::TempDir;
-use testbed::{TIMEOUT, cluster::Cluster, member::send_signal, until};
+use testbed::{DEADLINE, TIMEOUT, cluster::Cluster, member::send_signal, until, within};
 use tokio::process::Child;
 
 use crate::{
@@ -163,7 +163,7 @@ impl Site {
             status
         };
         let Ok(status) = tokio::time::timeout(TIMEOUT, wait).await else {
-            panic!("{what}: not seen; {:?}", self.status().await)
+            panic!("{DEADLINE}: {what}: not seen; {:?}", self.status().await)
         };
         status
     }
@@ -176,8 +176,7 @@ impl Running {
 
     /// Waits for the end of the process and returns the exit code.
     pub async fn end(mut self) -> Option<i32> {
-        let end = tokio::time::timeout(TIMEOUT, self.0.wait()).await;
-        end.expect("the sidecar ends").unwrap().code()
+        within("the sidecar exits", self.0.wait()).await.unwrap().code()
     }
 
     /// Stops the sidecar with SIGTERM, as Kubernetes does.

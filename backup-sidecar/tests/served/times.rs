@@ -56,6 +56,7 @@ async fn backups_appear_by_the_interval_and_retention_keeps_two(version: Version
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_restart_neither_doubles_nor_skips() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();

@@ -10,12 +10,11 @@ use tempfile::TempDir;
 use tokio::{
     io::{AsyncBufReadExt, BufReader, Lines},
     process::{Child, ChildStderr, Command},
-    time::timeout,
 };
 
 use testbed::{
-    TIMEOUT,
     member::{memory, send_signal},
+    within,
 };
 
 /// The peer URL of the guard's member.
@@ -137,7 +136,7 @@ impl Pod {
     /// Runs the guard until it ends.
     pub(crate) async fn run(&self) -> Output {
         let running = self.command().output();
-        timeout(TIMEOUT, running).await.expect("the guard ends").unwrap()
+        within("the guard exits", running).await.unwrap()
     }
 
     /// Starts the guard, which is expected to wait.
@@ -158,13 +157,13 @@ pub(crate) struct Waiting {
 impl Waiting {
     /// The next line on standard error.
     pub(crate) async fn line(&mut self) -> String {
-        let line = timeout(TIMEOUT, self.lines.next_line()).await;
-        line.expect("the guard says something").unwrap().expect("the guard has not ended")
+        let line = within("the guard prints a line", self.lines.next_line()).await;
+        line.unwrap().expect("the guard has not ended")
     }
 
     /// Waits for the guard to end and returns its exit code.
     pub(crate) async fn end(&mut self) -> i32 {
-        let status = timeout(TIMEOUT, self.child.wait()).await.expect("the guard ends").unwrap();
+        let status = within("the guard exits", self.child.wait()).await.unwrap();
         status.code().expect("the guard ends by itself")
     }
 

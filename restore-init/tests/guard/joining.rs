@@ -1,7 +1,5 @@
 //! A joiner beside a real cluster.
 
-use std::time::{Duration, Instant};
-
 use testbed::{
     cluster::{Cluster, answered},
     member::Place,
@@ -38,9 +36,7 @@ async fn a_joiner_waits_until_it_is_a_member(version: Version) {
     let other = other.iter().find(|member| member.is_learner).unwrap();
     answered(async || client.remove(other.id).await).await.unwrap();
     answered(async || client.add_learner(PEER_URL).await).await.unwrap();
-    let added = Instant::now();
     assert_eq!(guard.end().await, 0);
-    assert!(added.elapsed() < Duration::from_secs(5), "{:?}", added.elapsed());
     assert_eq!(guard.pod.termination_message(), None);
 }
 

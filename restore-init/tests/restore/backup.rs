@@ -34,11 +34,9 @@ impl Stored {
 
     /// A backup of this etcd that has these bytes.
     pub(crate) async fn of_snapshot(original: &Original, raw: &[u8]) -> Self {
-        let status = original.ctl(&["version"]);
-        let version =
-            status.lines().find_map(|line| line.strip_prefix("etcdctl version: ")).unwrap();
-        let id = EtcdId(original.client().await.status().await.unwrap().cluster_id.0);
-        Self::of_bytes(raw, version, |manifest| manifest.cluster.etcd_cluster_id = id).await
+        let status = original.client().await.status().await.unwrap();
+        let id = EtcdId(status.cluster_id.0);
+        Self::of_bytes(raw, &status.version, |manifest| manifest.cluster.etcd_cluster_id = id).await
     }
 
     /// A backup of these bytes; `change` may edit the manifest.

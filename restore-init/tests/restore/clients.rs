@@ -1,9 +1,12 @@
 //! Clients with watches or leases during a restore of their etcd.
 
-use std::{process::Stdio, time::Duration};
+use std::{
+    process::Stdio,
+    time::{Duration, Instant},
+};
 
 use serde_json::Value;
-use testbed::{TIMEOUT, member::Place, on_each_version, programs::Version, until};
+use testbed::{TIMEOUT, member::Place, on_each_version, programs::Version, until, within};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, BufReader, Lines},
     process::{Child, ChildStdout, Command},
@@ -61,7 +64,7 @@ impl Watch {
             self.child.stderr.take().unwrap().read_to_string(&mut words).await.unwrap();
             self.child.wait().await.unwrap();
         };
-        timeout(TIMEOUT, reading).await.expect("it is not left in silence");
+        within("the watch ends", reading).await;
         words
     }
 }
@@ -115,6 +118,7 @@ async fn a_watch_from_before_a_restore_gets_the_error_that_revisions_are_compact
 
 /// This test shows why a restore bumps the revision: otherwise clients miss changes without an error.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn with_kept_revisions_a_watch_misses_changes_in_silence() {
     let version = Version::V3_6;
     let original = Original::start(version).await;
@@ -161,12 +165,15 @@ async fn leases_come_back_with_their_whole_time_to_live(version: Version) {
     let target = in_place_of(original);
 
     Program::new(&backup, &target, version).run().await.restored();
+    let started = Instant::now();
     let _restored = target.start(version, &[]).await;
 
     let keys = || etcdctl(version, &target.place, &["get", "/", "--prefix", "--keys-only"]);
     assert!(keys().contains("/short\n"), "{}", keys());
     let (left, granted) = time_to_live(version, &target.place, &long);
-    assert!((597..=600).contains(&left) && granted == 600, "{left} s of {granted} s");
+    let passed = i64::try_from(started.elapsed().as_secs()).unwrap();
+    // Both times are rounded down.
+    assert!((599 - passed..=600).contains(&left) && granted == 600, "{left} s of {granted} s");
     until("a lease that nobody keeps runs out", async || {
         (!keys().contains("/short\n")).then_some(())
     })

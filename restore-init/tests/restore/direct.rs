@@ -6,6 +6,7 @@ use etcd::MemberClient;
 use snapshot::{Database, Status};
 use testbed::{
     cluster::{TIMEOUTS, answered, connect},
+    eventually,
     member::{Place, Process},
     on_each_version,
     programs::Version,
@@ -163,7 +164,7 @@ async fn etcd_lives_on_it(version: Version) {
     let other = serving(&joiner).await;
     let revision = answered(async || client.put(b"/fig", b"leaf").await).await.unwrap();
     // The hashes are comparable once both have finished the compaction of the restore.
-    until("both have the same hash", async || {
+    eventually("both have the same hash", async || {
         let own = client.hash_of_keys(revision, LIMIT).await.ok()?;
         (own == other.hash_of_keys(revision, LIMIT).await.ok()?).then_some(())
     })
@@ -210,6 +211,7 @@ async fn three_members_that_are_restored_side_by_side_form_a_cluster(version: Ve
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn members_that_contradict_each_other_are_refused_before_the_download() {
     let original = Original::start(Version::V3_6).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());

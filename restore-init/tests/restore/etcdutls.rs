@@ -50,6 +50,7 @@ impl Script {
 const PASS_QUERIES: &str = "case \"$*\" in version|*--help) exec $real \"$@\";; esac\n";
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn without_etcdutl_nothing_is_begun() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -61,6 +62,7 @@ async fn without_etcdutl_nothing_is_begun() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_old_etcdutl_restores_without_raising_revisions_and_that_is_said() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -74,6 +76,7 @@ async fn an_old_etcdutl_restores_without_raising_revisions_and_that_is_said() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_a_failing_etcdutl_says_is_passed_on() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -84,6 +87,7 @@ async fn what_a_failing_etcdutl_says_is_passed_on() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_etcdutl_that_stands_still_is_ended() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -94,6 +98,7 @@ async fn an_etcdutl_that_stands_still_is_ended() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_signal_while_etcdutl_works_leaves_nothing_behind() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -116,6 +121,7 @@ async fn a_signal_while_etcdutl_works_leaves_nothing_behind() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_etcdutl_does_not_outlive_the_program() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());

@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Command};
 
-use testbed::{TIMEOUT, programs::Version};
+use testbed::{programs::Version, within};
 
 use crate::{
     backup::Stored,
@@ -20,6 +20,7 @@ fn install(to: &Path, certificates: &Path) -> std::process::Output {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_installed_program_restores_for_the_etcd_on_path() {
     let shared = tempfile::tempdir().unwrap();
     let (to, certificates) = (shared.path().join("bin"), shared.path().join("bundle"));
@@ -42,7 +43,7 @@ async fn the_installed_program_restores_for_the_etcd_on_path() {
     command.args(["run", "--from", &backup.url(), "--namespace=orchard", "--cluster=quince"]);
     command.arg("--data-dir").arg(target.data_dir());
     command.env_clear().env("PATH", etcdutl.parent().unwrap()).kill_on_drop(true);
-    let output = tokio::time::timeout(TIMEOUT, command.output()).await.unwrap().unwrap();
+    let output = within("the program exits", command.output()).await.unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert!(target.data_dir().join("member").exists());
 }

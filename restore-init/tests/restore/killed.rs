@@ -58,36 +58,43 @@ pub(crate) fn is_in_a_command_line(text: &str) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_kill_before_the_download_is_made_good() {
     a_kill_at("workspace", false).await;
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_kill_within_the_download_is_made_good() {
     a_kill_at("downloading", false).await;
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_kill_after_the_download_is_made_good() {
     a_kill_at("downloaded", false).await;
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_kill_while_the_directory_is_written_is_made_good() {
     a_kill_at("restoring", false).await;
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_kill_after_the_directory_is_written_is_made_good() {
     a_kill_at("restored", false).await;
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_kill_before_the_rename_is_made_good() {
     a_kill_at("marked", false).await;
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_kill_after_the_rename_is_made_good() {
     a_kill_at("renamed", true).await;
 }

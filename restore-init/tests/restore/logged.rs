@@ -52,11 +52,12 @@ impl Logged {
     ) -> Self {
         let original = Original::start(version).await;
         let backup = Stored::of(&original).await;
+        let client = original.client().await;
         for number in 0..12 {
-            original.ctl(&["put", &format!("/trees/{number:03}"), "felled"]);
+            client.put(format!("/trees/{number:03}").as_bytes(), b"felled").await.unwrap();
         }
         original.ctl(&["del", "--prefix", "/trees/06"]);
-        original.ctl(&["put", "/trees/060", "planted"]);
+        client.put(b"/trees/060", b"planted").await.unwrap();
         let raw = original.snapshot();
         let database = Database::open(&raw, raw.len().try_into().unwrap()).unwrap();
         let mut records = Vec::new();
@@ -177,6 +178,7 @@ async fn what_was_written_after_the_backup_comes_back_too(version: Version) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_damaged_log_fails_an_exact_restore_and_shortens_a_latest_one() {
     let logged = Logged::start(V).await;
     let (backup, target) = (&logged.backup, Target::new());
@@ -204,6 +206,7 @@ async fn a_damaged_log_fails_an_exact_restore_and_shortens_a_latest_one() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_restore_that_ends_at_a_hole_says_how_far_the_log_goes_on() {
     let (logged, target) = (Logged::start(V).await, Target::new());
     logged.lose_first_piece();
@@ -218,6 +221,7 @@ async fn a_restore_that_ends_at_a_hole_says_how_far_the_log_goes_on() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn data_that_had_passwords_comes_back_without_them_only_on_request() {
     let logged = Logged::with(V, &[Entry::Auth(Auth { revision: 9, enabled: true })]).await;
     let target = Target::new();
@@ -236,6 +240,7 @@ async fn data_that_had_passwords_comes_back_without_them_only_on_request() {
 
 /// Nothing is rebuilt here: only the backup itself can be restored.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn passwords_behind_a_hole_or_after_the_last_change_count_too() {
     let closed = Entry::Auth(Auth { revision: 9, enabled: true });
     let behind_hole = Logged::with(V, std::slice::from_ref(&closed)).await;
@@ -255,6 +260,7 @@ async fn passwords_behind_a_hole_or_after_the_last_change_count_too() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_log_that_does_not_fit_on_the_disk_is_not_left_out() {
     let (logged, target) = (Logged::start(V).await, Target::new());
     let _disk = Disk::new(target.folder.path(), 200);
@@ -266,6 +272,7 @@ async fn a_log_that_does_not_fit_on_the_disk_is_not_left_out() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn after_a_kill_within_the_build_the_next_run_restores_all() {
     let (logged, target) = (Logged::start(V).await, Target::new());
     let program = || Program::new(&logged.backup, &target, V);
@@ -281,6 +288,7 @@ async fn after_a_kill_within_the_build_the_next_run_restores_all() {
 
 /// Only a rebuild leaves out the rows that the log supersedes.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_log_is_appended_unless_the_result_would_fill_the_quota() {
     let logged = Logged::start(V).await;
     let mut rows = Vec::new();
@@ -300,6 +308,7 @@ async fn the_log_is_appended_unless_the_result_would_fill_the_quota() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_named_backup_says_that_it_leaves_the_log_out() {
     let logged = Logged::start(Version::V3_6).await;
     for (more, is_left_out) in [(&[][..], true), (&["--at=latest"], false)] {

@@ -30,6 +30,7 @@ pub(crate) fn exact(sidecar: &Sidecar, target: &Target) -> Program {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_newest_backup_comes_from_the_sidecar() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -55,6 +56,7 @@ fn data(backup: &Stored, from: usize) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_broken_connection_is_taken_up_where_it_broke() {
     let (backup, target) = (stored().await, Target::new());
     let sidecar = Sidecar::start(&backup, [Answer::Broken(400_000), Answer::Broken(300_000)]).await;
@@ -67,6 +69,7 @@ async fn a_broken_connection_is_taken_up_where_it_broke() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_fault_before_the_first_byte_is_waited_out() {
     let (backup, target) = (stored().await, Target::new());
     let sidecar = Sidecar::start(&backup, []).await;
@@ -77,6 +80,7 @@ async fn a_fault_before_the_first_byte_is_waited_out() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_store_that_holds_the_download_up_is_named_in_the_report() {
     let (backup, target) = (stored().await, Target::new());
     let [waits, go_on] = [(); 2].map(|()| Arc::new(Notify::new()));
@@ -98,6 +102,7 @@ async fn a_store_that_holds_the_download_up_is_named_in_the_report() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_unreachable_sidecar_is_no_fault_of_the_backup() {
     let (backup, target) = (stored().await, Target::new());
     let sidecar = Sidecar::start(&backup, []).await;
@@ -109,6 +114,7 @@ async fn an_unreachable_sidecar_is_no_fault_of_the_backup() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_certificate_of_another_authority_opens_nothing() {
     let (backup, target) = (stored().await, Target::new());
     let [sidecar, other] = [Sidecar::start(&backup, []).await, Sidecar::start(&backup, []).await];
@@ -121,6 +127,7 @@ async fn a_certificate_of_another_authority_opens_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_server_that_the_authority_did_not_sign_gets_no_request() {
     let (backup, target) = (stored().await, Target::new());
     let [sidecar, other] = [Sidecar::start(&backup, []).await, Sidecar::start(&backup, []).await];
@@ -130,6 +137,7 @@ async fn a_server_that_the_authority_did_not_sign_gets_no_request() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_the_sidecar_says_is_passed_on() {
     let (backup, target) = (stored().await, Target::new());
     let refused = Answer::Refused(403, "the plum was eaten");
@@ -141,6 +149,7 @@ async fn what_the_sidecar_says_is_passed_on() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_that_is_deleted_while_it_is_read_is_reported_as_such() {
     let (backup, target) = (stored().await, Target::new());
     let sidecar = Sidecar::start(&backup, [Answer::Refused(404, "the plum was eaten")]).await;
@@ -151,6 +160,7 @@ async fn a_backup_that_is_deleted_while_it_is_read_is_reported_as_such() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_signal_ends_it_at_once_and_leaves_nothing_behind() {
     let (backup, target) = (stored().await, Target::new());
     let [waits, go_on] = [(); 2].map(|()| Arc::new(Notify::new()));
@@ -168,6 +178,7 @@ async fn a_signal_ends_it_at_once_and_leaves_nothing_behind() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn two_at_once_do_not_disturb_each_other() {
     let (backup, target) = (stored().await, Target::new());
     let [waits, go_on] = [(); 2].map(|()| Arc::new(Notify::new()));

@@ -29,12 +29,10 @@ impl Original {
             let value = number.to_string().repeat(20);
             answered(async || client.put(key.as_bytes(), value.as_bytes()).await).await.unwrap();
         }
-        for number in 0..4_u64 {
-            // The values are random, so that the compressed backup is large too.
-            let value: Vec<u8> =
-                std::iter::repeat_with(|| fastrand::u8(..)).take(300_000).collect();
+        // The values are random, so that the compressed backup is large too.
+        for (number, value) in testbed::noise(1_200_000).chunks(300_000).enumerate() {
             let key = format!("/large/{number}");
-            answered(async || client.put(key.as_bytes(), &value).await).await.unwrap();
+            answered(async || client.put(key.as_bytes(), value).await).await.unwrap();
         }
         for number in 30..50 {
             let key = format!("/trees/{number:03}");
@@ -42,8 +40,8 @@ impl Original {
         }
         let original = Self { version, cluster };
         let lease = original.ctl(&["lease", "grant", "3600"]);
-        let lease = lease.split_whitespace().nth(1).unwrap();
-        original.ctl(&["put", "/leased", "leaf", "--lease", lease]);
+        let lease = i64::from_str_radix(lease.split_whitespace().nth(1).unwrap(), 16).unwrap();
+        client.put_leased(b"/leased", b"leaf", lease).await.unwrap();
         original
     }
 

@@ -8,11 +8,8 @@ use std::{
 
 use api::restore::RestoreReport;
 use tempfile::NamedTempFile;
-use testbed::{TIMEOUT, programs::Version};
-use tokio::{
-    process::{Child, Command},
-    time::timeout,
-};
+use testbed::{programs::Version, within};
+use tokio::process::{Child, Command};
 
 use crate::{backup::Stored, original::Target};
 
@@ -93,7 +90,7 @@ impl Program {
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         self.command = command;
         let child = self.start();
-        let output = timeout(TIMEOUT, child.wait_with_output()).await.expect("it ends").unwrap();
+        let output = within("the program exits", child.wait_with_output()).await.unwrap();
         let [output_text, wrong] =
             [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
         assert!(output.status.success(), "{output_text}{wrong}");
@@ -125,7 +122,7 @@ impl Program {
     }
 
     pub(crate) async fn end(&self, child: Child) -> Ended {
-        let output = timeout(TIMEOUT, child.wait_with_output()).await.expect("it ends").unwrap();
+        let output = within("the program exits", child.wait_with_output()).await.unwrap();
         let message = std::fs::read_to_string(self.termination_log.path()).unwrap();
         let Output { status, stdout, stderr } = output;
         assert_eq!(String::from_utf8(stdout).unwrap(), message);

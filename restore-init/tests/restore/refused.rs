@@ -47,6 +47,7 @@ fn change(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_truncated_object_is_refused() {
     let backup = stored().await;
     change(&backup.data(), |bytes| bytes.truncate(bytes.len() / 2));
@@ -54,6 +55,7 @@ async fn a_truncated_object_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_object_that_is_too_long_is_refused() {
     let backup = stored().await;
     change(&backup.data(), |bytes| bytes.push(0));
@@ -61,6 +63,7 @@ async fn an_object_that_is_too_long_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_flipped_bit_is_refused_wherever_it_is() {
     let backup = stored().await;
     let good = fs::read(backup.data()).unwrap();
@@ -72,6 +75,7 @@ async fn a_flipped_bit_is_refused_wherever_it_is() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_object_of_another_backup_is_refused() {
     let (backup, other) = (stored().await, stored().await);
     let other = fs::read(other.data()).unwrap();
@@ -83,6 +87,7 @@ async fn the_object_of_another_backup_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_snapshot_that_was_damaged_before_it_was_stored_is_refused() {
     let whole = raw().await;
     let mut flipped = whole.clone();
@@ -95,13 +100,12 @@ async fn a_snapshot_that_was_damaged_before_it_was_stored_is_refused() {
 
 /// A backup of 64 MiB is large enough for a note about the damage. Random bytes cannot be compressed.
 async fn large_and_damaged() -> Stored {
-    let mut random = fastrand::Rng::with_seed(7);
-    let noise: Vec<u8> = std::iter::repeat_with(|| random.u8(..)).take(66 << 20).collect();
-    Stored::of_other_bytes(&raw().await, &noise, "3.6.16", |_| {}).await
+    Stored::of_other_bytes(&raw().await, &testbed::noise(66 << 20), "3.6.16", |_| {}).await
 }
 
 /// The backup comes from a sidecar, as it always does in Kubernetes.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_large_backup_that_was_rewritten_behind_a_sidecar_is_read_again_at_once() {
     let (backup, target) = (large_and_damaged().await, Target::new());
     let sidecar = Sidecar::start(&backup, []).await;
@@ -116,6 +120,7 @@ async fn a_large_backup_that_was_rewritten_behind_a_sidecar_is_read_again_at_onc
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_refused_large_backup_is_read_again_only_after_its_data_was_rewritten() {
     let backup = large_and_damaged().await;
     let target = Target::new();
@@ -138,6 +143,7 @@ async fn a_refused_large_backup_is_read_again_only_after_its_data_was_rewritten(
 type Lie = fn(&mut Manifest);
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_manifest_that_lies_is_refused() {
     let whole = raw().await;
     let lies: [(Lie, &str); 4] = [
@@ -152,6 +158,7 @@ async fn a_manifest_that_lies_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_whose_manifest_is_not_the_pinned_one_is_refused() {
     let backup = stored().await;
     let (id, other) = (backup.id(), Digest::of(b"plum").to_string());
@@ -165,6 +172,7 @@ async fn a_backup_whose_manifest_is_not_the_pinned_one_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_a_later_version_wrote_is_refused() {
     let whole = raw().await;
     let later = |manifest: &mut Manifest| manifest.stored.encodings.push("zstd".into());
@@ -179,6 +187,7 @@ async fn what_a_later_version_wrote_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_store_without_backups_says_so() {
     let backup = stored().await;
     let report = run(&backup, &["--uid=elsewhere"]).await.failed(3, "NoBackup");
@@ -191,6 +200,7 @@ async fn a_store_without_backups_says_so() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_store_that_is_not_there_may_come() {
     let target = Target::new();
     let program = Program::from("file:///no/such/volume", &target, V).args(["--cluster=quince"]);
@@ -199,6 +209,7 @@ async fn a_store_that_is_not_there_may_come() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn data_never_goes_back_to_an_older_version() {
     let backup = stored().await;
     // The refusal must come before the download: the data is missing.
@@ -212,6 +223,7 @@ async fn data_never_goes_back_to_an_older_version() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_directory_with_something_in_it_is_left_as_it_is() {
     let (backup, target) = (stored().await, Target::new());
     let photo = target.data_dir().join("member").join("photo");
@@ -225,6 +237,7 @@ async fn a_directory_with_something_in_it_is_left_as_it_is() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_directory_of_another_restore_is_left_as_it_is() {
     let (backup, target) = (stored().await, Target::new());
     Program::new(&backup, &target, V).args(["--restore-id=first"]).run().await.restored();
@@ -236,6 +249,7 @@ async fn the_directory_of_another_restore_is_left_as_it_is() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_command_line_that_cannot_be_used_has_a_code_of_its_own() {
     let (backup, target) = (stored().await, Target::new());
     let ended = Program::new(&backup, &target, V).args(["--backup=newest"]).run().await;

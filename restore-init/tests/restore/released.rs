@@ -2,10 +2,10 @@
 
 use archive::manifest::Manifest;
 use testbed::{
-    TIMEOUT,
     programs::{Version, released},
+    within,
 };
-use tokio::{process::Command, time::timeout};
+use tokio::process::Command;
 
 use crate::{
     moments::keys,
@@ -22,7 +22,7 @@ async fn their_backups_are_restored_at_any_revision() {
         let mut once = Command::new(released("etcd-backup-sidecar"));
         once.args(["once", "--json", "--cluster=kv", "--store", &store]);
         once.args(["--endpoints", &original.place().client_url]).kill_on_drop(true);
-        let taken = timeout(TIMEOUT, once.output()).await.unwrap().unwrap();
+        let taken = within("the backup is taken", once.output()).await.unwrap();
         assert!(taken.status.success(), "{taken:?}");
         let last = serde_json::from_slice::<Manifest>(&taken.stdout).unwrap().revision;
         for to in [None, Some(last - 1), Some(last - 150)] {

@@ -19,6 +19,7 @@ const V: Version = Version::V3_7;
 const INSIDE: &str = "RESTORE_TEST_INSIDE";
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_comes_back_from_s3_with_the_right_credentials_alone() {
     if let Ok(value) = std::env::var(INSIDE) {
         let (url, file) = value.split_once(' ').unwrap();
@@ -49,6 +50,7 @@ async fn a_backup_comes_back_from_s3_with_the_right_credentials_alone() {
 
 /// With a private CA, and variables that end in a line break, as in a Secret created with `echo`.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_comes_back_from_a_store_as_people_have_it() {
     if let Ok(value) = std::env::var(INSIDE) {
         let (url, file) = value.split_once(' ').unwrap();
@@ -91,7 +93,7 @@ fn store_as_child(test: &str, url: &str, raw: &[u8], server: &Server) {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), raw).unwrap();
     let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", test])
+        .args(["--exact", test, "--include-ignored"])
         .env(INSIDE, format!("{url} {}", file.path().display()))
         .envs(server.environment())
         .output()

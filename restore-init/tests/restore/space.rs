@@ -57,6 +57,7 @@ fn run(program: &str, args: &[&str], folder: &Path) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_disk_that_is_too_small_is_found_before_the_first_byte() {
     let original = Original::start(V).await;
     let expected = contents(V, original.place(), &[]);
@@ -76,6 +77,7 @@ async fn a_disk_that_is_too_small_is_found_before_the_first_byte() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn one_copy_of_the_database_is_enough() {
     let (mut original, target) = (Original::start(V).await.snapshot(), Target::new());
     let _disk = Disk::new(target.folder.path(), 128 + 150);
@@ -106,6 +108,7 @@ fn grow(snapshot: &mut Vec<u8>, size: usize) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_disk_that_fills_up_on_the_way_is_given_back_what_was_taken() {
     let original = Original::start(V).await;
     let expected = contents(V, original.place(), &[]);
@@ -130,6 +133,7 @@ async fn a_disk_that_fills_up_on_the_way_is_given_back_what_was_taken() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_disk_that_is_full_for_etcdutl_is_named_so() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());

@@ -38,6 +38,7 @@ async fn restore(backup: &Stored, target: &Target, programs: &TempDir) -> Ended 
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn only_an_unknown_version_goes_through_etcdutl() {
     let original = Original::start(V).await;
     let (backup, expected) = (Stored::of(&original).await, contents(V, original.place(), &[]));
@@ -57,6 +58,7 @@ async fn only_an_unknown_version_goes_through_etcdutl() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_unknown_version_without_etcdutl_and_an_older_version_are_refused() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());

@@ -60,6 +60,7 @@ async fn a_backup_with_auth_comes_back_with_auth(version: Version) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_backup_goes_up_by_one_minor_version() {
     for (from, to) in [(Version::V3_5, Version::V3_6), (Version::V3_6, Version::V3_7)] {
         let original = Original::start(from).await;
@@ -70,6 +71,7 @@ async fn a_backup_goes_up_by_one_minor_version() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn revisions_go_on_where_they_were_when_that_is_asked_for() {
     let original = Original::start(Version::V3_6).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -87,6 +89,7 @@ async fn revisions_go_on_where_they_were_when_that_is_asked_for() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_it_does_is_printed_on_standard_output_and_standard_error_is_for_what_goes_wrong() {
     let original = Original::start(Version::V3_6).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -104,6 +107,7 @@ async fn what_it_does_is_printed_on_standard_output_and_standard_error_is_for_wh
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn others_reach_a_restored_member_where_they_did_before() {
     let original = Original::start(Version::V3_6).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -116,6 +120,7 @@ async fn others_reach_a_restored_member_where_they_did_before() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_restore_that_is_done_is_not_done_again() {
     let original = Original::start(Version::V3_6).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
@@ -134,6 +139,7 @@ async fn a_restore_that_is_done_is_not_done_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_empty_data_directory_is_as_good_as_none() {
     let original = Original::start(Version::V3_6).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());

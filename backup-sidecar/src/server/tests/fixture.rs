@@ -17,6 +17,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use serde::de::DeserializeOwned;
+use testbed::within;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsConnector;
@@ -28,8 +29,6 @@ use crate::server::api::Api;
 use crate::server::listener::{Clients, Limits, Server};
 use crate::server::tls::Certificates;
 
-/// The timeout of this test's waits.
-const DEADLINE: Duration = Duration::from_secs(30);
 /// The server checks the certificate files at each connection.
 pub(super) const CHECK_INTERVAL: Duration = Duration::ZERO;
 
@@ -136,12 +135,12 @@ impl Site {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(DEADLINE, all).await.expect("it did not become true in time");
+        within("the condition", all).await;
     }
 
     pub(super) async fn stop(self) {
         self.stop.cancel();
-        tokio::time::timeout(DEADLINE, self.server).await.unwrap().unwrap();
+        within("the server stops", self.server).await.unwrap();
     }
 }
 
@@ -216,9 +215,7 @@ impl Client {
             request = request.header(*name, *value);
         }
         let request = request.body(Full::new(body.into())).unwrap();
-        tokio::time::timeout(DEADLINE, self.0.send_request(request))
-            .await
-            .expect("no answer in time")
+        within("the response", self.0.send_request(request)).await
     }
 
     pub(super) async fn ask(
@@ -230,8 +227,7 @@ impl Client {
     ) -> Answer {
         let response = self.begin(method, path, headers, body).await.unwrap();
         let (parts, body) = response.into_parts();
-        let body =
-            tokio::time::timeout(DEADLINE, body.collect()).await.unwrap().unwrap().to_bytes();
+        let body = within("the body", body.collect()).await.unwrap().to_bytes();
         Answer { status: parts.status, headers: parts.headers, body }
     }
 }

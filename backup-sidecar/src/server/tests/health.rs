@@ -54,7 +54,7 @@ async fn it_is_ready_once_the_store_has_answered() {
     world.start();
     let address = serve(&world).await;
     let ready = world.shared.ready.clone();
-    tokio::time::timeout(Duration::from_secs(30), ready.cancelled()).await.unwrap();
+    testbed::within("it is ready", ready.cancelled()).await;
     assert_eq!(get(address, "/readyz").await.0, 200);
 }
 
@@ -65,7 +65,7 @@ async fn a_dead_store_does_not_keep_it_unready() {
     world.start();
     let address = serve(&world).await;
     let ready = world.shared.ready.clone();
-    tokio::time::timeout(Duration::from_secs(30), ready.cancelled()).await.unwrap();
+    testbed::within("it is ready", ready.cancelled()).await;
     assert_eq!(get(address, "/readyz").await.0, 200);
     assert!(world.status().failing.is_some());
 }
@@ -81,7 +81,7 @@ async fn a_request_that_trickles_in_is_not_waited_for() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), trickle).await.expect("the connection ends");
+    testbed::within("the connection ends", trickle).await;
 }
 
 #[tokio::test]

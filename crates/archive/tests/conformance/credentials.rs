@@ -21,6 +21,7 @@ const SHORT: Timeouts = Timeouts {
 
 /// The operator mounts a Secret's keys as files; not every Secret has a `config`.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs SeaweedFS"]
 async fn the_keys_of_a_mounted_secret_open_a_bucket() {
     if let Some(url) = child::inside() {
         let store = open(&url, SHORT).await;

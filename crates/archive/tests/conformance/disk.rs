@@ -36,6 +36,7 @@ impl Drop for SmallDisk {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs mount"]
 async fn a_full_disk_is_reported_leaves_nothing_behind_and_works_when_there_is_room_again() {
     let disk = SmallDisk::mount(20);
     let store: Arc<dyn Store> =

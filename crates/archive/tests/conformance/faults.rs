@@ -155,7 +155,9 @@ async fn refusals_keep_their_meaning_over_the_wire() {
     if !is_inside("faults::refusals_keep_their_meaning_over_the_wire") {
         return;
     }
-    for (status, code, expected) in [
+    // Some refusals are retried until the timeout, so all cases run at once.
+    let timeouts = Timeouts { call: Duration::from_secs(10), ..SHORT };
+    let cases = [
         (404, "NoSuchKey", "NotFound"),
         (404, "NoSuchBucket", "NoBucket"),
         (400, "ExpiredToken", "Credentials"),
@@ -164,14 +166,18 @@ async fn refusals_keep_their_meaning_over_the_wire() {
         (500, "InternalError", "Unavailable"),
         (503, "SlowDown", "Throttled"),
         (507, "InsufficientStorage", "Full"),
-    ] {
+    ];
+    let checks = cases.map(|(status, code, expected)| async move {
         let server = Server::start(move |_| refusal(status, code)).await;
-        let store = bucket(&server, "").await;
-        let refused = store.get(&key("x"), Span::ALL).await.unwrap_err();
+        let store = open(&format!("s3://plums/p?endpoint={}", server.endpoint), timeouts).await;
+        let (name, bytes) = (key("x"), Bytes::from_static(b"x"));
+        let (read, put) =
+            tokio::join!(store.get(&name, Span::ALL), store.put_if_absent(&name, bytes, None));
+        let refused = read.unwrap_err();
         assert_eq!(refused.reason(), expected, "reading, {status} {code}: {refused}");
-        let put = store.put_if_absent(&key("x"), Bytes::from_static(b"x"), None).await;
         assert_eq!(put.unwrap_err().reason(), expected, "writing, {status} {code}");
-    }
+    });
+    futures::future::join_all(checks).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

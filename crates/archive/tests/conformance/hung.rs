@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use archive::store::{Span, Store, Timeouts, files::Files};
 use futures::TryStreamExt;
-use tokio::time::timeout;
+use testbed::within;
 
 use crate::suite::key;
 
@@ -38,11 +38,12 @@ impl Drop for Hung<'_> {
 
 /// Checks that the call ends with a timeout, and does not block the test's only thread.
 async fn times_out<T>(what: &str, call: impl Future<Output = archive::Result<T>>) {
-    let error = timeout(testbed::TIMEOUT, call).await.expect(what).map(drop).unwrap_err();
+    let error = within(what, call).await.map(drop).unwrap_err();
     assert_eq!(error.reason(), "Timeout", "{what}: {error}");
 }
 
 #[tokio::test]
+#[ignore = "needs mount"]
 async fn a_volume_that_hangs_times_out_and_blocks_nothing_else() {
     let folder = tempfile::tempdir().unwrap();
     let timeouts = Timeouts { call: Duration::from_millis(200), ..Timeouts::default() };

@@ -24,6 +24,7 @@ const OF_ONE: usize = 600;
 const OF_OTHERS: usize = 500;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs SeaweedFS"]
 async fn thousands_of_unfinished_uploads_are_found_and_removed_after_a_day() {
     if let Some(endpoint) = child::inside() {
         return thousands_go(&endpoint).await;

@@ -36,6 +36,7 @@ async fn put(store: &Arc<dyn Store>, name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MinIO"]
 async fn minio_keeps_every_promise() {
     let Some((_, store)) = inside("minio_keeps_every_promise", Bucket::Plain).await else { return };
     // MinIO does not list the uploads below a folder. It removes stale ones itself.
@@ -44,6 +45,7 @@ async fn minio_keeps_every_promise() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MinIO"]
 async fn a_locked_object_is_not_deleted_before_its_time() {
     let test = "a_locked_object_is_not_deleted_before_its_time";
     let Some((endpoint, _)) = inside(test, Bucket::Plain).await else { return };
@@ -51,6 +53,7 @@ async fn a_locked_object_is_not_deleted_before_its_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MinIO"]
 async fn a_default_retention_fails_no_work_and_collects_no_probes() {
     let test = "a_default_retention_fails_no_work_and_collects_no_probes";
     let Some((endpoint, store)) = inside(test, Bucket::DefaultRetention).await else { return };
@@ -82,6 +85,7 @@ async fn hide(endpoint: &str, names: &[String]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs MinIO"]
 async fn hidden_objects_are_found_across_pages_and_brought_back() {
     let test = "hidden_objects_are_found_across_pages_and_brought_back";
     let Some((endpoint, store)) = inside(test, Bucket::Versioned).await else { return };

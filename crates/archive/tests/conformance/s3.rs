@@ -9,7 +9,7 @@ use archive::{
 use bytes::Bytes;
 use futures::TryStreamExt;
 use jiff::{SignedDuration, Timestamp};
-use testbed::s3::Server;
+use testbed::{member::Place, s3::Server};
 
 use crate::{
     child,
@@ -21,6 +21,7 @@ pub async fn open(url: &str, timeouts: Timeouts) -> Arc<dyn Store> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs SeaweedFS"]
 async fn a_real_server_keeps_every_promise() {
     if let Some(url) = child::inside() {
         let store = open(&url, Timeouts::default()).await;
@@ -35,6 +36,7 @@ async fn a_real_server_keeps_every_promise() {
 
 /// The child gets the expected reason and the store's URL.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs SeaweedFS"]
 async fn wrong_credentials_and_a_missing_bucket_are_reported_as_such() {
     if let Some(value) = child::inside() {
         let (reason, url) = value.split_once(' ').unwrap();
@@ -80,6 +82,7 @@ async fn every_call_is_refused(reason: &str, url: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs SeaweedFS"]
 async fn a_locked_object_is_not_deleted_before_its_time() {
     if let Some(endpoint) = child::inside() {
         return locked_objects_stay(&endpoint).await;
@@ -169,12 +172,12 @@ async fn a_server_that_is_away_is_unavailable() {
         let refused = store.get(&key("x"), Span::ALL).await.unwrap_err();
         return assert_eq!(refused.reason(), "Unavailable", "{refused}");
     }
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let free = Place::new("away").client_url;
     let credentials = [
         ("AWS_ACCESS_KEY_ID", "quince"),
         ("AWS_SECRET_ACCESS_KEY", "quince"),
         ("AWS_EC2_METADATA_DISABLED", "true"),
     ];
-    let url = format!("s3://plums?endpoint=http://{free}");
+    let url = format!("s3://plums?endpoint={free}");
     child::run("s3::a_server_that_is_away_is_unavailable", &url, &credentials);
 }

@@ -62,8 +62,7 @@ pub async fn read(store: &Arc<dyn Store>, key: &Key) -> Bytes {
 
 /// Random bytes, so that a comparison detects shifted or swapped parts.
 pub fn made(length: usize) -> Bytes {
-    let mut random = fastrand::Rng::with_seed(7);
-    std::iter::repeat_with(|| random.u8(..)).take(length).collect()
+    testbed::noise(length).into()
 }
 
 async fn an_object_is_written_once(store: &Arc<dyn Store>) {

@@ -2,8 +2,7 @@
 
 use etcd::WatchEnd;
 use etcd_client::{Client, DeleteOptions};
-use testbed::{TIMEOUT, cluster::Cluster, programs::Version};
-use tokio::time::timeout;
+use testbed::{cluster::Cluster, programs::Version, within};
 
 testbed::on_each_version!(only_a_single_revision_can_be_too_large);
 
@@ -23,7 +22,7 @@ async fn only_a_single_revision_can_be_too_large(version: Version) {
     delete(b'a').await;
 
     let (mut watch, mut all) = (client.watch(2).await.unwrap(), Vec::new());
-    let mut next = async || timeout(TIMEOUT, watch.next()).await.unwrap();
+    let mut next = async || within("the watch brings something", watch.next()).await;
     while all.len() < 37 {
         all.extend(next().await.unwrap().iter().map(|one| (one.revision, one.changes.len())));
     }

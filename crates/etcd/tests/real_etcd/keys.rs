@@ -11,6 +11,7 @@ testbed::on_each_version!(
 /// Keys in groups of very different sizes, so that ranges are narrowed and widened, and then values that make a page
 /// too large.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn pages_have_every_key_once_whatever_the_keys_have_in_common() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let client = cluster.client(0).await;

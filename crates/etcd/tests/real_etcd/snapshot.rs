@@ -141,6 +141,7 @@ async fn a_member_that_dies_in_mid_stream_is_an_error(version: Version) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_member_that_stops_in_mid_stream_ends_at_the_idle_limit() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let client = cluster.client(0).await;
@@ -180,6 +181,7 @@ async fn counted(member: &str) -> (String, Arc<AtomicUsize>) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn with_a_small_window_a_member_sends_little_before_it_is_read() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     fill(&cluster.client(0).await, 8).await;
@@ -212,6 +214,7 @@ async fn a_server_that_accepts_and_never_sends_ends_at_the_idle_limit() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_snapshot_that_comes_to_no_end_is_no_progress() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     fill(&cluster.client(0).await, 2).await;

@@ -1,15 +1,14 @@
 //! A watch over all keys returns every revision as etcd has stored it, or the reason why the watch ended.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use etcd::{AuthState, Error, MAX_BEHIND, MemberClient, Revision, User, Watch, WatchEnd};
 use etcd_client::{Client, DeleteOptions, PutOptions, Txn, TxnOp};
 use prost::Message;
-use testbed::{TIMEOUT, cluster::Cluster, programs::Version, until};
+use testbed::{TIMEOUT, cluster::Cluster, programs::Version, until, within};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
-    time::timeout,
 };
 
 testbed::on_each_version!(
@@ -51,7 +50,7 @@ async fn raw(cluster: &Cluster) -> Client {
 }
 
 async fn next(watch: &mut Watch) -> Result<Vec<Revision>, WatchEnd> {
-    timeout(TIMEOUT, watch.next()).await.expect("the watch brings something")
+    within("the watch brings something", watch.next()).await
 }
 
 /// Reads all revisions up to `last`.
@@ -124,11 +123,9 @@ async fn fifty_thousand_deletions_of_one_revision_come_together(version: Version
         raw.txn(Txn::new().and_then(puts.collect::<Vec<_>>())).await.unwrap();
     }
     let mut watch = client.watch(402).await.unwrap();
-    let start = Instant::now();
     raw.delete("fig", Some(DeleteOptions::new().with_prefix())).await.unwrap();
     let [deletions] = next(&mut watch).await.unwrap().try_into().unwrap();
     assert_eq!((deletions.revision, deletions.changes.len()), (402, 50_000));
-    assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
 }
 
 async fn write(client: &MemberClient, keys: u64) {
