@@ -32,10 +32,12 @@ jobs:
         with:
           go-version: "1.26"
           cache: false
+      # It installs the oldest Kubernetes that we promise.
+      - uses: mamba-org/setup-micromamba@v2
       # Kubernetes, etcd and MinIO as built from their modules: twenty minutes.
       - uses: actions/cache@v5
         with:
           path: ~/.cache/etcd-operator/programs
-          key: programs-${{ hashFiles('tests/programs/**', 'tests/src/localkube/programs.rs', 'crates/testbed/src/minio.rs') }}
-      # A hosted runner has 14 GB of disk; docs/development.md has the figures.
+          key: programs-${{ hashFiles('tests/programs/**', 'tests/src/localkube/programs.rs', 'tests/src/localkube/conda.rs', 'crates/testbed/src/minio.rs') }}
+      # A hosted runner has 14 GB of disk; xtask/src/test/parts.rs has the figures.
       - run: .ci/run ${{ inputs.all && '--all --free-disk' || '' }}

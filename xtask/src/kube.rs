@@ -5,7 +5,8 @@ use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
 
-use ::tests::localkube::{self, LocalKube, Node, layout::MOST_NODES, programs::Etcd};
+use ::tests::localkube::programs::{Etcd, Kubernetes};
+use ::tests::localkube::{self, LocalKube, Node, layout::MOST_NODES};
 use ::tests::progress::Progress;
 use ::tests::scenario::XTASK;
 use anyhow::{Context, Result};
@@ -21,6 +22,9 @@ pub(crate) enum Command {
         /// Give pods, services and nodes IPv6 addresses alone
         #[arg(long)]
         ipv6: bool,
+        /// Run the newest Kubernetes that we test, which is compiled once, and not the oldest
+        #[arg(long)]
+        newest: bool,
     },
     /// Stop it and remove every trace, also those of a killed run
     Down,
@@ -63,9 +67,14 @@ impl Command {
     pub(crate) async fn run(self) -> Result<ExitCode> {
         let progress = Progress::new();
         match self {
-            Self::Up { nodes, ipv6 } => {
+            Self::Up { nodes, ipv6, newest } => {
                 localkube::layout::use_ipv6(ipv6);
-                localkube::up(nodes, Etcd::Scenarios, &progress).await?;
+                if newest {
+                    localkube::up_with(Kubernetes::Newest, nodes, Etcd::Scenarios, &progress)
+                        .await?;
+                } else {
+                    localkube::up(nodes, Etcd::Scenarios, &progress).await?;
+                }
                 show(&LocalKube::attach()?).await?;
             }
             Self::Down => localkube::down(&progress).await?,

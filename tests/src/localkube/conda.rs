@@ -16,16 +16,17 @@ const LIMIT: Duration = Duration::from_mins(10);
 /// Packages that are installed together.
 pub(super) struct Prebuilt {
     name: &'static str,
-    version: &'static str,
+    pub(super) version: &'static str,
     /// The packages of that version.
     packages: &'static [&'static str],
     /// Other packages, each with its own version.
     others: &'static [(&'static str, &'static str)],
 }
 
+/// The oldest minor version that the README promises.
 pub(super) const KUBERNETES: Prebuilt = Prebuilt {
     name: "kubernetes",
-    version: "1.34.3",
+    version: "1.32.3",
     packages: &["kubernetes-server", "kubernetes-client"],
     others: &[("coredns", "1.8.4")],
 };

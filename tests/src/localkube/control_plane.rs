@@ -106,11 +106,11 @@ fn api_server_args(paths: &Paths, version: &str) -> Vec<OsString> {
         "--default-not-ready-toleration-seconds=10".into(),
         "--default-unreachable-toleration-seconds=10".into(),
     ];
-    if version.starts_with("v1.34.") {
+    if version.starts_with("v1.32.") {
         // A scenario assigns user IDs to pods by a MutatingAdmissionPolicy, as OpenShift assigns them. The feature is
         // on by default from 1.36.
         args.push("--feature-gates=MutatingAdmissionPolicy=true".into());
-        args.push("--runtime-config=admissionregistration.k8s.io/v1beta1=true".into());
+        args.push("--runtime-config=admissionregistration.k8s.io/v1alpha1=true".into());
     }
     let files = [
         ("--client-ca-file", "ca.crt"),

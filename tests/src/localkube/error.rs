@@ -76,7 +76,7 @@ pub enum Error {
         nodes: u8,
     },
     /// A wait for a condition timed out.
-    #[error("{what} after {limit:?}; see {}{}", see.display(), end_of(see))]
+    #[error("{what}: {} after {limit:?}; see {}{}", testbed::DEADLINE, see.display(), end_of(see))]
     Late {
         /// What is not the case, as a sentence without its end.
         what: String,

@@ -42,7 +42,7 @@ pub use faults::ProcessFault;
 pub use kubectl::Kubectl;
 pub use layout::Node;
 pub use state::State;
-pub use up::{down, load, up};
+pub use up::{down, load, up, up_with};
 
 use layout::{CONTROL_NETNS, Paths};
 
@@ -77,6 +77,11 @@ impl LocalKube {
     /// All nodes, also those that are off.
     pub fn nodes(&self) -> Vec<Node> {
         self.state.all_nodes()
+    }
+
+    /// The version of Kubernetes that runs.
+    pub fn version(&self) -> Result<programs::Kubernetes, Error> {
+        programs::Kubernetes::in_one_of(&self.state.program_dirs)
     }
 
     /// The checkout that started the local Kubernetes.

@@ -98,8 +98,8 @@ pub(super) fn start(paths: &Paths, daemon: Daemon<'_>) -> Result<Process, Error>
     starting.arg(format!("--net={NETNS_DIR}/{}", daemon.netns));
     starting.arg(daemon.program).args(daemon.args);
     // All daemons but the volume provisioner are Go programs. They share two cores with the tests, so they use more
-    // memory to save CPU.
-    starting.env("GOGC", "400").env("KUBECONFIG", paths.kubeconfig());
+    // memory to save CPU. With one thread for Go code they do not wake a second one for every request.
+    starting.env("GOGC", "400").env("GOMAXPROCS", "1").env("KUBECONFIG", paths.kubeconfig());
     starting.kill_on_drop(false).stdout(Stdio::from(log)).stderr(Stdio::from(errors));
     let child = starting
         .spawn()

@@ -52,6 +52,37 @@ pub enum Etcd {
     Scenarios,
 }
 
+/// The versions of Kubernetes that the tests run on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Kubernetes {
+    /// The oldest version that we promise, from conda-forge.
+    Oldest,
+    /// The version of `tests/programs`, which is compiled here.
+    Newest,
+}
+
+impl Kubernetes {
+    /// The oldest version if it can be installed, which needs micromamba. Otherwise the newest.
+    pub fn usual() -> Result<Self, Error> {
+        Ok(if conda::KUBERNETES.expected()?.is_some() { Self::Oldest } else { Self::Newest })
+    }
+
+    /// The version whose programs are in one of these folders.
+    pub(super) fn in_one_of(folders: &[PathBuf]) -> Result<Self, Error> {
+        let (_, newest) = KUBERNETES.finished()?;
+        Ok(if folders.contains(&newest) { Self::Newest } else { Self::Oldest })
+    }
+
+    /// Installs or compiles this version if it is missing, and points the link `kubernetes` to it.
+    pub async fn programs(self, progress: &Progress) -> Result<Built, Error> {
+        match self {
+            Self::Oldest => KUBERNETES.installed(&conda::KUBERNETES, progress).await,
+            Self::Newest => KUBERNETES.built(progress).await,
+        }
+    }
+}
+
 /// How long one `go build` may take from nothing on a slow machine.
 const BUILD_LIMIT: Duration = Duration::from_hours(1);
 
@@ -117,6 +148,15 @@ const fn etcd(folder: &'static str) -> Source {
 /// Builds the missing programs one at a time, because each build uses every core. The programs for tests without
 /// Kubernetes come first.
 pub async fn build(versions: Etcd, progress: &Progress) -> Result<Programs, Error> {
+    build_for(Kubernetes::usual()?, versions, progress).await
+}
+
+/// As [`build`], with this version of Kubernetes.
+pub async fn build_for(
+    kubernetes: Kubernetes,
+    versions: Etcd,
+    progress: &Progress,
+) -> Result<Programs, Error> {
     let (etcd, etcd_tools) = match versions {
         Etcd::Default => {
             let tools = etcd("etcd-3.6").built(progress).await?;
@@ -132,13 +172,14 @@ pub async fn build(versions: Etcd, progress: &Progress) -> Result<Programs, Erro
             (all, tools)
         }
     };
-    let kubernetes = KUBERNETES.soonest(&conda::KUBERNETES, progress).await?;
+    let kubernetes = kubernetes.programs(progress).await?;
     Ok(Programs { kubernetes, etcd, etcd_tools })
 }
 
-/// Compiles the Kubernetes of `tests/programs`. The local Kubernetes runs it from its next start on.
+/// Compiles the Kubernetes of `tests/programs`.
+#[deprecated = "use `Kubernetes::Newest.programs`"]
 pub async fn newest_kubernetes(progress: &Progress) -> Result<Built, Error> {
-    KUBERNETES.built(progress).await
+    Kubernetes::Newest.programs(progress).await
 }
 
 /// How long [`build`] takes on two cores: nothing, or minutes for each program that is missing.
@@ -148,8 +189,7 @@ pub fn expected(versions: Etcd) -> Result<Duration, Error> {
         Etcd::All => &["etcd-3.5", "etcd-3.6", "etcd-3.7"],
         Etcd::Scenarios => &["etcd-3.5", "etcd-3.6", "etcd-3.7", "etcd-3.5.17"],
     };
-    let installing = conda::KUBERNETES.expected()?.unwrap_or(Duration::MAX);
-    let kubernetes = KUBERNETES.remaining()?.min(installing);
+    let kubernetes = conda::KUBERNETES.expected()?.unwrap_or(KUBERNETES.remaining()?);
     etcd.iter().map(|folder| self::etcd(folder).remaining()).chain([Ok(kubernetes)]).sum()
 }
 
@@ -176,17 +216,20 @@ impl Source {
     /// conda-forge. If these cannot be installed, those of `tests/programs` are compiled.
     async fn soonest(&self, prebuilt: &Prebuilt, progress: &Progress) -> Result<Built, Error> {
         if !self.finished()?.1.is_dir() && prebuilt.expected()?.is_some() {
-            match prebuilt.installed(progress).await {
-                Ok(installed) => {
-                    cache::point_to(&cache::folder()?.join(self.folder), &installed.dir)?;
-                    return Ok(installed);
-                }
+            match self.installed(prebuilt, progress).await {
+                Ok(installed) => return Ok(installed),
                 Err(error) => {
                     progress.say(&format!("{} is compiled instead: {error}", self.folder));
                 }
             }
         }
         self.built(progress).await
+    }
+
+    async fn installed(&self, prebuilt: &Prebuilt, progress: &Progress) -> Result<Built, Error> {
+        let installed = prebuilt.installed(progress).await?;
+        cache::point_to(&cache::folder()?.join(self.folder), &installed.dir)?;
+        Ok(installed)
     }
 
     /// How long it takes until the programs are there.
@@ -311,6 +354,13 @@ mod tests {
             assert!(source.folder.split('-').nth(1).is_none_or(|v| version[1..].starts_with(v)));
             assert_eq!(source.hash(&folder).unwrap().len(), 12);
         }
+    }
+
+    #[test]
+    fn the_oldest_kubernetes_is_the_one_that_the_readme_promises() {
+        let (minor, _patch) = conda::KUBERNETES.version.rsplit_once('.').unwrap();
+        let promise = format!("Kubernetes {minor} or newer");
+        assert!(include_str!("../../../README.md").contains(&promise), "{promise}");
     }
 
     #[test]

@@ -13,11 +13,11 @@ use super::error::Error;
 use super::images::{self, Archive};
 use super::kubectl::{Kubectl, Late};
 use super::layout::{CONTROL_NETNS, Node, PAUSE_IMAGE, PROVISIONER, Paths, STORAGE_CLASS};
-use super::programs::{self, Etcd, Programs};
+use super::programs::{self, Etcd, Kubernetes, Programs};
 use super::state::{self, Found, State};
 use super::{
-    cgroup, control_plane, import, layout, lock, network, node, node_config, packages, pki,
-    process, teardown, workspace,
+    LocalKube, cgroup, control_plane, import, layout, lock, network, node, node_config, packages,
+    pki, process, teardown, workspace,
 };
 use crate::progress::{Progress, seconds};
 
@@ -28,11 +28,31 @@ const NODES_LIMIT: Duration = Duration::from_mins(3);
 /// Brings the local Kubernetes up with `nodes` nodes; if it is up already, only imports the images that have changed.
 /// After a start all nodes are Ready and have all images.
 pub async fn up(nodes: u8, etcd: Etcd, progress: &Progress) -> Result<(), Error> {
+    let kubernetes = match LocalKube::attach() {
+        Ok(running) => running.version()?,
+        Err(_) => Kubernetes::usual()?,
+    };
+    up_with(kubernetes, nodes, etcd, progress).await
+}
+
+/// As [`up`], with this version of Kubernetes. Fails if another one is up.
+pub async fn up_with(
+    kubernetes: Kubernetes,
+    nodes: u8,
+    etcd: Etcd,
+    progress: &Progress,
+) -> Result<(), Error> {
     let paths = Paths::machine();
     check_caller()?;
     refuse_others(&state::find(&paths), nodes)?;
+    if let Ok(running) = LocalKube::attach()
+        && running.version()? != kubernetes
+    {
+        let problem = "belongs to another version of Kubernetes; run `cargo xtask kube down`";
+        return Err(Error::Content { path: paths.state(), problem: problem.to_owned() });
+    }
     packages::install(packages::KUBERNETES, progress).await?;
-    let programs = programs::build(etcd, progress).await?;
+    let programs = programs::build_for(kubernetes, etcd, progress).await?;
     let mut archives = images::base(&programs, progress).await?;
     archives.extend(images::project()?);
     let _alone = lock::acquire(&paths.lock(), LOCK_LIMIT).await?;
@@ -43,8 +63,10 @@ pub async fn up(nodes: u8, etcd: Etcd, progress: &Progress) -> Result<(), Error>
     }
     progress.step("clear the ground", Duration::from_secs(1), teardown::remove(&paths)).await?;
     let start = Instant::now();
+    let version = programs.kubernetes.version.clone();
     Start { paths, programs, archives, progress }.run(nodes).await?;
-    progress.say(&format!("{nodes} nodes are Ready after {}", seconds(start.elapsed())));
+    let time = seconds(start.elapsed());
+    progress.say(&format!("{nodes} nodes of Kubernetes {version} are Ready after {time}"));
     Ok(())
 }
 

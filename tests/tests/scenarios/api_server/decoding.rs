@@ -8,6 +8,8 @@ use anyhow::{Context, Result, ensure};
 use kube::api::{GetParams, ListParams, Request, VersionMatch};
 use kube_objects::{Names, Namespaces};
 use serde_json::{Value, json};
+use tests::localkube::LocalKube;
+use tests::localkube::programs::Kubernetes;
 use tests::scenario::{Poll, TIMEOUT, request, until};
 
 use super::control_plane::{ApiServer, ControlPlane};
@@ -15,6 +17,8 @@ use super::control_plane::{ApiServer, ControlPlane};
 /// For one release after a kind has become stable, it is still stored in a beta version, which is not served by default.
 const BETA: &str = "--runtime-config=admissionregistration.k8s.io/v1beta1=true,resource.k8s.io/v1beta1=true,\
                     resource.k8s.io/v1beta2=true,storage.k8s.io/v1beta1=true";
+/// The oldest Kubernetes has no such kind, and refuses a version that it does not know.
+const NO_BETA: &str = "--runtime-config=api/ga=true";
 /// The group of the sample that is encrypted, and of a CRD without objects.
 const NOT_COMPARED: &str = "example.net/";
 const ENCRYPTION: &str = "
@@ -41,7 +45,9 @@ async fn every_stored_kind_is_decoded_as_the_api_server_returns_it_and_can_be_ap
     let plane = ControlPlane::start().await?;
     let file = plane.write("encryption.yaml", ENCRYPTION)?;
     let encryption = format!("--encryption-provider-config={}", file.display());
-    let flags = [[BETA, &encryption], [BETA, "--etcd-prefix=/second/plane"]];
+    let is_oldest = LocalKube::attach()?.version()? == Kubernetes::Oldest;
+    let served = if is_oldest { NO_BETA } else { BETA };
+    let flags = [[served, &encryption], [served, "--etcd-prefix=/second/plane"]];
     let (first, second) = tokio::try_join!(
         plane.api_server_with("first", &flags[0]),
         plane.api_server_with("second", &flags[1])

@@ -42,7 +42,7 @@ impl Helm {
 
     /// The objects of the release `kv`, sorted by kind. Needs no Kubernetes.
     pub(super) async fn render(&self, chart: &str, values: &Value) -> Result<Vec<Value>> {
-        let yaml = self.run(&["template", "kv", chart, "--kube-version=1.33.0"], values).await?;
+        let yaml = self.run(&["template", "kv", chart, "--kube-version=1.32.0"], values).await?;
         let mut objects: Vec<Value> = serde_saphyr::from_multiple(&yaml)?;
         objects.sort_by_key(|object| object["kind"].to_string());
         Ok(objects)
