@@ -12,10 +12,10 @@
 - area: installation
   code: [operator/src/process]
   features:
-    the README's first cluster: readme::a_first_cluster_comes_up_by_the_lines_of_the_readme
+    the README's first cluster: readme::the_readme_installs_the_operator_and_begins_the_quickstart
     the quickstart: readme::a_cluster_is_lost_and_comes_back_as_the_quickstart_shows
     an operator for one namespace: operator::a_namespace_with_an_operator_of_its_own_is_left_to_that_one
-    leader election: replicas::sigterm_ends_the_operator_within_five_seconds_and_releases_the_lease
+    leader election: replicas::sigterm_ends_the_operator_and_releases_the_lease
     an operator that crashes: operator::killed_at_ten_random_moments_the_operator_continues
     a new version of the operator: operator_upgrade::a_newer_operator_replaces_the_sidecar_and_recovers_from_the_volume
     the operator's default bucket: operator::an_empty_s3_field_uses_the_operators_default_bucket

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::{ExitStatus, Output, Stdio};
 use std::time::Duration;
 
+use testbed::DEADLINE;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
@@ -31,7 +32,7 @@ pub enum CommandError {
         output: String,
     },
     /// The program did not end in time and was killed.
-    #[error("`{command}` had not finished after {limit:?} and was ended")]
+    #[error("`{command}` was killed: {DEADLINE} after {limit:?}")]
     Late {
         /// The command line.
         command: String,

@@ -6,6 +6,8 @@ use anyhow::{Context, Result};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use super::within;
+
 const LIMIT: Duration = Duration::from_secs(10);
 
 const END_OF_HEAD: &[u8] = b"\r\n\r\n";
@@ -23,8 +25,8 @@ pub(super) async fn call(
     path: &str,
     body: &[u8],
 ) -> Result<(u16, Vec<u8>)> {
-    let answer = tokio::time::timeout(LIMIT, ask(method, address, path, body)).await;
-    let answer = answer.with_context(|| format!("{address}{path}: no answer in {LIMIT:?}"))??;
+    let what = format!("{method} {address}{path}");
+    let answer = within(&what, LIMIT, ask(method, address, path, body)).await??;
     let end = answer.windows(END_OF_HEAD.len()).position(|bytes| bytes == END_OF_HEAD);
     let (head, rest) = answer.split_at_checked(end.unwrap_or_default()).unwrap_or_default();
     let head = std::str::from_utf8(head).context("the answer's head is no text")?;

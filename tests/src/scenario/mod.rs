@@ -43,14 +43,14 @@ pub use pod::{
     wait_for_node,
 };
 pub use sandbox::Sandbox;
-pub use strict_writer::{StrictWriter, Written};
-pub use wait::{Poll, holds_for, until};
+pub use strict_writer::{FAILED_WRITE, StrictWriter, Written};
+pub use wait::{Poll, holds_for, until, within};
 pub use write_counter::{WriteCounter, dispatched_requests};
 pub use writer::Writer;
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 /// The field manager of what scenarios apply.
 pub const MANAGER: &str = "etcd-operator-tests";
@@ -74,6 +74,5 @@ pub const TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Runs one request to Kubernetes with a time limit.
 pub async fn request<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T> {
-    let answer = tokio::time::timeout(REQUEST, request).await;
-    Ok(answer.context("Kubernetes gave no answer within 20 s")??)
+    Ok(within("a request to Kubernetes", REQUEST, request).await??)
 }

@@ -14,7 +14,7 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
-use super::{MANAGER, Poll, TIMEOUT, is_ready, node_of, request, until};
+use super::{MANAGER, Poll, TIMEOUT, is_ready, node_of, request, until, within};
 use crate::localkube::images::project_folder;
 use crate::localkube::node::QUIET;
 use crate::localkube::{LocalKube, ProcessFault, workspace};
@@ -109,8 +109,7 @@ async fn lock() -> Result<File> {
         Ok(file)
     };
     let waiting = tokio::task::spawn_blocking(open);
-    let file = tokio::time::timeout(TIMEOUT, waiting).await;
-    file.context("another scenario holds the lock on the operator for too long")??
+    within("another scenario's lock on the operator", TIMEOUT, waiting).await??
 }
 
 /// Runs `body` while the operator is scaled to zero, and scales it up again also after an error.

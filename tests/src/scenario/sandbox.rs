@@ -12,6 +12,9 @@ use serde_json::{Value, json};
 use super::{Poll, TIMEOUT, TestCluster, dump, node_of, operator, request, until};
 use crate::localkube::{LocalKube, ProcessFault, node::QUIET};
 
+/// The variable that repeats a scenario's random choices, though not their timing.
+const SEED: &str = "SCENARIO_SEED";
+
 /// The namespace of one scenario.
 pub struct Sandbox {
     /// A client with the administrator's rights.
@@ -48,6 +51,7 @@ impl Sandbox {
         name: &str,
         scenario: impl AsyncFnOnce(&Sandbox) -> Result<()>,
     ) -> Result<()> {
+        seed_random_choices()?;
         let sandbox = Self::create(kube, client, name).await?;
         let outcome = Box::pin(scenario(&sandbox)).await;
         if let Err(error) = &outcome {
@@ -173,6 +177,17 @@ impl Sandbox {
     pub fn say(&self, what: &str) {
         eprintln!("{:6.1} s  {what}", self.began.elapsed().as_secs_f64());
     }
+}
+
+/// Seeds this thread's `fastrand`, and prints how to repeat its choices.
+fn seed_random_choices() -> Result<()> {
+    let seed = match std::env::var(SEED) {
+        Ok(text) => text.parse().with_context(|| format!("{SEED} must be a number"))?,
+        Err(_) => fastrand::u64(..),
+    };
+    fastrand::seed(seed);
+    eprintln!("random choices: {SEED}={seed}");
+    Ok(())
 }
 
 /// A client for the Kubernetes that `KUBECONFIG` names. Without that variable the client would use

@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use testbed::DEADLINE;
 
 /// Pause between the first two polls. Later pauses are a tenth of the time that has passed, at most
 /// [`LONGEST_PAUSE`]: scenarios that wait side by side share two cores.
-const PAUSE: Duration = Duration::from_millis(100);
+const PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// Time limit of one poll; most take milliseconds.
@@ -30,7 +31,8 @@ impl Poll<()> {
 }
 
 /// Polls until the condition `what` holds. A poll with an error counts as pending: calls fail while faults are
-/// injected. After `limit` the error says what was seen last.
+/// injected. After `limit` the error says what was seen last, and the scenario may be retried. So return
+/// [`Poll::Failed`] for wrong data.
 pub async fn until<T>(
     what: &str,
     limit: Duration,
@@ -45,9 +47,16 @@ pub async fn until<T>(
             Ok(Err(error)) => format!("{error:#}"),
             Err(_) => format!("a check that took longer than {POLL_LIMIT:?}"),
         };
-        ensure!(start.elapsed() < limit, "{what}: not within {limit:?}; last seen: {seen}");
+        let is_in_time = start.elapsed() < limit;
+        ensure!(is_in_time, "{what}: {DEADLINE} after {limit:?}; last seen: {seen}");
         tokio::time::sleep((start.elapsed() / 10).clamp(PAUSE, LONGEST_PAUSE)).await;
     }
+}
+
+/// Waits for `what` with a time limit. As with [`until`], the scenario may be retried after the limit.
+pub async fn within<T>(what: &str, limit: Duration, work: impl Future<Output = T>) -> Result<T> {
+    let done = tokio::time::timeout(limit, work).await;
+    done.with_context(|| format!("{what}: {DEADLINE} after {limit:?}"))
 }
 
 /// Checks that `what` holds for all of `duration`. The first check that fails is the error.
@@ -58,9 +67,9 @@ pub async fn holds_for(
 ) -> Result<()> {
     let end = Instant::now() + duration;
     while Instant::now() < end {
-        let checked = Box::pin(tokio::time::timeout(POLL_LIMIT, check())).await;
-        checked.context("a check that took too long").flatten().with_context(|| what.to_owned())?;
-        tokio::time::sleep(2 * PAUSE).await;
+        let checked = Box::pin(within("a check", POLL_LIMIT, check())).await;
+        checked.flatten().with_context(|| what.to_owned())?;
+        tokio::time::sleep(PAUSE).await;
     }
     Ok(())
 }
@@ -77,7 +86,7 @@ mod tests {
             Ok(Poll::<()>::Pending(format!("moon {polls}")))
         });
         let error = waiting.await.unwrap_err().to_string();
-        assert_eq!(error, format!("a blue moon: not within 1ms; last seen: moon {polls}"));
+        assert_eq!(error, format!("a blue moon: {DEADLINE} after 1ms; last seen: moon {polls}"));
     }
 
     #[tokio::test]

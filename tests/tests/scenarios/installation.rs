@@ -51,50 +51,57 @@ fn operator(log_level: &str) -> Value {
 async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_its_operator()
 -> Result<()> {
     Sandbox::run("helm", async |sandbox| {
-        let helm = Helm::new(sandbox.namespace()).await?;
-        let folder = tempfile::tempdir()?;
-        let (before, etcd_before) = earlier_charts(folder.path()).await?;
-        let (now, etcd) = (chart("etcd-operator")?, chart("etcd")?);
-        let present = definition(sandbox).await?.spec;
-        // The definitions exist already.
-        let install =
-            ["install", "operator", &before, "--wait", "--take-ownership", "--force-conflicts"];
-        helm.run(&install, &operator("info")).await?;
-        namespaced_operator::wait_ready(sandbox).await?;
-        ensure!(definition(sandbox).await?.spec != present, "the chart has today's definition");
-
-        let three = json!({"replicaCount": 3, "persistence": {"size": "256Mi"}});
-        let cluster = cluster_by_helm(sandbox, &helm, "kv", &etcd_before, three).await?;
-        let pods = members(sandbox, &cluster).await?;
-        give_definitions_to_release(sandbox, "operator").await?;
-        helm.run(&["upgrade", "operator", &now, "--wait"], &operator("debug")).await?;
-        namespaced_operator::wait_ready(sandbox).await?;
-        let definition = definition(sandbox).await?;
-        ensure!(definition.spec == present, "the definition was not upgraded");
-        helm.run(&["upgrade", "kv", &etcd, "--reuse-values", "--wait"], &Value::Null).await?;
-
-        // Otherwise uninstalling would delete the clusters of all scenarios.
-        let policy = definition.annotations().get("helm.sh/resource-policy").map(String::as_str);
-        ensure!(policy == Some("keep"), "uninstalling would delete the definition: {policy:?}");
-        helm.run(&["uninstall", "operator", "--wait"], &Value::Null).await?;
-        self::definition(sandbox).await?;
-        let left = members(sandbox, &cluster).await?;
-        ensure!(fingerprints(&left) == fingerprints(&pods), "the members are not what they were");
-        etcdctl(sandbox, &cluster, &["--user=root:plum", "get", "hello"]).await?;
-
-        // A new installation takes over what the uninstallation left, without further flags.
-        helm.run(&["install", "operator", &now, "--wait"], &operator("info")).await?;
-        namespaced_operator::wait_ready(sandbox).await?;
-        let one = json!({"replicaCount": 1, "persistence": {"enabled": false}});
-        cluster_by_helm(sandbox, &helm, "new", &etcd, one).await?;
-        helm.run(&["uninstall", "kv", "--wait"], &Value::Null).await?;
-        sandbox.kubectl(&["get", "secret", "kv-etcd-root"], "").await?;
-        let stays = ["get", "etcd", &cluster, "-o=jsonpath={.metadata.deletionTimestamp}"];
-        ensure!(sandbox.kubectl(&stays, "").await?.is_empty(), "the cluster is being deleted");
-        sandbox.kubectl(&["delete", "etcd", &cluster], "").await?;
-        volumes_stay(sandbox, &cluster).await
+        let outcome = Box::pin(install_upgrade_and_uninstall(sandbox)).await;
+        // A failure may leave the earlier CRDs, which would fail all later scenarios.
+        let present = render(&sandbox.kube, &workspace().join("deploy/crds")).await?;
+        outcome.and(apply_all(&sandbox.kube, &present).await)
     })
     .await
+}
+
+async fn install_upgrade_and_uninstall(sandbox: &Sandbox) -> Result<()> {
+    let helm = Helm::new(sandbox.namespace()).await?;
+    let folder = tempfile::tempdir()?;
+    let (before, etcd_before) = earlier_charts(folder.path()).await?;
+    let (now, etcd) = (chart("etcd-operator")?, chart("etcd")?);
+    let present = definition(sandbox).await?.spec;
+    // The definitions exist already.
+    let install =
+        ["install", "operator", &before, "--wait", "--take-ownership", "--force-conflicts"];
+    helm.run(&install, &operator("info")).await?;
+    namespaced_operator::wait_ready(sandbox).await?;
+    ensure!(definition(sandbox).await?.spec != present, "the chart has today's definition");
+
+    let three = json!({"replicaCount": 3, "persistence": {"size": "256Mi"}});
+    let cluster = cluster_by_helm(sandbox, &helm, "kv", &etcd_before, three).await?;
+    let pods = members(sandbox, &cluster).await?;
+    give_definitions_to_release(sandbox, "operator").await?;
+    helm.run(&["upgrade", "operator", &now, "--wait"], &operator("debug")).await?;
+    namespaced_operator::wait_ready(sandbox).await?;
+    let definition = definition(sandbox).await?;
+    ensure!(definition.spec == present, "the definition was not upgraded");
+    helm.run(&["upgrade", "kv", &etcd, "--reuse-values", "--wait"], &Value::Null).await?;
+
+    // Otherwise uninstalling would delete the clusters of all scenarios.
+    let policy = definition.annotations().get("helm.sh/resource-policy").map(String::as_str);
+    ensure!(policy == Some("keep"), "uninstalling would delete the definition: {policy:?}");
+    helm.run(&["uninstall", "operator", "--wait"], &Value::Null).await?;
+    self::definition(sandbox).await?;
+    let left = members(sandbox, &cluster).await?;
+    ensure!(fingerprints(&left) == fingerprints(&pods), "the members are not what they were");
+    etcdctl(sandbox, &cluster, &["--user=root:plum", "get", "hello"]).await?;
+
+    // A new installation takes over what the uninstallation left, without further flags.
+    helm.run(&["install", "operator", &now, "--wait"], &operator("info")).await?;
+    namespaced_operator::wait_ready(sandbox).await?;
+    let one = json!({"replicaCount": 1, "persistence": {"enabled": false}});
+    cluster_by_helm(sandbox, &helm, "new", &etcd, one).await?;
+    helm.run(&["uninstall", "kv", "--wait"], &Value::Null).await?;
+    sandbox.kubectl(&["get", "secret", "kv-etcd-root"], "").await?;
+    let stays = ["get", "etcd", &cluster, "-o=jsonpath={.metadata.deletionTimestamp}"];
+    ensure!(sandbox.kubectl(&stays, "").await?.is_empty(), "the cluster is being deleted");
+    sandbox.kubectl(&["delete", "etcd", &cluster], "").await?;
+    volumes_stay(sandbox, &cluster).await
 }
 
 /// A user's upgrade creates the definitions that the release before lacks. Here they exist already, and Helm refuses

@@ -38,7 +38,8 @@ async fn serves_at(address: &str) -> Result<()> {
         let client = Box::pin(etcd::MemberClient::connect(&endpoint, &timeouts)).await?;
         client.put(b"pears", b"12").await?;
         let read = client.get(b"pears").await?.map(|kv| kv.value);
-        Ok(Poll::ready_if(read.as_deref() == Some(b"12"), || format!("{read:?}")))
+        let is_right = read.as_deref() == Some(b"12");
+        Ok(if is_right { Poll::Ready(()) } else { Poll::Failed(format!("it read {read:?}")) })
     })
     .await
 }

@@ -94,7 +94,7 @@ async fn page_is_served(sandbox: &Sandbox, shell: &Shell) -> Result<()> {
         ensure!(page.starts_with("HTTP/1.1 200") && page.contains("</html>"), "{page}");
         Ok(())
     };
-    tokio::time::timeout(TIMEOUT, fetching).await?
+    tests::scenario::within("the page", TIMEOUT, fetching).await?
 }
 
 #[tokio::test]

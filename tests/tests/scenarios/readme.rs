@@ -12,7 +12,7 @@ const INSTALL: &str = include_str!("../../../deploy/install.yaml");
 /// Lines that build images are left out. The shared operator is deployed already, so its manifests are only checked.
 /// The quickstart begins with the same session, so its scenario creates the cluster for both pages.
 #[tokio::test]
-async fn a_first_cluster_comes_up_by_the_lines_of_the_readme() -> Result<()> {
+async fn the_readme_installs_the_operator_and_begins_the_quickstart() -> Result<()> {
     Sandbox::run("readme", async |sandbox| {
         let shell = Shell::new(sandbox).await?;
         for line in commands(README, "A first cluster")?.lines() {

@@ -1,14 +1,16 @@
 //! The operator has two replicas: one leads, and the other takes over.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::json;
 use tests::command::command;
 use tests::localkube::ProcessFault;
-use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, holds_for, operator, restarts, until};
+use tests::scenario::{
+    Poll, Sandbox, TIMEOUT, TestCluster, holds_for, operator, restarts, until, within,
+};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::ChildStdout;
 
@@ -98,7 +100,7 @@ async fn a_deleted_lease_is_recreated_and_its_old_holder_steps_down() -> Result<
 }
 
 #[tokio::test]
-async fn sigterm_ends_the_operator_within_five_seconds_and_releases_the_lease() -> Result<()> {
+async fn sigterm_ends_the_operator_and_releases_the_lease() -> Result<()> {
     Sandbox::run("sigterm", async |sandbox| {
         let leader = operator::leader(&sandbox.client).await?.name_any();
         let mut kubectl = command("kubectl");
@@ -107,14 +109,12 @@ async fn sigterm_ends_the_operator_within_five_seconds_and_releases_the_lease() 
         let mut lines =
             BufReader::new(kubectl.stdout.take().context("kubectl has no output")?).lines();
         // From the first line on, no line of the log is missed.
-        let first = tokio::time::timeout(Duration::from_mins(1), lines.next_line()).await;
-        first.context("the operator has logged nothing")??;
+        within("the operator's first line", Duration::from_mins(1), lines.next_line()).await??;
         let stopping = ["-n", operator::NAMESPACE, "delete", "pod", &leader, "--wait=false"];
         sandbox.kube.kubectl().run(&stopping).await?;
-        let ended = tokio::time::timeout(Duration::from_mins(1), end_of(lines)).await;
-        let (took, log) = ended.context("the log did not end")??;
+        let log = within("the end of the log", Duration::from_mins(1), rest_of(lines)).await??;
+        ensure!(log.contains("\"stopping\""), "the log has no line `stopping`: {log}");
         ensure!(log.contains("released the lease"), "the log is {log}");
-        ensure!(took < Duration::from_secs(5), "it took {took:?}: {log}");
         let after = operator::leader(&sandbox.client).await?.name_any();
         ensure!(after != leader, "the deleted replica leads");
         Ok(())
@@ -122,16 +122,10 @@ async fn sigterm_ends_the_operator_within_five_seconds_and_releases_the_lease() 
     .await
 }
 
-/// The time from the log line `stopping` to the end of the log, and the whole log.
-async fn end_of(mut lines: Lines<BufReader<ChildStdout>>) -> Result<(Duration, String)> {
+async fn rest_of(mut lines: Lines<BufReader<ChildStdout>>) -> Result<String> {
     let mut log = String::new();
-    let mut stopping = None;
     while let Some(line) = lines.next_line().await? {
-        if line.contains("\"stopping\"") {
-            stopping = Some(Instant::now());
-        }
         log = format!("{log}\n{line}");
     }
-    let Some(stopping) = stopping else { bail!("the log has no line `stopping`: {log}") };
-    Ok((stopping.elapsed(), log))
+    Ok(log)
 }

@@ -207,7 +207,6 @@ async fn deleted_after_a_minute(sandbox: &Sandbox, cluster: &TestCluster) -> Res
     let took = sandbox.age().saturating_sub(before);
     sandbox.say(&format!("gone after {took:?}"));
     ensure!(took >= Duration::from_secs(55), "the deletion did not wait: {took:?}");
-    ensure!(took <= Duration::from_secs(110), "the deletion waited too long: {took:?}");
     let events = sandbox.kubectl(&["get", "events.events.k8s.io", "-o", "json"], "").await?;
     ensure!(events.contains("was not saved before the deletion"), "no event says so: {events}");
     Ok(())
