@@ -10,6 +10,7 @@ pub mod command;
 pub mod keys;
 pub mod localkube;
 pub mod plugin;
+pub mod previous_release;
 pub mod progress;
 pub mod scenario;
 pub mod watcher;

@@ -1,18 +1,24 @@
 //! A newer operator takes over from an older one. It replaces the sidecar and leaves the members alone.
 //!
-//! Both versions are the same build. An operator compares the names of its images, so the second one names them
-//! by digest and not by tag.
+//! With `--all` the older one is the previous release. In the other scenarios both are the same build: an operator
+//! compares the names of its images, so the second one names them by digest and not by tag.
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt;
 use kube::api::ListParams;
+use serde_json::json;
+use tests::previous_release;
 use tests::scenario::namespaced_operator::{self, Images};
+use tests::scenario::protected::{Protection, drill};
 use tests::scenario::{
     BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, fingerprints, is_ready, request, until,
 };
 
-use crate::data::{backup_now, filled_in, in_a_bucket, keys, kill_all, on_a_volume, same_keys};
+use crate::data::{
+    all_keys, backup_now, filled_in, in_a_bucket, is_logged, keys, kill_all, lose, on_a_volume,
+    same_keys,
+};
 use crate::recovery::recovered;
 
 /// Corresponds to the upgrade tests `TestBackupForOldCluster` and `TestDisasterRecovery` of the 2017 operator.
@@ -27,6 +33,43 @@ async fn a_newer_operator_replaces_the_sidecar_and_recovers_from_the_volume() ->
 async fn a_newer_operator_replaces_the_sidecar_and_recovers_from_the_bucket() -> Result<()> {
     in_a_bucket("newer-s3", async |sandbox, store| Box::pin(upgraded(sandbox, store, 1)).await)
         .await
+}
+
+/// The previous release writes with TLS, passwords, a change log, encryption and a second store. After the upgrade,
+/// today's binaries restore from what it has written.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn what_the_previous_release_has_created_is_kept_proven_and_recovered() -> Result<()> {
+    in_a_bucket("previous", async |sandbox, store| Box::pin(from_previous(sandbox, store)).await)
+        .await
+}
+
+async fn from_previous(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
+    let (older, newer) = (Images::tagged(previous_release::COMMIT), Images::tagged("dev"));
+    namespaced_operator::deploy_from(sandbox, &previous_release::folder()?, &older, &[]).await?;
+    let protection = Protection::start(sandbox, store).await?;
+    let backup = store.policy(&protection.fields()?);
+    let spec = json!({"size": 3, "TLS": {"auto": {}}, "auth": {"enabled": true}, "backup": backup});
+    let cluster = sandbox.cluster("kv", spec).await?;
+    let before = cluster.ready(3).await?.pods;
+    cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
+    tests::keys::fill(&cluster.client().await?, "fill/").await?;
+    protection.put_and_copy(sandbox, &cluster, "by the previous release").await?;
+    sidecar_of(sandbox, &older.sidecar).await?;
+    made_with(&cluster, &older.init).await?;
+
+    namespaced_operator::deploy(sandbox, &newer, &[]).await?;
+    sidecar_of(sandbox, &newer.sidecar).await?;
+    protection.put_and_copy(sandbox, &cluster, "by this release").await?;
+    let (was, is) = (fingerprints(&before), fingerprints(&cluster.ready(3).await?.pods));
+    ensure!(was == is, "the members were {was:?} and are {is:?}");
+    drill(sandbox, &cluster, "after-the-upgrade", 2).await?;
+
+    let written = all_keys(&cluster).await?;
+    lose(sandbox, &cluster, &before).await?;
+    recovered(sandbox, &cluster, 3).await?;
+    tests::keys::same(&written, &all_keys(&cluster).await?)?;
+    made_with(&cluster, &newer.init).await
 }
 
 async fn upgraded(sandbox: &Sandbox, store: &BackupStore, size: usize) -> Result<()> {
