@@ -82,7 +82,7 @@ fn targets(only: Option<&str>) -> Result<Vec<String>> {
     }
 }
 
-/// Needs no nightly toolchain and no cargo-fuzz: our code has no `unsafe`, so only C gets a sanitizer.
+/// Needs no nightly toolchain and no cargo-fuzz: the fuzzed code has no `unsafe`, so only C gets a sanitizer.
 async fn build() -> Result<PathBuf> {
     packages::install(&["g++"], &Progress::new()).await?;
     let folder = workspace().join("tests/fuzz");

@@ -36,7 +36,7 @@ pub(crate) enum Profile {
 pub(crate) const TAG: &str = "dev";
 /// The programs in the image `localhost/etcd-operator:dev`.
 pub(crate) const PROGRAMS: [&str; 3] = [OPERATOR, "etcd-restore-init", "etcd-backup-sidecar"];
-const OPERATOR: &str = "etcd-operator";
+pub(crate) const OPERATOR: &str = "etcd-operator";
 
 /// Builds the programs and packs the image if they changed. In earlier releases two of the programs had images
 /// of their own. The release profile packs the image under these names too.
@@ -124,22 +124,22 @@ async fn build(profile: Profile, progress: &Progress) -> Result<()> {
     Ok(())
 }
 
-/// Copies the files of the image into one folder.
+/// Copies the programs of the image into one folder.
 async fn lay_out(profile: Profile) -> Result<()> {
     let (files, programs) = (files(), programs_folder(profile)?);
     std::fs::create_dir_all(&files).context("making the folder for the images' files")?;
     for name in PROGRAMS {
         place(&programs.join(name), &files.join(name)).await?;
     }
-    place(Path::new(CERTIFICATES), &files.join("ca-certificates.crt")).await
+    Ok(())
 }
 
 fn files() -> PathBuf {
     project_folder().join("files")
 }
 
-/// Copies a file with its modification time, by which packing notices changes. Programs are stripped of their
-/// symbols, which are most of a debug build.
+/// Copies a program with its modification time, by which packing notices changes. It is stripped of its symbols,
+/// which are most of a debug build.
 async fn place(source: &Path, target: &Path) -> Result<()> {
     let what = || format!("copying {} to {}", source.display(), target.display());
     let changed = std::fs::metadata(source).and_then(|meta| meta.modified()).with_context(what)?;
@@ -147,14 +147,8 @@ async fn place(source: &Path, target: &Path) -> Result<()> {
     {
         return Ok(());
     }
-    let is_program = source.extension().is_none();
     let draft = target.with_extension("unfinished");
-    if is_program {
-        let mut strip = command("strip");
-        command::run(strip.arg("-o").arg(&draft).arg(source), STRIP_LIMIT).await?;
-    } else {
-        std::fs::copy(source, &draft).with_context(what)?;
-    }
+    command::run(command("strip").arg("-o").arg(&draft).arg(source), STRIP_LIMIT).await?;
     let dated =
         File::options().write(true).open(&draft).and_then(|file| file.set_modified(changed));
     dated.and_then(|()| std::fs::rename(&draft, target)).with_context(what)
@@ -163,7 +157,7 @@ async fn place(source: &Path, target: &Path) -> Result<()> {
 /// The stage `name`, with these programs of `folder` where the stage `build` would leave them.
 pub(crate) fn recipe(name: &'static str, tag: &str, folder: &Path, programs: &[&str]) -> Recipe {
     let program = |name: &str| (format!("out/usr/local/bin/{name}"), folder.join(name));
-    let certificates = (format!("out{CERTIFICATES}"), files().join("ca-certificates.crt"));
+    let certificates = (format!("out{CERTIFICATES}"), PathBuf::from(CERTIFICATES));
     Recipe {
         name: format!("localhost/{name}:{tag}"),
         containerfile: workspace().join(CONTAINERFILE),
@@ -217,10 +211,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_placed_twice_is_not_newer() {
+    #[ignore = "needs strip"]
+    async fn a_program_placed_twice_is_not_newer() {
         let folder = tempfile::tempdir().unwrap();
-        let (source, target) = (folder.path().join("a.crt"), folder.path().join("b.crt"));
-        std::fs::write(&source, "text").unwrap();
+        let (source, target) = (PathBuf::from("/bin/sh"), folder.path().join("sh"));
         let changed = || std::fs::metadata(&target).unwrap().modified().unwrap();
         place(&source, &target).await.unwrap();
         let first = changed();

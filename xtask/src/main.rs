@@ -1,6 +1,18 @@
 //! `cargo xtask`: the commands for this repository. Each is a module.
+//!
+//! The benchmarks are compiled only for `cargo xtask bench` and for the unit tests.
+
+#![cfg_attr(
+    not(any(test, feature = "bench")),
+    allow(
+        dead_code,
+        unused_imports,
+        reason = "the build with the benchmarks finds what is unused"
+    )
+)]
 
 mod arm64_image;
+#[cfg(any(test, feature = "bench"))]
 mod bench;
 mod cluster;
 mod demo;
@@ -14,6 +26,7 @@ mod kube_schema;
 mod links;
 mod manifests;
 mod page;
+mod previous_release;
 mod servers;
 mod soak;
 mod test;
@@ -42,8 +55,16 @@ enum Task {
     /// Show the operator: a cluster on a real Kubernetes, and what happens when parts of it fail
     Demo(demo::Options),
     /// Measure how fast clusters start and heal and what the operator costs, beside the goals
+    #[cfg(any(test, feature = "bench"))]
     #[command(subcommand)]
     Bench(bench::Bench),
+    /// Measure how fast clusters start and heal and what the operator costs, beside the goals
+    #[cfg(not(any(test, feature = "bench")))]
+    #[command(disable_help_flag = true)]
+    Bench {
+        #[arg(allow_hyphen_values = true)]
+        arguments: Vec<std::ffi::OsString>,
+    },
     Soak(soak::Options),
     Fuzz(fuzz::Options),
     /// Check and test everything, as CI does
@@ -75,7 +96,10 @@ async fn main() -> ExitCode {
             Box::pin(images::make(profile)).await.map(done)
         }
         Task::Demo(options) => Box::pin(demo::run(options)).await,
+        #[cfg(any(test, feature = "bench"))]
         Task::Bench(bench) => Box::pin(bench.run()).await,
+        #[cfg(not(any(test, feature = "bench")))]
+        Task::Bench { arguments } => with_benchmarks(&arguments),
         Task::Soak(options) => Box::pin(soak::run(options)).await,
         Task::Fuzz(options) => Box::pin(fuzz::run(options)).await,
         Task::Test(options) => Box::pin(test::run(options)).await,
@@ -87,6 +111,15 @@ async fn main() -> ExitCode {
         eprintln!("error: {error:#}");
         ExitCode::FAILURE
     })
+}
+
+/// Replaces this process by a build of it that has the benchmarks.
+#[cfg(not(any(test, feature = "bench")))]
+fn with_benchmarks(arguments: &[std::ffi::OsString]) -> anyhow::Result<ExitCode> {
+    use std::os::unix::process::CommandExt;
+    let mut cargo = std::process::Command::new("cargo");
+    cargo.args(["run", "--bin", "xtask", "--features", "xtask/bench", "--", "bench"]);
+    Err(anyhow::Error::from(cargo.args(arguments).exec()).context("starting cargo"))
 }
 
 fn done((): ()) -> ExitCode {

@@ -228,6 +228,7 @@ async fn what_the_store_does_not_take_waits_in_memory_and_then_on_disk_until_it_
 
 /// etcd must not wait for the store, and the memory of this process is limited.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn when_too_much_waits_the_watch_is_closed_until_the_store_is_back() {
     let cluster = Box::pin(cluster::Cluster::start(Version::V3_6, 1)).await;
     let folder = tempfile::tempdir().unwrap();

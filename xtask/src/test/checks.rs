@@ -4,26 +4,22 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ::tests::command::{self, CommandError, command};
-use ::tests::localkube::workspace;
+use ::tests::localkube::{programs, workspace};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, ensure};
-use tokio::process::Command;
 
-use super::cargo;
 use super::stage::Stages;
-use super::tools::Tools;
+use super::{cargo, tools};
 
-/// The number of stages in [`run`].
-pub(super) const STAGES: usize = 8;
 /// The variable that `.ci/run` sets, and the script that it names.
 const WRAPPER: (&str, &str) = ("RUSTC_WORKSPACE_WRAPPER", ".ci/lint-and-compile");
 
-pub(super) async fn run(stages: &mut Stages, tools: &Tools) -> Result<()> {
-    stages.command("format", &mut cargo(&["fmt", "--all", "--check"])).await?;
+pub(super) async fn all(stages: &mut Stages) -> Result<()> {
+    format(stages).await?;
     // The files are named because actionlint finds them only beside a folder `.git`, which a worktree does not
     // have.
     let folder = workspace().join(".github/workflows");
-    let mut actionlint = command(&tools.actionlint);
+    let mut actionlint = command(programs::actionlint(&Progress::Silent).await?);
     actionlint.current_dir(&folder).args(["-shellcheck=", "-pyflakes="]);
     stages.command("workflows", actionlint.args(files_in(&folder)?)).await?;
     let generated = async { crate::manifests::run(true) };
@@ -32,23 +28,33 @@ pub(super) async fn run(stages: &mut Stages, tools: &Tools) -> Result<()> {
     stages.work("the history page's scripts", "cargo xtask page --check", page).await?;
     let tree = "cargo tree --workspace --locked --invert ring";
     stages.work("one TLS provider", tree, check_tls_provider()).await?;
-    let mut deny = command(&tools.cargo_deny);
+    let mut deny = command(tools::deny(&Progress::Silent).await?);
     deny.current_dir(workspace()).args(["--workspace", "check", "--hide-inclusion-graph"]);
     stages.command("licences and sources", deny.args(["licenses", "bans", "sources"])).await?;
-    stages.command("lints", &mut lints()).await?;
+    lints(stages).await?;
     // The fuzz targets are a workspace of their own.
     let mut fuzz = cargo(&["check", "--manifest-path", "tests/fuzz/Cargo.toml", "--locked"]);
-    fuzz.args(["--no-default-features", "--target-dir", "target"]).env_remove(WRAPPER.0);
+    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+    fuzz.args(["--no-default-features", "--target-dir"]).arg(target).env_remove(WRAPPER.0);
     stages.command("fuzz targets", &mut fuzz).await
 }
 
+pub(super) async fn format(stages: &mut Stages) -> Result<()> {
+    stages.command("format", &mut cargo(&["fmt", "--all", "--check"])).await
+}
+
 /// With CI's wrapper, compiling a crate also lints it.
-fn lints() -> Command {
-    let all = ["--workspace", "--all-targets", "--locked"];
-    if std::env::var_os(WRAPPER.0).is_some_and(|path| Path::new(&path).ends_with(WRAPPER.1)) {
-        return cargo(&[&["build"], &all[..]].concat());
+pub(super) async fn lints(stages: &mut Stages) -> Result<()> {
+    let has_wrapper =
+        std::env::var_os(WRAPPER.0).is_some_and(|path| Path::new(&path).ends_with(WRAPPER.1));
+    let (verb, deny): (&str, &[&str]) =
+        if has_wrapper { ("build", &[]) } else { ("clippy", &["--", "-D", "warnings"]) };
+    // `--all-targets` leaves out the tests on Kubernetes, and cannot be combined with `--test`.
+    for (name, targets) in [("lints", "--all-targets"), ("lints of the scenarios", "--test=*")] {
+        let mut lint = cargo(&[verb, "--workspace", "--locked", targets]);
+        stages.command(name, lint.args(deny)).await?;
     }
-    cargo(&[&["clippy"], &all[..], &["--", "-D", "warnings"]].concat())
+    Ok(())
 }
 
 fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
@@ -80,6 +86,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[ignore = "needs clippy and bash"]
     async fn the_wrapper_compiles_a_clean_crate_and_refuses_one_with_a_warning_of_clippy() {
         let folder = tempfile::tempdir().unwrap();
         let write =
@@ -88,17 +95,19 @@ mod tests {
             "Cargo.toml",
             "package = { name = 'a', edition = '2024' }\nbin = [{ name = 'a', path = 'a.rs' }]",
         );
-        let run = async || {
+        let run = async |verb: &str| {
             let mut cargo = command("cargo");
             cargo.current_dir(&folder).env(WRAPPER.0, workspace().join(WRAPPER.1));
-            cargo.args(["run", "--offline", "--target-dir", "target"]);
+            cargo.args([verb, "--offline", "--target-dir", "target"]);
             command::run(&mut cargo, Duration::from_mins(2)).await
         };
         // `cfg(clippy)` would be set if clippy had made the binary.
         write("a.rs", r#"fn main() { print!("{}", cfg!(clippy)); }"#);
-        assert_eq!(run().await.unwrap(), "false");
+        assert_eq!(run("run").await.unwrap(), "false");
         write("a.rs", r#"fn main() { print!("{}", [1].to_vec().len() == 0); }"#);
-        let error = run().await.unwrap_err().to_string();
-        assert!(error.contains("clippy::len_zero"), "{error}");
+        for verb in ["run", "test"] {
+            let error = run(verb).await.unwrap_err().to_string();
+            assert!(error.contains("clippy::len_zero"), "{error}");
+        }
     }
 }

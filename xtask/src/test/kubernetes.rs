@@ -1,8 +1,11 @@
 //! Starts the local Kubernetes for the scenarios, and runs commands in it.
 
+use std::path::Path;
+use std::process::Stdio;
+
 use ::tests::localkube::layout::{self, MOST_NODES};
-use ::tests::localkube::programs::{self, Etcd};
-use ::tests::localkube::{self, LocalKube, etcd_alerts, packages, workspace};
+use ::tests::localkube::programs::{Etcd, Kubernetes};
+use ::tests::localkube::{self, LocalKube, etcd_alerts, packages};
 use ::tests::progress::Progress;
 use ::tests::scenario::XTASK;
 use anyhow::{Context, Result};
@@ -18,30 +21,32 @@ pub(super) async fn install_packages(progress: &Progress) -> Result<()> {
 
 /// Starts the local Kubernetes, and tests `up` on the way: with one node, with all nodes after the API server was
 /// killed, and once more with nothing to do. If it was up before, it is neither killed nor restarted.
-pub(super) async fn start(etcd: Etcd, progress: &Progress) -> Result<()> {
+pub(super) async fn start(version: Kubernetes, etcd: Etcd, progress: &Progress) -> Result<()> {
     let is_up = LocalKube::attach().is_ok();
     layout::use_ipv6(false);
     if !is_up {
-        localkube::up(1, etcd, progress).await?;
+        localkube::up_with(version, 1, etcd, progress).await?;
         LocalKube::attach()?.kill_api_server().await?;
     }
-    localkube::up(MOST_NODES, etcd, progress).await?;
-    Ok(localkube::up(MOST_NODES, etcd, progress).await?)
+    localkube::up_with(version, MOST_NODES, etcd, progress).await?;
+    Ok(localkube::up_with(version, MOST_NODES, etcd, progress).await?)
 }
 
-pub(super) async fn start_ipv6(progress: &Progress) -> Result<()> {
+/// Replaces the local Kubernetes by a new one.
+pub(super) async fn start_fresh(
+    version: Kubernetes,
+    is_ipv6: bool,
+    progress: &Progress,
+) -> Result<()> {
     localkube::down(progress).await?;
-    programs::newest_kubernetes(progress).await?;
-    layout::use_ipv6(true);
-    Ok(localkube::up(MOST_NODES, Etcd::All, progress).await?)
+    layout::use_ipv6(is_ipv6);
+    Ok(localkube::up_with(version, MOST_NODES, Etcd::Scenarios, progress).await?)
 }
 
-/// The same command of nextest in the control namespace, which has no network. The tests are compiled already.
-pub(super) fn inside(outside: &Command) -> Result<Command> {
-    let (kube, outside) = (LocalKube::attach()?, outside.as_std());
-    let mut inside = Command::from(kube.inside(outside.get_program(), outside.get_args()));
-    inside.arg("--offline").current_dir(workspace()).kill_on_drop(true);
-    inside.envs(outside.get_envs().filter_map(|(name, value)| Some((name, value?))));
+/// A command in the control namespace, which has no network.
+pub(super) fn inside(program: &Path) -> Result<Command> {
+    let mut inside = Command::from(LocalKube::attach()?.inside(program, None::<&str>));
+    inside.kill_on_drop(true).stdin(Stdio::null());
     inside.env(XTASK, std::env::current_exe().context("finding this program")?);
     Ok(inside)
 }

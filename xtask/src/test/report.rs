@@ -1,5 +1,6 @@
-//! Reads nextest's `JUnit` file: how many tests passed, which were the slowest, and which were flaky.
+//! Reads nextest's `JUnit` file: which tests failed and why, and where the time went.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
@@ -25,22 +26,39 @@ struct Suite {
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Test {
+pub(super) struct Test {
     #[serde(rename = "@classname")]
-    binary: String,
+    pub(super) binary: String,
     #[serde(rename = "@name")]
-    name: String,
+    pub(super) name: String,
     #[serde(rename = "@time", default)]
     seconds: f64,
     skipped: Option<IgnoredAny>,
-    failure: Option<IgnoredAny>,
-    error: Option<IgnoredAny>,
-    /// The failed attempts of a test that passed in the end.
-    #[serde(default)]
-    flaky_failure: Vec<IgnoredAny>,
-    #[serde(default)]
-    flaky_error: Vec<IgnoredAny>,
+    failure: Option<Failure>,
+    error: Option<Failure>,
+    #[serde(rename = "system-err", default)]
+    pub(super) stderr: String,
+}
+
+#[derive(Deserialize)]
+struct Failure {
+    #[serde(rename = "$text", default)]
+    reason: String,
+}
+
+impl Test {
+    /// The panic or error with which the test ended, without its other output. `None` if it passed.
+    pub(super) fn reason(&self) -> Option<&str> {
+        self.failure.as_ref().or(self.error.as_ref()).map(|failure| failure.reason.as_str())
+    }
+
+    /// The binary and the outermost module.
+    fn module(&self) -> String {
+        match self.name.split_once("::") {
+            Some((module, _)) => format!("{} {module}", self.binary),
+            None => self.binary.clone(),
+        }
+    }
 }
 
 impl Report {
@@ -57,69 +75,78 @@ impl Report {
         Ok(Self(tests))
     }
 
-    pub(super) fn passed(&self) -> usize {
-        self.0.len() - self.failed()
+    pub(super) fn count(&self) -> usize {
+        self.0.len()
     }
 
-    pub(super) fn failed(&self) -> usize {
-        self.0.iter().filter(|test| test.failure.is_some() || test.error.is_some()).count()
+    pub(super) fn failures(&self) -> impl Iterator<Item = &Test> {
+        self.0.iter().filter(|test| test.reason().is_some())
+    }
+
+    /// The summed time of each module, the slowest first.
+    fn modules(&self) -> Vec<(String, f64)> {
+        let mut sums = BTreeMap::<String, f64>::new();
+        for test in &self.0 {
+            *sums.entry(test.module()).or_default() += test.seconds;
+        }
+        let mut modules = Vec::from_iter(sums);
+        modules.sort_by(|(_, a), (_, b)| b.total_cmp(a));
+        modules
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(out, "Slowest tests:")?;
+        write!(out, "Slowest tests:")?;
         for test in self.0.iter().take(SLOWEST) {
-            writeln!(out, "{:8.1} s  {} {}", test.seconds, test.binary, test.name)?;
+            write!(out, "\n{:8.1} s  {} {}", test.seconds, test.binary, test.name)?;
         }
-        let is_flaky = |test: &&Test| test.flaky_failure.len() + test.flaky_error.len() > 0;
-        let flaky: Vec<&Test> = self.0.iter().filter(is_flaky).collect();
-        write!(out, "Flaky tests, which passed only on a retry: {}", flaky.len())?;
-        flaky.iter().try_for_each(|test| write!(out, "\n    {} {}", test.binary, test.name))
+        write!(out, "\nSlowest modules, with the sum of their tests:")?;
+        for (module, seconds) in self.modules().iter().take(SLOWEST) {
+            write!(out, "\n{seconds:8.1} s  {module}")?;
+        }
+        Ok(())
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
-    fn report(cases: &str) -> Report {
+    pub(in crate::test) fn report(cases: &str) -> Report {
         let suite = format!(r#"<testsuite name="kv">{cases}</testsuite>"#);
         Report::parse(&format!(r#"<?xml version="1.0"?><testsuites>{suite}</testsuites>"#)).unwrap()
     }
 
     #[test]
-    fn a_test_that_fails_twice_is_failed_and_one_that_fails_once_is_flaky() {
+    fn failures_have_their_reason_and_modules_their_sum() {
         let report = report(
-            r#"<testcase name="quick" classname="kv" time="0.04"/>
-            <testcase name="retried" classname="kv" time="2.5">
-                <flakyFailure type="test failure">a &lt; b<system-out>text</system-out></flakyFailure>
+            r#"<testcase name="a::quick" classname="kv" time="0.5"/>
+            <testcase name="a::b::broken" classname="kv" time="2">
+                <failure type="test failure">a &lt; b</failure><system-err>text</system-err>
             </testcase>
-            <testcase name="broken" classname="kv" time="61">
-                <failure type="test failure">why</failure><rerunFailure/><system-err/>
-            </testcase>
+            <testcase name="hung" classname="kv" time="61"><failure type="test timeout"/></testcase>
             <testcase name="ignored" classname="kv"><skipped/></testcase>"#,
         );
-        assert_eq!((report.passed(), report.failed()), (2, 1));
+        assert_eq!(report.count(), 3);
+        let reasons: Vec<&str> = report.failures().filter_map(Test::reason).collect();
+        assert_eq!(reasons, ["", "a < b"]);
         let expected = [
             "Slowest tests:",
-            "    61.0 s  kv broken",
-            "     2.5 s  kv retried",
-            "     0.0 s  kv quick",
-            "Flaky tests, which passed only on a retry: 1",
-            "    kv retried",
+            "    61.0 s  kv hung",
+            "     2.0 s  kv a::b::broken",
+            "     0.5 s  kv a::quick",
+            "Slowest modules, with the sum of their tests:",
+            "    61.0 s  kv",
+            "     2.5 s  kv a",
         ];
         assert_eq!(report.to_string(), expected.join("\n"));
     }
 
     #[test]
-    fn only_the_ten_slowest_are_shown_but_every_flaky_one() {
-        let case = |n| {
-            format!(r#"<testcase name="t{n}" classname="kv" time="{n}"><flakyError/></testcase>"#)
-        };
+    fn only_the_ten_slowest_are_shown() {
+        let case = |n| format!(r#"<testcase name="t{n}" classname="kv" time="{n}"/>"#);
         let text = report(&(1..=12).map(case).collect::<String>()).to_string();
-        let (slowest, flaky) = text.split_once("Flaky").unwrap();
-        assert!(slowest.ends_with("s  kv t3\n") && !slowest.contains("t2"), "{text}");
-        assert_eq!(flaky.matches("kv t").count(), 12, "{text}");
+        assert!(text.contains("s  kv t3\n") && !text.contains("t2"), "{text}");
     }
 }

@@ -163,15 +163,15 @@ impl Selection {
 
     /// nextest's filter for the stage without Kubernetes.
     pub(super) fn without_kubernetes(&self) -> String {
-        let mut selected = vec![filters::always()];
+        let mut selected = vec![format!("({})", filters::ALWAYS)];
         for effect in self.0.keys() {
             match effect {
-                Effect::Everything => return format!("not ({})", filters::ON_KUBERNETES),
+                Effect::Everything => return filters::OUTSIDE_KUBERNETES.to_owned(),
                 Effect::Package(name) => selected.push(format!("package(={name})")),
                 Effect::Kubernetes | Effect::Scenarios(..) => {}
             }
         }
-        format!("not ({}) and ({})", filters::ON_KUBERNETES, selected.join(" or "))
+        format!("{} and ({})", filters::OUTSIDE_KUBERNETES, selected.join(" or "))
     }
 
     /// nextest's filter for the stage on Kubernetes; `None` if no test of it is selected.

@@ -80,12 +80,14 @@ pub(super) fn module_of(file: &Path) -> Option<String> {
     (module != "main").then(|| module.replace('/', "::"))
 }
 
-/// The tests of a file that are not ignored. rustfmt leaves no empty line between a function and its attributes.
+/// The tests of a file that CI runs. Those that are ignored because they need a program are among them. rustfmt leaves
+/// no empty line between a function and its attributes.
 pub(super) fn tests_in(text: &str) -> impl Iterator<Item = &str> {
     text.split("\n\n").filter_map(|item| {
         let (attributes, rest) = item.split_once("\nasync fn ").or(item.split_once("\nfn "))?;
         let has = |start: &str| attributes.lines().any(|line| line.starts_with(start));
-        let runs = (has("#[tokio::test") || has("#[test]")) && !has("#[ignore") && !has("#[cfg");
+        let is_left_out = has("#[cfg") || (has("#[ignore") && !has("#[ignore = \"needs "));
+        let runs = (has("#[tokio::test") || has("#[test]")) && !is_left_out;
         rest.split('(').next().filter(|_| runs)
     })
 }

@@ -22,6 +22,7 @@ async fn written(client: &MemberClient) -> Written {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn what_comes_again_must_be_what_the_log_has() {
     let cluster = Box::pin(Cluster::start(Version::V3_6, 1)).await;
     let client = cluster.client(0).await;

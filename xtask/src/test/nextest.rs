@@ -1,0 +1,107 @@
+//! Builds nextest's command lines.
+//!
+//! Outside Kubernetes, a test is marked as ignored if it needs another program. So plain `cargo test` runs the others.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use ::tests::command::command;
+use ::tests::localkube::{programs, workspace};
+use ::tests::progress::Progress;
+use anyhow::Result;
+use tokio::process::Command;
+
+use super::{bare, cargo, kubernetes, tools};
+
+/// The profiles in `.config/nextest.toml`.
+const DEFAULT: &str = "default";
+const SCENARIOS: &str = "scenarios";
+
+/// Always the whole workspace, so that its features stay the same and nothing is compiled twice. `--tests` would leave
+/// out the tests on Kubernetes.
+pub(super) const TARGETS: [&str; 6] = ["--workspace", "--locked", "--lib", "--bins", "--test", "*"];
+
+/// Compiles all tests.
+pub(super) fn compile() -> Command {
+    let mut compile = cargo(&["test", "--no-run", "--quiet"]);
+    compile.args(TARGETS);
+    compile
+}
+
+/// One run of nextest.
+pub(super) struct Nextest {
+    program: PathBuf,
+    root: PathBuf,
+    profile: &'static str,
+    pub(super) filter: String,
+    args: Vec<OsString>,
+    env: Vec<(String, OsString)>,
+}
+
+impl Nextest {
+    /// The tests that are not ignored, where no other program is found.
+    pub(super) async fn bare(filter: &str) -> Result<Self> {
+        Ok(Self::new(&workspace(), filter).await?.args(TARGETS).args(bare::cargo_args()?))
+    }
+
+    /// The tests that are ignored because they need other programs.
+    pub(super) async fn with_servers(filter: &str) -> Result<Self> {
+        let tests = Self::new(&workspace(), filter).await?;
+        tests.args(TARGETS).args(["--run-ignored", "only"]).with_etcd().await
+    }
+
+    /// Scenarios, inside the local Kubernetes. It has no network, but the tests are compiled already.
+    pub(super) async fn on_kubernetes(filter: &str) -> Result<Self> {
+        let tests = Self { profile: SCENARIOS, ..Self::new(&workspace(), filter).await? };
+        tests.args(TARGETS).args(["--offline"]).with_etcd().await
+    }
+
+    /// Tests of the workspace in `root`.
+    pub(super) async fn new(root: &Path, filter: &str) -> Result<Self> {
+        Ok(Self {
+            program: tools::nextest(&Progress::Silent).await?,
+            root: root.to_owned(),
+            profile: DEFAULT,
+            filter: filter.to_owned(),
+            args: Vec::new(),
+            env: Vec::new(),
+        })
+    }
+
+    /// Sets the variables that name the folders of etcd's programs.
+    pub(super) async fn with_etcd(mut self) -> Result<Self> {
+        for built in programs::etcd_versions(&Progress::Silent).await? {
+            let mut numbers = built.version.trim_start_matches('v').split('.');
+            let (major, minor) = (numbers.next().unwrap_or(""), numbers.next().unwrap_or(""));
+            self = self.env(&format!("ETCD_BIN_DIR_{major}_{minor}"), built.dir);
+        }
+        Ok(self)
+    }
+
+    pub(super) fn args(mut self, args: impl IntoIterator<Item = impl Into<OsString>>) -> Self {
+        self.args.extend(args.into_iter().map(Into::into));
+        self
+    }
+
+    pub(super) fn env(mut self, name: &str, value: impl Into<OsString>) -> Self {
+        self.env.push((name.to_owned(), value.into()));
+        self
+    }
+
+    /// The file in which nextest reports its last run.
+    pub(super) fn junit(&self) -> PathBuf {
+        self.root.join("target/nextest").join(self.profile).join("junit.xml")
+    }
+
+    /// The command for the tests of `filter`, which is [`Self::filter`] or a part of it.
+    pub(super) fn command(&self, filter: &str) -> Result<Command> {
+        let mut nextest = if self.profile == SCENARIOS {
+            kubernetes::inside(&self.program)?
+        } else {
+            command(&self.program)
+        };
+        nextest.current_dir(&self.root).args(["nextest", "run", "--profile", self.profile]);
+        nextest.args(&self.args).args(["--filterset", filter]).envs(self.env.iter().cloned());
+        Ok(nextest)
+    }
+}
