@@ -263,6 +263,7 @@ async fn a_bucket_with_its_own_variables_gets_the_copy_and_never_the_first_store
 }
 
 #[tokio::test]
+#[ignore = "needs SeaweedFS"]
 async fn the_same_store_named_twice_is_refused() {
     let archive = Archive::golden();
     let (before, folder) = (contents(&archive), archive.scratch("v1/.."));

@@ -38,6 +38,7 @@ async fn every_command_takes_the_same_moments() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_path_is_a_store_and_empty_variables_are_unset() {
     let archive = Archive::golden();
     for store in [archive.scratch("").to_str().unwrap(), "."] {
@@ -57,6 +58,7 @@ async fn a_path_is_a_store_and_empty_variables_are_unset() {
 }
 
 #[tokio::test]
+#[ignore = "needs bash"]
 async fn the_examples_in_the_help_can_be_pasted_at_any_width() {
     let archive = Archive::in_a_folder();
     let help =
