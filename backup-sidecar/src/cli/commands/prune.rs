@@ -65,8 +65,8 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     drop(bar);
     if spared {
         output::warn(
-            "some backups are kept because they cannot be read; `list` says why. If a key is missing, prune with all \
-             keys or with none",
+            "some backups are kept because they cannot be read; `list` with the same --key-file says why. If a key is \
+             missing, add it and prune again",
         );
     }
     if is_shared {
