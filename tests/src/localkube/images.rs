@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::cache::{self, fingerprint};
 use super::error::Error;
 use super::layout::{ETCD_REPOSITORY, PAUSE_IMAGE};
-use super::programs::{Built, Programs};
+use super::programs::{Built, Etcd, Programs};
 use super::{files, lock, workspace};
 use crate::command::{command, run};
 use crate::progress::Progress;
@@ -45,9 +45,19 @@ pub struct Recipe {
 
 /// The pause image and the etcd images, from the cache or packed now.
 pub async fn base(programs: &Programs, progress: &Progress) -> Result<Vec<Archive>, Error> {
+    base_for(Etcd::All, programs, progress).await
+}
+
+pub(super) async fn base_for(
+    versions: Etcd,
+    programs: &Programs,
+    progress: &Progress,
+) -> Result<Vec<Archive>, Error> {
+    let name = if versions == Etcd::Scenarios { "etcd-for-scenarios" } else { "etcd" };
+    let containerfile = workspace().join(format!("tests/images/{name}.Containerfile"));
     let folder = cache::folder()?.join("images");
     let mut recipes = vec![pause()];
-    recipes.extend(programs.etcd.iter().map(etcd));
+    recipes.extend(programs.etcd.iter().map(|built| etcd(built, &containerfile)));
     let mut archives = Vec::new();
     for recipe in recipes {
         archives.push(recipe.pack(&folder, progress).await?);
@@ -81,11 +91,11 @@ fn pause() -> Recipe {
     }
 }
 
-fn etcd(built: &Built) -> Recipe {
+fn etcd(built: &Built, containerfile: &Path) -> Recipe {
     let file = |name: &str| (name.to_owned(), built.program(name));
     Recipe {
         name: format!("{ETCD_REPOSITORY}:{}", built.version),
-        containerfile: workspace().join("tests/images/etcd.Containerfile"),
+        containerfile: containerfile.to_owned(),
         files: vec![file("etcd"), file("etcdctl"), file("etcdutl")],
         stage: None,
     }

@@ -48,7 +48,8 @@ pub enum Etcd {
     Default,
     /// Every minor version that the operator runs.
     All,
-    /// Every version that the scenarios run: also 3.5.17, whose learners answer `/readyz` with 200.
+    /// Every version that the scenarios run: also 3.5.17, whose learners answer `/readyz` with 200. Their images trade
+    /// durability for speed.
     Scenarios,
 }
 

@@ -53,7 +53,7 @@ pub async fn up_with(
     }
     packages::install(packages::KUBERNETES, progress).await?;
     let programs = programs::build_for(kubernetes, etcd, progress).await?;
-    let mut archives = images::base(&programs, progress).await?;
+    let mut archives = images::base_for(etcd, &programs, progress).await?;
     archives.extend(images::project()?);
     let _alone = lock::acquire(&paths.lock(), LOCK_LIMIT).await?;
     let found = state::find(&paths);

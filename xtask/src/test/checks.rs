@@ -9,7 +9,7 @@ use ::tests::progress::Progress;
 use anyhow::{Context, Result, ensure};
 
 use super::stage::Stages;
-use super::{cargo, tools};
+use super::{cargo, nextest, tools};
 
 /// The variable that `.ci/run` sets, and the script that it names.
 const WRAPPER: (&str, &str) = ("RUSTC_WORKSPACE_WRAPPER", ".ci/lint-and-compile");
@@ -43,16 +43,17 @@ pub(super) async fn format(stages: &mut Stages) -> Result<()> {
     stages.command("format", &mut cargo(&["fmt", "--all", "--check"])).await
 }
 
-/// With CI's wrapper, compiling a crate also lints it.
 pub(super) async fn lints(stages: &mut Stages) -> Result<()> {
-    let has_wrapper =
-        std::env::var_os(WRAPPER.0).is_some_and(|path| Path::new(&path).ends_with(WRAPPER.1));
-    let (verb, deny): (&str, &[&str]) =
-        if has_wrapper { ("build", &[]) } else { ("clippy", &["--", "-D", "warnings"]) };
+    // With CI's wrapper, compiling a crate also lints it.
+    if std::env::var_os(WRAPPER.0).is_some_and(|path| Path::new(&path).ends_with(WRAPPER.1)) {
+        stages.command("lint and compile the tests", &mut nextest::compile()).await?;
+        let mut rest = cargo(&["build", "--workspace", "--locked", "--all-targets"]);
+        return stages.command("lint and compile the rest", &mut rest).await;
+    }
     // `--all-targets` leaves out the tests on Kubernetes, and cannot be combined with `--test`.
     for (name, targets) in [("lints", "--all-targets"), ("lints of the scenarios", "--test=*")] {
-        let mut lint = cargo(&[verb, "--workspace", "--locked", targets]);
-        stages.command(name, lint.args(deny)).await?;
+        let mut lint = cargo(&["clippy", "--workspace", "--locked", targets]);
+        stages.command(name, lint.args(["--", "-D", "warnings"])).await?;
     }
     Ok(())
 }

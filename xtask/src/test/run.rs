@@ -106,7 +106,7 @@ impl Run {
             );
         }
         self.stages.work("images", "cargo xtask images --dev", images::make(Profile::Dev)).await?;
-        let starting = Box::pin(kubernetes::start(version, Etcd::All, &Progress::Silent));
+        let starting = Box::pin(kubernetes::start(version, &Progress::Silent));
         let (tested, started) = tokio::join!(self.without_kubernetes(filter), starting);
         tested?;
         let progress = &self.progress;
@@ -116,7 +116,7 @@ impl Run {
             progress.say(&format!(
                 "starting again, because the start beside the tests failed: {error:#}"
             ));
-            Box::pin(kubernetes::start(version, Etcd::All, progress)).await
+            Box::pin(kubernetes::start(version, progress)).await
         };
         self.stages.work("local Kubernetes", "cargo xtask kube up", started).await?;
         let name = format!("scenarios on Kubernetes {}", version.programs(progress).await?.version);
@@ -143,7 +143,7 @@ pub(super) async fn build_programs(has_scenarios: bool, progress: &Progress) -> 
     programs::etcd_versions(progress).await?;
     stores::minio(progress).await?;
     if has_scenarios {
-        programs::build(Etcd::All, progress).await?;
+        programs::build(Etcd::Scenarios, progress).await?;
         programs::helm(progress).await?;
         localkube::patroni::patronictl(progress).await?;
     }
