@@ -31,7 +31,10 @@ const MIRROR: &str = "mirror.test/etcd";
 async fn two_minor_versions_up_without_a_failed_write() -> Result<()> {
     Sandbox::run("upgrade", async |sandbox| {
         let policy = BackupStore::Volume.policy(&json!({}));
-        let spec = json!({"size": 3, "version": OLD, "backup": policy});
+        // Each new leader among the operators counts the entries for the Raft snapshot from zero, and other scenarios
+        // kill the leader every few seconds.
+        let etcd = json!({"snapshotCount": 2000});
+        let spec = json!({"size": 3, "version": OLD, "backup": policy, "etcd": etcd});
         let cluster = sandbox.cluster("up", spec).await?;
         let before = cluster.ready(3).await?;
         let writer = StrictWriter::start(&cluster);

@@ -103,7 +103,7 @@
 - apiVersion: apps/v1
   kind: StatefulSet
   metadata: {name: web, namespace: shop}
-  spec: {selector: *selector, template: *template, volumeClaimTemplates: [{metadata: {name: data}, spec: *claim}]}
+  spec: {serviceName: db, selector: *selector, template: *template, volumeClaimTemplates: [{metadata: {name: data}, spec: *claim}]}
 - {apiVersion: apps/v1, kind: ControllerRevision, metadata: {name: web, namespace: shop}, revision: 9007199254740993, data: {spec: {a: [1, null]}}}
 - apiVersion: autoscaling/v2
   kind: HorizontalPodAutoscaler
