@@ -59,7 +59,8 @@ async fn every_stored_kind_is_decoded_as_the_api_server_returns_it_and_can_be_ap
     plane.say("the samples are in a backup");
 
     let all = stored_types(&first).await?;
-    ensure!(all.len() > 55, "only {} types were discovered", all.len());
+    let fewest = if is_oldest { 50 } else { 56 };
+    ensure!(all.len() >= fewest, "only {} types were discovered", all.len());
     let mut failures = Vec::new();
     for stored in all.iter().filter(|it| !it.api_version.starts_with(NOT_COMPARED)) {
         let compared = compare(&plane, &first, stored, &revision.to_string()).await;
