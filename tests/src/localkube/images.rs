@@ -53,11 +53,14 @@ pub(super) async fn base_for(
     programs: &Programs,
     progress: &Progress,
 ) -> Result<Vec<Archive>, Error> {
-    let name = if versions == Etcd::Scenarios { "etcd-for-scenarios" } else { "etcd" };
-    let containerfile = workspace().join(format!("tests/images/{name}.Containerfile"));
+    let recipe = |built: &Built| {
+        let is_default = built.version == programs.etcd_tools.version;
+        let is_cheap = is_default && versions == Etcd::Scenarios;
+        etcd(built, if is_cheap { "etcd-for-scenarios" } else { "etcd" })
+    };
     let folder = cache::folder()?.join("images");
     let mut recipes = vec![pause()];
-    recipes.extend(programs.etcd.iter().map(|built| etcd(built, &containerfile)));
+    recipes.extend(programs.etcd.iter().map(recipe));
     let mut archives = Vec::new();
     for recipe in recipes {
         archives.push(recipe.pack(&folder, progress).await?);
@@ -91,11 +94,11 @@ fn pause() -> Recipe {
     }
 }
 
-fn etcd(built: &Built, containerfile: &Path) -> Recipe {
+fn etcd(built: &Built, containerfile: &str) -> Recipe {
     let file = |name: &str| (name.to_owned(), built.program(name));
     Recipe {
         name: format!("{ETCD_REPOSITORY}:{}", built.version),
-        containerfile: containerfile.to_owned(),
+        containerfile: workspace().join(format!("tests/images/{containerfile}.Containerfile")),
         files: vec![file("etcd"), file("etcdctl"), file("etcdutl")],
         stage: None,
     }

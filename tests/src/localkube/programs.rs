@@ -48,8 +48,8 @@ pub enum Etcd {
     Default,
     /// Every minor version that the operator runs.
     All,
-    /// Every version that the scenarios run: also 3.5.17, whose learners answer `/readyz` with 200. Their images trade
-    /// durability for speed.
+    /// Every version that the scenarios run: also 3.5.17, whose learners answer `/readyz` with 200. The image of the default
+    /// version trades durability for speed.
     Scenarios,
 }
 

@@ -16,8 +16,8 @@ use super::layout::{CONTROL_NETNS, Node, PAUSE_IMAGE, PROVISIONER, Paths, STORAG
 use super::programs::{self, Etcd, Kubernetes, Programs};
 use super::state::{self, Found, State};
 use super::{
-    LocalKube, cgroup, control_plane, import, layout, lock, network, node, node_config, packages,
-    pki, process, teardown, workspace,
+    cgroup, control_plane, import, layout, lock, network, node, node_config, packages, pki,
+    process, teardown, workspace,
 };
 use crate::progress::{Progress, seconds};
 
@@ -28,11 +28,13 @@ const NODES_LIMIT: Duration = Duration::from_mins(3);
 /// Brings the local Kubernetes up with `nodes` nodes; if it is up already, only imports the images that have changed.
 /// After a start all nodes are Ready and have all images.
 pub async fn up(nodes: u8, etcd: Etcd, progress: &Progress) -> Result<(), Error> {
-    let kubernetes = match LocalKube::attach() {
-        Ok(running) => running.version()?,
-        Err(_) => Kubernetes::usual()?,
-    };
+    let kubernetes = running_version(&Paths::machine())?.unwrap_or(Kubernetes::usual()?);
     up_with(kubernetes, nodes, etcd, progress).await
+}
+
+fn running_version(paths: &Paths) -> Result<Option<Kubernetes>, Error> {
+    let Found::Up(state) = state::find(paths) else { return Ok(None) };
+    Kubernetes::in_one_of(&state.program_dirs).map(Some)
 }
 
 /// As [`up`], with this version of Kubernetes. Fails if another one is up.
@@ -45,9 +47,7 @@ pub async fn up_with(
     let paths = Paths::machine();
     check_caller()?;
     refuse_others(&state::find(&paths), nodes)?;
-    if let Ok(running) = LocalKube::attach()
-        && running.version()? != kubernetes
-    {
+    if running_version(&paths)?.is_some_and(|running| running != kubernetes) {
         let problem = "belongs to another version of Kubernetes; run `cargo xtask kube down`";
         return Err(Error::Content { path: paths.state(), problem: problem.to_owned() });
     }

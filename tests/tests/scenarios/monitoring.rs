@@ -27,7 +27,10 @@ async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_d
 {
     Sandbox::run("watched", async |sandbox| {
         let backup = BackupStore::Volume.policy(&json!({"rpo": "2h", "changeLog": {}}));
-        let cluster = sandbox.cluster("kv", json!({"size": 3, "backup": backup})).await?;
+        // The dashboard shows fsyncs, which the scenarios' image of the default version leaves out.
+        let version = "3.7.3";
+        let spec = json!({"size": 3, "version": version, "backup": backup});
+        let cluster = sandbox.cluster("kv", spec).await?;
         let created = cluster.get().await?;
         ensure!(!is_ready(&created), "a new cluster is ready: {:?}", created.status);
         let ready = cluster.ready(3).await?;
@@ -37,9 +40,8 @@ async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_d
         let writer = cluster.writer();
         let prometheus = Prometheus::start(sandbox).await?;
         let restore = json!({"backupClusterName": "kv"});
-        let copy = sandbox
-            .cluster("copy", json!({"size": 1, "backup": backup, "restore": restore}))
-            .await?;
+        let spec = json!({"size": 1, "version": version, "backup": backup, "restore": restore});
+        let copy = sandbox.cluster("copy", spec).await?;
         cluster.change(json!({"backup": {"drill": {}}})).await?;
         copy.ready(1).await?;
         drill(sandbox, &cluster, "now", 1).await?;

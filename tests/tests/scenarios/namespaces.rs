@@ -13,7 +13,7 @@ use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, away_from, data, requ
 const USER: i64 = 1_000_680_000;
 
 /// More than any container requests by default, so that each gets it from the `LimitRange`.
-const LEAST_CPU: &str = "{apiVersion: v1, kind: LimitRange, metadata: {name: least}, \
+const LEAST_CPU: &str = "---\n{apiVersion: v1, kind: LimitRange, metadata: {name: least}, \
                          spec: {limits: [{type: Container, min: {cpu: 60m}}]}}";
 
 /// Checks the pods of members, of a restore, of the image pull before an upgrade, of the sidecar and of the restore
@@ -146,7 +146,7 @@ async fn create_policies(sandbox: &Sandbox) -> Result<()> {
 #[ignore = "runs with --all"]
 async fn under_a_limit_request_ratio_all_pods_have_the_resources_of_the_spec() -> Result<()> {
     Sandbox::run("ratio", async |sandbox| {
-        let ratio = "{apiVersion: v1, kind: LimitRange, metadata: {name: ratio}, \
+        let ratio = "---\n{apiVersion: v1, kind: LimitRange, metadata: {name: ratio}, \
                      spec: {limits: [{type: Container, maxLimitRequestRatio: {cpu: '10'}}]}}";
         sandbox.kubectl(&["create", "-f", "-"], ratio).await?;
         let resources = json!({"requests": {"cpu": "50m"}, "limits": {"cpu": "500m"}});

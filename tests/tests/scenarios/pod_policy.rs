@@ -13,7 +13,7 @@ use tests::scenario::{
 
 /// A `ConfigMap` with a value for etcd's environment.
 const TIMES: &str =
-    "{apiVersion: v1, kind: ConfigMap, metadata: {name: times}, data: {election: '2500'}}";
+    "---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: times}, data: {election: '2500'}}";
 
 #[tokio::test]
 async fn etcd_runs_in_pods_and_with_settings_as_the_spec_says() -> Result<()> {

@@ -154,6 +154,7 @@ async fn compare(
     for item in theirs["items"].as_array_mut().context("no items")? {
         (item["apiVersion"], item["kind"]) = (json!(api_version), json!(kind));
     }
+    drop_null_times(&mut theirs);
     ensure_same(&theirs, &ours)?;
 
     if group != "example.com" {
@@ -165,6 +166,18 @@ async fn compare(
         }
     }
     Ok(())
+}
+
+/// Before 1.34, the API server prints `creationTimestamp: null` in templates. That is not stored.
+fn drop_null_times(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|name, field| !(name == "creationTimestamp" && field.is_null()));
+            fields.values_mut().for_each(drop_null_times);
+        }
+        Value::Array(items) => items.iter_mut().for_each(drop_null_times),
+        _ => {}
+    }
 }
 
 /// Compares the items of two lists.
