@@ -12,8 +12,29 @@ const MOST: usize = 32;
 /// Routine work may use only half, so that a slow API server still has room for reactions to events.
 const MOST_ROUTINE: usize = MOST / 2;
 
-static ALL: Semaphore = Semaphore::const_new(MOST);
-static ROUTINE: Semaphore = Semaphore::const_new(MOST_ROUTINE);
+struct Turns {
+    all: Semaphore,
+    routine: Semaphore,
+}
+
+impl Turns {
+    const fn new() -> Self {
+        Self { all: Semaphore::const_new(MOST), routine: Semaphore::const_new(MOST_ROUTINE) }
+    }
+
+    #[cfg(not(test))]
+    fn shared() -> &'static Self {
+        static TURNS: Turns = Turns::new();
+        &TURNS
+    }
+
+    /// `cargo test` runs tests as threads of one process, and they must not wait for each other.
+    #[cfg(test)]
+    fn shared() -> &'static Self {
+        thread_local!(static TURNS: &'static Turns = Box::leak(Box::new(Turns::new())));
+        TURNS.with(|turns| *turns)
+    }
+}
 
 tokio::task_local! {
     static URGENCY: Urgency;
@@ -57,16 +78,18 @@ impl Calls {
 
 /// Whether another request would have to wait for its turn.
 pub fn are_at_limit() -> bool {
-    ALL.available_permits() == 0
+    Turns::shared().all.available_permits() == 0
 }
 
 /// Waits for a turn, which lasts until the result is dropped.
 pub(super) async fn turn() -> impl Sized {
     let urgency = URGENCY.try_with(|it| *it).unwrap_or(Urgency::Event);
     let counted = CALLS.try_with(Arc::clone).ok();
+    let turns = Turns::shared();
     // The semaphores are never closed.
-    let routine = if urgency == Urgency::Routine { ROUTINE.acquire().await.ok() } else { None };
-    let any = if urgency == Urgency::Lease { None } else { ALL.acquire().await.ok() };
+    let routine =
+        if urgency == Urgency::Routine { turns.routine.acquire().await.ok() } else { None };
+    let any = if urgency == Urgency::Lease { None } else { turns.all.acquire().await.ok() };
     (routine, any, counted)
 }
 
