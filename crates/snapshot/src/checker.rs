@@ -23,7 +23,7 @@ mod tree;
 use sha2::{Digest as _, Sha256};
 
 use crate::{
-    Contents, Error, MetaFlaw, Result,
+    Alarm, Contents, Error, MetaFlaw, Result,
     meta::{META_BYTES, Meta},
 };
 use pages::Pages;
@@ -149,7 +149,11 @@ impl Checker {
 
     /// Returns the result after the last byte. `size` and `sha256` are those of the file that
     /// `etcdctl snapshot save` writes.
-    pub fn finish(mut self) -> Result<Checked> {
+    pub fn finish(self) -> Result<Checked> {
+        Ok(self.finish_with_alarms()?.0)
+    }
+
+    pub(crate) fn finish_with_alarms(mut self) -> Result<(Checked, Vec<Alarm>)> {
         let meta = self.newest()?;
         let Some(mut pages) = self.pages.take() else {
             return Err(Error::TooShort { size: self.size });
@@ -162,8 +166,8 @@ impl Checker {
         }
         self.hasher.update(&self.part);
         let shared = std::mem::take(&mut pages.shared).into_parts();
-        let contents = Tree::new(&pages, &meta, &shared).contents()?;
-        Ok(Checked { size: self.size, sha256: self.hasher.finalize().into(), contents })
+        let (contents, alarms) = Tree::new(&pages, &meta, &shared).contents()?;
+        Ok((Checked { size: self.size, sha256: self.hasher.finalize().into(), contents }, alarms))
     }
 
     /// The memory that the checker uses, in bytes.

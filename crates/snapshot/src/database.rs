@@ -4,6 +4,7 @@ mod alarms;
 pub(crate) mod crc32c;
 mod difference;
 mod edge;
+mod position;
 mod walk;
 
 use std::collections::HashMap;
@@ -15,6 +16,7 @@ use crate::{
     meta::{META_BYTES, Meta},
     revision::{self, Revision},
 };
+pub(crate) use alarms::alarm;
 pub use alarms::{Alarm, AlarmKind, Patch};
 use crc32c::Crc32c;
 use walk::Walk;

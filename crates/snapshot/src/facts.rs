@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::{Contents, Error, Member, Result, revision::Revision};
+use crate::{Alarm, Contents, Error, Member, Result, database::alarm, revision::Revision};
 
 /// The buckets whose entries are needed. For other buckets, only the number of entries is needed.
-pub(crate) const WANTED: [&str; 4] = ["auth", "cluster", "members", "meta"];
-/// The keys that are needed, except in `members`, whose keys are IDs.
+pub(crate) const WANTED: [&str; 5] = ["alarm", "auth", "cluster", "members", "meta"];
+/// The keys that are needed, except in `alarm` and `members`, whose keys contain IDs.
 pub(crate) const NAMES: [&str; 7] = [
     "authEnabled",
     "clusterVersion",
@@ -26,6 +26,7 @@ pub(crate) const NAMES: [&str; 7] = [
 pub(crate) struct Facts {
     pub(crate) scheduled: u64,
     pub(crate) finished: u64,
+    pub(crate) alarms: Vec<Alarm>,
     members: BTreeMap<u64, Member>,
     contents: Contents,
 }
@@ -47,6 +48,7 @@ impl Facts {
             ("meta", b"storageVersion") => self.contents.storage_version = Some(text(value)?),
             ("cluster", b"clusterVersion") => self.contents.cluster_version = Some(text(value)?),
             ("auth", b"authEnabled") => self.contents.auth_enabled = value == [1],
+            ("alarm", key) => self.alarms.extend(alarm(key)),
             ("members", key) => {
                 let member = member(key, value)?;
                 self.members.insert(member.id, member);
@@ -54,6 +56,10 @@ impl Facts {
             _ => {}
         }
         Some(())
+    }
+
+    pub(crate) fn raft_term(&self) -> u64 {
+        self.contents.raft_term
     }
 
     pub(crate) fn count(&mut self, bucket: &str, entries: u64) {

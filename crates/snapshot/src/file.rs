@@ -6,7 +6,7 @@
 use std::io::Read;
 
 use crate::{
-    Checked, Checker, Error, MetaFlaw, Result,
+    Alarm, Checked, Checker, Error, MetaFlaw, Result,
     meta::{META_BYTES, Meta},
 };
 
@@ -37,6 +37,8 @@ pub struct CheckedFile {
     pub digest: [u8; 32],
     /// Whether the file ends with that digest. Otherwise only its structure was checked.
     pub has_digest: bool,
+    /// The alarms in the database.
+    pub alarms: Vec<Alarm>,
 }
 
 impl<R: Read> FileReader<R> {
@@ -72,6 +74,11 @@ impl<R: Read> FileReader<R> {
         self.meta.size()
     }
 
+    /// The size that no valid file with these meta pages exceeds.
+    pub fn max_file_size(&self) -> u64 {
+        self.size().saturating_add(DIGEST + MAX_ALLOCATED)
+    }
+
     /// The next pages, unchecked, or `None` after the last. The digest is not included.
     pub fn next_block(&mut self) -> Result<Option<Vec<u8>>> {
         let wanted = BLOCK.min(self.size() - self.position);
@@ -103,7 +110,8 @@ impl<R: Read> FileReader<R> {
             return Err(self.wrong_size(rest));
         }
         checker.push(if has_digest { &tail } else { &digest })?;
-        Ok(CheckedFile { checked: checker.finish()?, digest, has_digest })
+        let (found, alarms) = checker.finish_with_alarms()?;
+        Ok(CheckedFile { checked: found, digest, has_digest, alarms })
     }
 
     fn wrong_size(&self, rest: u64) -> Error {

@@ -9,7 +9,7 @@
 
 mod support;
 
-use snapshot::{Alarm, AlarmKind, Database, Patch};
+use snapshot::{Alarm, AlarmKind, Database, FileReader, Patch};
 use support::writer::{Buckets, Random, Writer};
 
 /// The key of an alarm: the member's ID and the alarm type.
@@ -54,6 +54,15 @@ fn alarms_that_are_over_are_gone_and_all_else_is_as_it_was() {
         let mut after = open(&bytes).contents().unwrap();
         after.buckets.insert("alarm".to_owned(), members.into());
         assert_eq!(after, before);
+    }
+}
+
+#[test]
+fn one_pass_over_a_file_finds_the_same_alarms() {
+    for members in [0, 1, 20, 100] {
+        let bytes = with_alarms(members, &mut Random(u64::from(members)));
+        let found = FileReader::open(&bytes[..]).unwrap().check().unwrap();
+        assert_eq!(found.alarms, open(&bytes).alarms().unwrap());
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! member/snap/db          the database, with the new members
-//! member/snap/1-N.snap    raft's snapshot after the N entries that add the members
+//! member/snap/1-N.snap    raft's snapshot at index N, after the entries that add the members
 //! member/wal/0-0.wal      these entries, and a record of the snapshot
 //! ```
 //!
@@ -36,6 +36,8 @@ pub struct NewCluster {
     own: u64,
     /// By ID.
     members: BTreeMap<u64, Founder>,
+    /// The index of raft's snapshot.
+    index: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,8 +61,17 @@ impl NewCluster {
         let founders = members.iter().map(|(name, urls)| {
             (id(urls), Founder { name: name.clone(), peer_urls: urls.clone() })
         });
-        let cluster = Self { own: id(members.get(name)?), members: founders.collect() };
+        // Each member is added by one entry.
+        let index = u64::try_from(members.len()).ok()?;
+        let cluster = Self { own: id(members.get(name)?), members: founders.collect(), index };
         (cluster.members.len() == members.len()).then_some(cluster)
+    }
+
+    /// Lets raft's log continue after `index`, unless the entries that add the members go beyond it. All members need the
+    /// same index, and etcdutl cannot set it.
+    #[must_use]
+    pub fn with_raft_index(self, index: u64) -> Self {
+        Self { index: self.index.max(index), ..self }
     }
 
     /// Replaces the members and raft's position in a database, and cuts off its trailing digest. With `revision`, which
@@ -75,7 +86,7 @@ impl NewCluster {
             new.put(MEMBERS, format!("{id:x}").as_bytes(), member.json(*id).as_bytes());
         }
         // With the old index, etcd would skip that many entries of the new log.
-        new.put(META, b"consistent_index", &self.index().to_be_bytes());
+        new.put(META, b"consistent_index", &self.index.to_be_bytes());
         new.put(META, b"term", &TERM.to_be_bytes());
         if let Some(main) = revision {
             let key = Revision { main, sub: 0 }.to_key(false);
@@ -89,19 +100,14 @@ impl NewCluster {
     pub fn wal(&self) -> (String, Vec<u8>) {
         let cluster = id_of(self.members.keys().map(|id| id.to_be_bytes()));
         let members = self.members.iter().map(|(id, member)| (*id, member.json(*id))).collect();
-        (format!("{:016x}-{:016x}.wal", 0, 0), raft::wal(self.own, cluster, &members))
+        (format!("{:016x}-{:016x}.wal", 0, 0), raft::wal(self.own, cluster, &members, self.index))
     }
 
     /// The name and the content of the file in `member/snap`.
     pub fn snap(&self) -> (String, Vec<u8>) {
         let voters: Vec<_> = self.members.keys().copied().collect();
-        let name = format!("{TERM:016x}-{:016x}.snap", self.index());
-        (name, raft::snap(&voters, self.v2_store().to_string().as_bytes()))
-    }
-
-    /// The index of the last entry.
-    fn index(&self) -> u64 {
-        u64::try_from(self.members.len()).unwrap_or(u64::MAX)
+        let name = format!("{TERM:016x}-{:016x}.snap", self.index);
+        (name, raft::snap(&voters, self.index, self.v2_store().to_string().as_bytes()))
     }
 
     /// etcd 3.5 takes its members from here. 3.6 only parses it, and 3.7 does not read it.
@@ -120,7 +126,7 @@ impl NewCluster {
         let members = folder("/0/members", &members.collect());
         let top =
             json!({"0": folder("/0", &json!({"members": members})), "1": folder("/1", &json!({}))});
-        json!({"Root": folder("/", &top), "CurrentIndex": self.index(), "CurrentVersion": 2})
+        json!({"Root": folder("/", &top), "CurrentIndex": self.members.len(), "CurrentVersion": 2})
     }
 }
 

@@ -67,8 +67,14 @@ impl Wal {
     }
 }
 
-/// `members` has the JSON of each ID.
-pub(super) fn wal(member: u64, cluster: u64, members: &BTreeMap<u64, String>) -> Vec<u8> {
+/// `members` has the JSON of each ID. The snapshot's `index` may be far beyond the entries, as it is in the WAL of a
+/// member that has got a snapshot from its leader.
+pub(super) fn wal(
+    member: u64,
+    cluster: u64,
+    members: &BTreeMap<u64, String>,
+    index: u64,
+) -> Vec<u8> {
     let (mut wal, voters) = (Wal::default(), members.keys().copied().collect::<Vec<_>>());
     wal.record(CHECKSUM, &Message::default());
     wal.record(METADATA, &Message::of(&[member, cluster]));
@@ -77,24 +83,19 @@ pub(super) fn wal(member: u64, cluster: u64, members: &BTreeMap<u64, String>) ->
         let add_voter = Message::of(&[0, 0, *id]).bytes(4, json.as_bytes());
         wal.record(ENTRY, &Message::of(&[CONF_CHANGE, TERM, index]).bytes(4, &add_voter.0));
     }
-    let (vote, index) = (voters.first().copied().unwrap_or_default(), index(&voters));
+    let vote = voters.first().copied().unwrap_or_default();
     wal.record(STATE, &Message::of(&[TERM, vote, index]));
     wal.record(SNAPSHOT, &Message::of(&[index, TERM]).bytes(3, &conf_state(&voters).0));
     wal.bytes
 }
 
-pub(super) fn snap(voters: &[u64], v2_store: &[u8]) -> Vec<u8> {
+pub(super) fn snap(voters: &[u64], index: u64, v2_store: &[u8]) -> Vec<u8> {
     let metadata = Message::default().bytes(1, &conf_state(voters).0);
-    let metadata = metadata.number(2, index(voters)).number(3, TERM);
+    let metadata = metadata.number(2, index).number(3, TERM);
     let snapshot = Message::default().bytes(1, v2_store).bytes(2, &metadata.0);
     let mut crc = Crc32c::default();
     crc.update(&snapshot.0);
     Message::of(&[crc.finish().into()]).bytes(2, &snapshot.0).0
-}
-
-/// Each voter was added by one entry.
-fn index(voters: &[u64]) -> u64 {
-    u64::try_from(voters.len()).unwrap_or(u64::MAX)
 }
 
 /// Field 5 is `auto_leave`.

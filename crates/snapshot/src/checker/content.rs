@@ -10,6 +10,7 @@ use std::collections::HashMap;
 use super::{records::records, run::Run};
 use crate::{
     Flaw,
+    database::alarm,
     facts::NAMES,
     layout::{Bucket, Slot, Slots, inline_slots},
     revision::Revision,
@@ -91,7 +92,9 @@ impl Content {
 
     /// Keeps an entry if `Facts` may want it.
     pub(super) fn entry(&mut self, key: &[u8], value: &[u8]) {
-        let is_wanted = NAMES.iter().any(|name| name.as_bytes() == key) || is_member(key, value);
+        let is_named = NAMES.iter().any(|name| name.as_bytes() == key);
+        let is_alarm = value.is_empty() && alarm(key).is_some();
+        let is_wanted = is_named || is_alarm || is_member(key, value);
         if !is_wanted || value.len() > MAX_VALUE_SIZE {
             return;
         }

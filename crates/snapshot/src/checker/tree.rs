@@ -9,7 +9,7 @@ use super::{
     run::Run,
 };
 use crate::{
-    Contents, Error, Flaw, Result,
+    Alarm, Contents, Error, Flaw, Result,
     facts::{Facts, WANTED},
     meta::Meta,
     revision::Revision,
@@ -70,8 +70,8 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// Walks through all trees and returns the snapshot's contents.
-    pub(super) fn contents(mut self) -> Result<Contents> {
+    /// Walks through all trees and returns the snapshot's contents and alarms.
+    pub(super) fn contents(mut self) -> Result<(Contents, Vec<Alarm>)> {
         self.freelist()?;
         self.walk(self.meta.root, 0, Of::Root)?;
         // `key` last: its live keys depend on the last compaction.
@@ -89,7 +89,8 @@ impl<'a> Tree<'a> {
         }
         let is_within = self.facts.scheduled > self.facts.finished;
         let live = self.live.filter(|_| !is_within).and_then(|live| u64::try_from(live).ok());
-        self.facts.contents(self.last.main, live)
+        let alarms = std::mem::take(&mut self.facts.alarms);
+        Ok((self.facts.contents(self.last.main, live)?, alarms))
     }
 
     fn freelist(&mut self) -> Result<()> {

@@ -26,6 +26,15 @@ pub struct Alarm {
     pub kind: AlarmKind,
 }
 
+impl Alarm {
+    /// Whether this is a CORRUPT alarm that may be about a copy of the data from one of these members. An alarm without
+    /// a member may be about any copy.
+    pub fn doubts_any_of(&self, members: impl IntoIterator<Item = u64>) -> bool {
+        self.kind == AlarmKind::Corrupt
+            && (self.member == 0 || members.into_iter().any(|id| id == self.member))
+    }
+}
+
 /// The type of an alarm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AlarmKind {
@@ -100,7 +109,7 @@ impl Visit for Found {
     }
 }
 
-fn alarm(key: &[u8]) -> Option<Alarm> {
+pub(crate) fn alarm(key: &[u8]) -> Option<Alarm> {
     let (mut cursor, mut alarm) = (Cursor::new(key), Alarm { member: 0, kind: AlarmKind::Other });
     while !cursor.is_empty() {
         match (cursor.varint()?, cursor.varint()?) {
