@@ -15,6 +15,14 @@ const UNSUPPORTED: [(&[u8], &str); 4] = [
     (b"BZh", "bzip2 -d"),
 ];
 
+const ZIP: &[u8] = b"PK";
+
+/// A zip file is read from its end, so nothing can be unpacked from its first part.
+pub(super) fn is_zip(file: &File) -> bool {
+    let mut start = [0; ZIP.len()];
+    file.read_exact_at(&mut start, 0).is_ok() && start == ZIP
+}
+
 /// Calls `read` with the unpacked content. An error is a phrase that follows the file's name.
 pub(super) fn unpack<T>(
     file: &File,
@@ -28,7 +36,7 @@ pub(super) fn unpack<T>(
     match start.as_slice() {
         [] => Err("is empty; copy it again".to_owned()),
         [0x1f, 0x8b, ..] => read(&mut MultiGzDecoder::new(from_start())),
-        [b'P', b'K', ..] => unzip(file, read),
+        start if start.starts_with(ZIP) => unzip(file, read),
         _ => read(&mut from_start()),
     }
 }

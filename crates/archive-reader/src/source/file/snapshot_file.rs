@@ -13,13 +13,15 @@ use jiff::Timestamp;
 use snapshot::{CheckedFile, FileReader, MetaFlaw};
 use tokio::sync::mpsc::{Sender, channel};
 
-use super::packaging::unpack;
+use super::packaging::{is_zip, unpack};
 use crate::input::now;
 
 /// A file may unpack to this size at any ratio. That takes about a second.
 const HARMLESS_SIZE: u64 = 1 << 30;
 /// The databases of the benchmarks compress by a factor of about 4, and deflate reaches 1,032.
 const MAX_RATIO: u64 = 200;
+/// This much of a pipe is copied before it is looked at. The two meta pages have at most 128 KiB.
+const HEAD: u64 = 1 << 20;
 
 /// A snapshot file that was checked.
 #[derive(Clone, Debug)]
@@ -58,7 +60,10 @@ impl SnapshotFile {
 
     pub(super) fn description(&self) -> ImportedFile {
         let name = Path::new(&self.name).file_name().unwrap_or_default();
-        ImportedFile::new(&name.to_string_lossy(), self.found.has_digest)
+        let members = || self.found.checked.contents.members.iter().map(|member| member.id);
+        let mut file = ImportedFile::new(&name.to_string_lossy(), self.found.has_digest);
+        file.has_corrupt_alarm = self.found.alarms.iter().any(|it| it.doubts_any_of(members()));
+        file
     }
 
     /// Ends without an error if the receiver is gone.
@@ -124,11 +129,25 @@ fn standard_input() -> Result<File, String> {
 
 /// The file is read twice, and a zip file from its end, which a pipe does not allow.
 fn spool(mut pipe: impl Read) -> Result<File, String> {
-    let copied =
-        tempfile::tempfile().and_then(|mut file| io::copy(&mut pipe, &mut file).map(|_| file));
-    copied.map_err(|error| {
-        format!("cannot be copied to a temporary file ({error}); set TMPDIR to a folder with enough space")
-    })
+    let uncopied = |error: io::Error| {
+        format!(
+            "cannot be copied to a temporary file ({error}); set TMPDIR to a folder with enough space"
+        )
+    };
+    let mut file = tempfile::tempfile().map_err(uncopied)?;
+    io::copy(&mut pipe.by_ref().take(HEAD), &mut file).map_err(uncopied)?;
+    let limit = if is_zip(&file) { u64::MAX } else { max_packed_size(&file)? };
+    // The check refuses a copy that was cut at the limit, because it is too long.
+    io::copy(&mut pipe.take(limit), &mut file).map_err(uncopied)?;
+    Ok(file)
+}
+
+/// Fails unless the file begins like a snapshot. gzip adds less than 1 % to data that it cannot compress.
+fn max_packed_size(head: &File) -> Result<u64, String> {
+    let size = unpack(head, |content| {
+        Ok(FileReader::open(content).map_err(|error| explain(&error))?.max_file_size())
+    })?;
+    Ok(size.saturating_add(size / 100))
 }
 
 fn explain(error: &snapshot::Error) -> String {
@@ -146,9 +165,64 @@ fn explain(error: &snapshot::Error) -> String {
         Error::Size { expected, found } if found < expected => {
             format!("is truncated: the snapshot ends after {found} of {expected} bytes; copy it again")
         }
+        // A long tail is not read to its end, so `found` may not be the file's size.
+        Error::Size { expected, .. } => format!(
+            "is damaged: other data follows the snapshot's {expected} bytes; copy it again, or use another snapshot"
+        ),
         Error::TooShort { size } => {
             format!("is truncated: the snapshot ends after {size} bytes; copy it again")
         }
         error => format!("is damaged: {error}; copy it again, or use another snapshot"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use snapshot::build::Builder;
+
+    use super::*;
+
+    /// Counts the bytes that are read.
+    struct Counted<R>(R, u64);
+
+    impl<R: Read> Read for Counted<R> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            let length = self.0.read(buffer)?;
+            self.1 += u64::try_from(length).unwrap();
+            Ok(length)
+        }
+    }
+
+    fn zeros() -> impl Read {
+        io::repeat(0).take(100 << 20)
+    }
+
+    #[test]
+    fn a_pipe_that_is_no_snapshot_is_refused_after_its_first_bytes() {
+        let mut pipe = Counted(zeros(), 0);
+        assert!(spool(&mut pipe).unwrap_err().starts_with("is not an etcd snapshot"));
+        assert_eq!(pipe.1, HEAD);
+    }
+
+    #[test]
+    fn a_long_tail_is_neither_copied_to_its_end_nor_given_a_wrong_size() {
+        let snapshot = tempfile::NamedTempFile::new().unwrap();
+        let mut builder = Builder::new(snapshot.reopen().unwrap(), 4096).unwrap();
+        builder.bucket(b"key").unwrap();
+        builder.bucket(b"meta").unwrap();
+        let size = builder.finish().unwrap().size;
+        let mut pipe = Counted(snapshot.reopen().unwrap().chain(zeros()), 0);
+
+        let copy = spool(&mut pipe).unwrap();
+
+        assert!(pipe.1 < 70 << 20, "{}", pipe.1);
+        let checked = unpack(&copy, |content| {
+            FileReader::open(content).unwrap().check().map_err(|error| explain(&error))
+        });
+        let error = checked.unwrap_err();
+        assert!(
+            error.contains(&format!("other data follows the snapshot's {size} bytes")),
+            "{error}"
+        );
     }
 }
