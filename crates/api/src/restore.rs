@@ -11,6 +11,10 @@ pub const EXIT_USAGE: u8 = 2;
 /// Exit code of a failed restore that would fail again.
 pub const EXIT_REFUSED: u8 = 3;
 
+/// How far a restore raises the revision by default. etcd writes less between two backups, so no client sees a known
+/// revision with other content.
+pub const REVISION_JUMP: u64 = 1_000_000_000;
+
 /// The `reason` of a successful restore.
 pub const RESTORED: &str = "Restored";
 

@@ -1,6 +1,6 @@
 //! Steps of a restore. Each decision is recorded before it is carried out.
 
-use api::restore::RestoreReport;
+use api::restore::{REVISION_JUMP, RestoreReport};
 use api::v1beta1::{
     ClusterStatus, FrozenSource, Health, LastRestoreStatus, MemberStatus, RestoreCause,
     RestoreStatus, Role,
@@ -24,10 +24,6 @@ use crate::sidecar::pins;
 use crate::spec;
 use crate::status::members;
 use crate::status::outcome::StepOutcome;
-
-/// How far a restore raises the revision. etcd writes less between two backups, so no client sees a known revision with
-/// other content.
-const LEAP: i64 = 1_000_000_000;
 
 /// For users who remember that etcd refused writes when the backup was taken.
 const WAS_FULL: &str =
@@ -67,7 +63,7 @@ impl StepRunner<'_> {
         if cause == planner::RestoreCause::Manual && self.cluster.keep_revisions {
             return None;
         }
-        Some(highest.saturating_sub(backup.revision).saturating_add(LEAP))
+        Some(highest.saturating_sub(backup.revision).saturating_add_unsigned(REVISION_JUMP))
     }
 
     /// Creates the pod of a first member from this backup.
