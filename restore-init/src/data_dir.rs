@@ -8,13 +8,15 @@ mod fsync;
 pub(crate) mod marker;
 pub(crate) mod member;
 pub(crate) mod method;
+pub(crate) mod owner;
 mod peers;
 pub(crate) mod program;
+pub(crate) mod raft_index;
 pub(crate) mod workspace;
 
-use std::path::Path;
+use std::{fs::File, io, path::Path};
 
-use snapshot::build::NewCluster;
+use snapshot::{Database, build::NewCluster};
 
 use crate::{problem::RestoreError, stop_signals::StopSignals};
 use etcdutl::Etcdutl;
@@ -31,16 +33,38 @@ pub(crate) enum Writer {
 /// How the revisions are raised.
 #[derive(Clone, Copy)]
 pub(crate) struct Raise {
+    /// The distance from the database's last row, which etcdutl needs. That row may be older than the last revision.
     pub by: u64,
     pub to: u64,
 }
 
+impl Raise {
+    /// Raises [`Workspace::snapshot`] to this revision.
+    pub(crate) fn new(workspace: &Workspace, to: u64) -> Result<Self, RestoreError> {
+        let path = workspace.snapshot();
+        let read = || {
+            let file = File::open(&path)?;
+            let last =
+                Database::open(&file, file.metadata()?.len()).and_then(|it| it.last_row_revision());
+            last.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+        };
+        let last = read().map_err(RestoreError::disk(format!("reading {}", path.display())))?;
+        Ok(Self { by: to.saturating_sub(last), to })
+    }
+}
+
 impl Writer {
-    /// Checks the member, unless etcdutl will.
-    pub(crate) fn new(method: Method, member: Member) -> Result<Self, RestoreError> {
+    /// Checks the member, unless etcdutl will. etcdutl cannot raise the Raft index.
+    pub(crate) fn new(
+        method: Method,
+        member: &Member,
+        raft_index: Option<u64>,
+    ) -> Result<Self, RestoreError> {
         Ok(match method {
-            Method::Direct(_) => Self::Direct(peers::cluster(&member)?),
-            Method::Etcdutl(etcdutl) => Self::Etcdutl(etcdutl, member),
+            Method::Direct(_) => Self::Direct(
+                peers::cluster(member)?.with_raft_index(raft_index.unwrap_or_default()),
+            ),
+            Method::Etcdutl(etcdutl) => Self::Etcdutl(etcdutl, member.clone()),
         })
     }
 

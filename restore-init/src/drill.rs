@@ -82,6 +82,12 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
             etcd.display()
         )));
     }
+    if let From::File(path) = &config.from
+        && (path == Path::new("-") || path.metadata().is_ok_and(|it| !it.is_file()))
+    {
+        let why = "a drill reads the snapshot twice, so it cannot use a pipe; pass a file";
+        return Err(Failure::Undecided(why.to_owned()));
+    }
     let sidecar = match &config.from {
         From::Sidecar { url, tls_dir, .. } => Some(source::sidecar(url, tls_dir)?),
         From::Store { .. } | From::File(_) => None,
@@ -154,7 +160,7 @@ fn config(args: &DrillArgs, data_dir: &Path, peer_url: &str) -> Result<Config, R
         allow_inexact: true,
         data_dir: data_dir.to_owned(),
         member: MemberArgs { name, initial_advertise_peer_urls: urls, ..MemberArgs::default() },
-        bump_revision: 1_000_000_000,
+        bump_revision: api::restore::REVISION_JUMP,
         keep_revisions: false,
         without_passwords: false,
         restore_id: None,
@@ -223,7 +229,7 @@ impl Trial<'_> {
         (config.uid, config.target.moment) =
             (Some(cluster.uid.clone()), config.target.moment.filter(|_| with_log));
         config.without_passwords = !with_log;
-        let (mut restored, start) = (restore::Report::default(), Instant::now());
+        let (mut restored, start) = (restore::Report::after(&self.plan.warnings), Instant::now());
         output::set_quiet(true);
         let ended = Box::pin(restore::restore(config, &mut restored)).await;
         output::set_quiet(false);
@@ -253,6 +259,9 @@ impl Trial<'_> {
             Box::pin(restored.compare(reference.as_ref())).await?;
         (report.keys, report.compared) = (Some(keys), reference.map(|_| compared));
         Ok(match report.compared {
+            None if keys == 1 => {
+                "1 key was restored but not compared; pass --endpoints to compare it".to_owned()
+            }
             None => format!(
                 "{keys} keys were restored but not compared; pass --endpoints to compare them"
             ),

@@ -30,6 +30,11 @@ pub(crate) enum RestoreError {
     #[error("{why}. To restore {instead}, pass --allow-inexact")]
     Inexact { why: String, instead: String },
     #[error(
+        "{} was already restored, but not exactly: {why}. To accept it, pass --allow-inexact; to try again, move it away",
+        .data_dir.display()
+    )]
+    RestoredInexactly { data_dir: PathBuf, why: String },
+    #[error(
         "authentication was enabled after backup {0} was taken, so anybody could read the restored data. Select a \
          later backup with --backup. To restore this one anyway, pass --without-passwords; for a Cluster, set \
          spec.auth.enabled to false and delete this pod"
@@ -94,7 +99,7 @@ impl RestoreError {
             Self::Vanished(_) => "BackupDeleted",
             Self::OtherManifest { .. } => "OtherManifest",
             Self::KnownDamaged { .. } => "Damaged",
-            Self::Inexact { .. } => "Inexact",
+            Self::Inexact { .. } | Self::RestoredInexactly { .. } => "Inexact",
             Self::RebuildFailed(_) => "LogDamaged",
             Self::WithoutPasswords(_) => "WithoutPasswords",
             Self::Incompatible(_) => "IncompatibleVersion",
@@ -122,6 +127,7 @@ impl RestoreError {
             Self::Vanished(_)
             | Self::OtherManifest { .. }
             | Self::Inexact { .. }
+            | Self::RestoredInexactly { .. }
             | Self::RebuildFailed(_)
             | Self::KnownDamaged { .. } => Fault::Backup,
             Self::DataDirNotEmpty(_) | Self::Busy(_) => Fault::DataDir,
@@ -166,6 +172,7 @@ fn fault_of(error: &archive::Error) -> Fault {
         | Error::UnknownFormat { .. }
         | Error::Unsupported(_) => Fault::Backup,
         Error::BadInput(_) => Fault::Usage,
+        _ if error.is_inaccessible() => Fault::Store,
         // A missing key is no fault of the backup: an older one must not be restored in its place.
         _ if error.is_unread() => Fault::Other,
         _ => Fault::Store,
@@ -188,6 +195,7 @@ mod tests {
             no(Error::Credentials(text())),
             no(Error::NoBucket(text())),
             no(Error::Throttled(text())),
+            no(Error::archived("x", "InvalidObjectState")),
             RestoreError::NoRoom { at: "/".into(), needed: 2, free: 1 },
             RestoreError::Signal(15),
         ] {

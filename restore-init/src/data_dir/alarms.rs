@@ -36,12 +36,19 @@ impl Quota {
     }
 }
 
-/// Removes the outdated alarms from the database. Gives remarks for users about each kind of alarm.
+/// What has become of the alarms.
+pub(crate) struct Alarms {
+    pub any_removed: bool,
+    /// For users, about each kind of alarm.
+    pub remarks: Vec<String>,
+}
+
+/// Removes the outdated alarms from the database.
 pub(crate) fn remove_outdated(
     database_path: &Path,
     quota: Quota,
     backup: &Manifest,
-) -> Result<Vec<String>, RestoreError> {
+) -> Result<Alarms, RestoreError> {
     let doing = format!("looking for alarms in {}", database_path.display());
     let file = File::options()
         .read(true)
@@ -58,20 +65,33 @@ pub(crate) fn remove_outdated(
     let (size, patch, alarms) = read().map_err(|error| {
         RestoreError::disk(&doing)(io::Error::new(io::ErrorKind::InvalidData, error))
     })?;
+    let any_removed = patch.is_some();
     if let Some(Patch { offset, bytes }) = patch {
         file.write_all_at(&bytes, offset).map_err(RestoreError::disk("removing alarms"))?;
     }
-    Ok(remarks(&alarms, size, quota, backup))
+    Ok(Alarms { any_removed, remarks: remarks(&alarms, size, quota, backup) })
 }
 
 /// A CORRUPT alarm is outdated if it is for another member than the one that was backed up: all members of the new
-/// cluster begin with this copy. An alarm without a member may be for this copy.
+/// cluster begin with this copy.
 fn is_outdated(alarm: &Alarm, has_room: bool, backup: &Manifest) -> bool {
     match alarm.kind {
         AlarmKind::NoSpace => has_room,
-        AlarmKind::Corrupt => alarm.member != 0 && alarm.member != backup.source.member_id.0,
+        AlarmKind::Corrupt => !alarm.doubts_any_of(possible_sources(backup)),
         AlarmKind::Other => false,
     }
+}
+
+/// The members that the data may be from. A snapshot file does not say which one it is.
+fn possible_sources(backup: &Manifest) -> Vec<u64> {
+    match backup.source.member_id.0 {
+        0 => members(backup).collect(),
+        known => vec![known],
+    }
+}
+
+fn members(backup: &Manifest) -> impl Iterator<Item = u64> {
+    backup.members.iter().map(|member| member.id.0)
 }
 
 fn remarks(alarms: &[Alarm], size: u64, quota: Quota, backup: &Manifest) -> Vec<String> {
@@ -79,8 +99,6 @@ fn remarks(alarms: &[Alarm], size: u64, quota: Quota, backup: &Manifest) -> Vec<
     let (size_mb, quota_mb) = (megabytes(size), megabytes(quota.0));
     let has_room = quota.has_room_for(size);
     let has = |kind| alarms.iter().any(|alarm| alarm.kind == kind);
-    let stays =
-        |alarm: &&Alarm| alarm.kind == AlarmKind::Corrupt && !is_outdated(alarm, has_room, backup);
     let mut remarks = Vec::new();
     if has(AlarmKind::NoSpace) && has_room {
         remarks.push(format!(
@@ -94,10 +112,16 @@ fn remarks(alarms: &[Alarm], size: u64, quota: Quota, backup: &Manifest) -> Vec<
              with `etcdctl defrag`; then run `etcdctl alarm disarm`"
         ));
     }
-    if alarms.iter().any(|alarm| stays(&alarm)) {
+    if alarms.iter().any(|alarm| alarm.doubts_any_of(possible_sources(backup))) {
         remarks.push(
             "the members of the source etcd had different data (alarm CORRUPT), and this copy may be the wrong one, \
              so it refuses writes: check the data, then run `etcdctl alarm disarm`"
+                .to_owned(),
+        );
+    } else if alarms.iter().any(|alarm| alarm.doubts_any_of(members(backup))) {
+        remarks.push(
+            "a member of the source etcd had different data (alarm CORRUPT); the alarm was cleared, because this copy \
+             is from another member"
                 .to_owned(),
         );
     }

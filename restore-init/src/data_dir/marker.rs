@@ -18,8 +18,8 @@ use crate::problem::RestoreError;
 pub(crate) enum State {
     /// The directory does not exist, or is empty.
     Free,
-    /// This restore has already created it, with this report and these remarks.
-    Restored(Box<RestoreReport>, Vec<String>),
+    /// A restore with the same ID and flags has created it.
+    Restored(Box<Marker>),
 }
 
 /// Tells one restore from another.
@@ -32,14 +32,17 @@ pub(crate) struct RestoreId {
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Marker {
+pub(crate) struct Marker {
     restore_id: String,
     /// Earlier releases did not record them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     flags: Option<String>,
-    report: RestoreReport,
+    pub report: RestoreReport,
     #[serde(default)]
-    remarks: Vec<String>,
+    pub remarks: Vec<String>,
+    /// Whether the result is inexact only because the archive had no change log. Earlier releases did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lacks_only_log: Option<bool>,
 }
 
 fn marker(data_dir: &Path) -> PathBuf {
@@ -63,9 +66,13 @@ pub(crate) fn check(data_dir: &Path, restore: &RestoreId) -> Result<State, Resto
     let Some(first) = entries.next() else { return Ok(State::Free) };
     let first = first.map_err(RestoreError::disk(format!("reading {shown}")))?;
     match read_marker(data_dir)? {
-        Some(Marker { restore_id, flags, report, remarks }) if restore_id == restore.id => {
-            match flags.filter(|then| restore.flags.as_ref().is_some_and(|now| now != then)) {
-                None => Ok(State::Restored(Box::new(report), remarks)),
+        Some(marker) if marker.restore_id == restore.id => {
+            match marker
+                .flags
+                .clone()
+                .filter(|then| restore.flags.as_ref().is_some_and(|now| now != then))
+            {
+                None => Ok(State::Restored(Box::new(marker))),
                 Some(then) => Err(RestoreError::DataDirNotEmpty(format!(
                     "{shown} was restored with other flags ({then}) and is left as it is; move it away, or choose \
                      another directory"
@@ -115,10 +122,15 @@ pub(crate) fn mark(
     restore: &RestoreId,
     report: &RestoreReport,
     remarks: &[String],
+    lacks_only_log: bool,
 ) -> Result<(), RestoreError> {
-    let (report, remarks) = (report.clone(), remarks.to_vec());
-    let marker_of =
-        Marker { restore_id: restore.id.clone(), flags: restore.flags.clone(), report, remarks };
+    let marker_of = Marker {
+        restore_id: restore.id.clone(),
+        flags: restore.flags.clone(),
+        report: report.clone(),
+        remarks: remarks.to_vec(),
+        lacks_only_log: Some(lacks_only_log),
+    };
     let bytes =
         serde_json::to_vec(&marker_of).map_err(|error| RestoreError::Other(error.into()))?;
     fs::write(marker(data), bytes).map_err(RestoreError::disk("writing the marker"))
@@ -139,7 +151,7 @@ mod tests {
         for (then, is_accepted) in
             [(None, true), (Some("--name=b"), true), (Some("--name=a"), false)]
         {
-            mark(data.path(), &id("plum", then), &RestoreReport::default(), &[]).unwrap();
+            mark(data.path(), &id("plum", then), &RestoreReport::default(), &[], false).unwrap();
             assert_eq!(check(data.path(), &id("plum", Some("--name=b"))).is_ok(), is_accepted);
         }
     }
@@ -152,7 +164,7 @@ mod tests {
         fs::create_dir_all(data.join("member")).unwrap();
         let error = check(&data, &id("plum", None)).unwrap_err().to_string();
         assert!(error.contains("is not empty (it holds member)"), "{error}");
-        mark(&data, &id("plum", None), &RestoreReport::default(), &[]).unwrap();
+        mark(&data, &id("plum", None), &RestoreReport::default(), &[], false).unwrap();
         assert!(matches!(check(&data, &id("plum", None)).unwrap(), State::Restored(..)));
         let error = check(&data, &id("fig", None)).unwrap_err().to_string();
         assert!(error.contains("another restore (plum)"), "{error}");

@@ -3,17 +3,29 @@
 //! The peer URLs are part of the data, and etcd then ignores its own flags for them. So without flags the
 //! member gets the peer URLs that it had when the backup was taken.
 
+use std::collections::BTreeSet;
+
 use archive::manifest;
 
 use crate::problem::RestoreError;
 
 /// The values of the flags, with their defaults.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Member {
     pub name: String,
     pub peer_urls: String,
     pub cluster: String,
     pub token: String,
+    /// Whether the cluster's ID is new for certain.
+    pub has_random_token: bool,
+}
+
+impl Member {
+    /// The names of the other members of the new cluster.
+    pub(crate) fn others(&self) -> BTreeSet<&str> {
+        let names = entries(&self.cluster).map(|(name, _)| name);
+        names.filter(|name| !name.is_empty() && *name != self.name).collect()
+    }
 }
 
 #[derive(Debug, Default, clap::Args)]
@@ -45,6 +57,7 @@ pub(crate) struct MemberFlags {
     peer_urls: Option<String>,
     cluster: Option<String>,
     token: String,
+    has_random_token: bool,
 }
 
 impl TryFrom<&MemberArgs> for MemberFlags {
@@ -75,6 +88,7 @@ impl TryFrom<&MemberArgs> for MemberFlags {
             peer_urls: args.initial_advertise_peer_urls.clone(),
             cluster: args.initial_cluster.clone(),
             token,
+            has_random_token: args.initial_cluster_token.is_none(),
         })
     }
 }
@@ -105,6 +119,7 @@ impl MemberFlags {
             cluster: self.cluster.clone().unwrap_or_else(alone),
             name: name.to_owned(),
             token: self.token.clone(),
+            has_random_token: self.has_random_token,
             peer_urls,
         }
     }
@@ -123,7 +138,7 @@ mod tests {
 
     fn flags(name: Option<&str>, urls: Option<&str>, cluster: Option<&str>) -> MemberFlags {
         let [name, peer_urls, cluster] = [name, urls, cluster].map(|text| text.map(str::to_owned));
-        MemberFlags { name, peer_urls, cluster, token: "new".to_owned() }
+        MemberFlags { name, peer_urls, cluster, token: "new".to_owned(), has_random_token: false }
     }
 
     fn before() -> Vec<manifest::Member> {

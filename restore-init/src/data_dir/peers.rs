@@ -13,7 +13,7 @@ pub(crate) fn cluster(member: &Member) -> Result<NewCluster, RestoreError> {
     check(member).map_err(RestoreError::Usage)
 }
 
-fn check(Member { name, peer_urls, cluster, token }: &Member) -> Result<NewCluster, String> {
+fn check(Member { name, peer_urls, cluster, token, .. }: &Member) -> Result<NewCluster, String> {
     let (mut members, mut all) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeSet::new());
     let own: BTreeSet<_> = peer_urls.split(',').map(url).collect::<Result<_, _>>()?;
     for (name, text) in entries(cluster).filter(|(name, _)| !name.is_empty()) {
@@ -61,7 +61,7 @@ mod tests {
     fn checked(name: &str, peer_urls: &str, cluster: &str) -> Result<NewCluster, String> {
         let [name, peer_urls, cluster, token] =
             [name, peer_urls, cluster, "new"].map(str::to_owned);
-        check(&Member { name, peer_urls, cluster, token })
+        check(&Member { name, peer_urls, cluster, token, has_random_token: false })
     }
 
     #[test]

@@ -22,7 +22,7 @@ mod peers;
 pub(crate) mod startup_probe;
 mod tls;
 mod wait_for_member_list;
-mod wal;
+pub(crate) mod wal;
 
 use std::path::Path;
 

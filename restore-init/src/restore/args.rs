@@ -18,8 +18,8 @@ Exit codes:
 After a failure the data directory is unchanged and no temporary files are left; after a SIGKILL the next
 run starts over. Messages go to standard output, errors to standard error. The termination log, if the
 file exists, gets one line of JSON, and so does standard output with --json: reason, message, retryable,
-fault, backup, clusterUid, manifestDigest, revision, bumpedRevision, authEnabled, seconds, waited,
-alreadyRestored.";
+fault, backup, clusterUid, manifestDigest, revision, bumpedRevision, authEnabled, remarks, logRefused,
+seconds, waited, alreadyRestored.";
 
 /// The examples are part of the template, because clap wraps all other text, and wrapped commands cannot be pasted.
 pub(crate) const HELP_TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{all-args}{after-help}
@@ -56,7 +56,8 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     pub allow_inexact: bool,
 
-    /// The data directory to create. It must be missing or empty, and must not be a mount point
+    /// The data directory to create. It must be missing or empty, and must not be a mount point. If etcd runs with
+    /// --wal-dir, replace that directory with `member/wal` afterwards
     #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
 
@@ -65,7 +66,7 @@ pub(crate) struct RunArgs {
 
     /// Add this to the backup's last revision, and mark all older revisions as compacted. A client that saw later
     /// revisions then gets an error and reads again, instead of missing changes
-    #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
+    #[arg(long, value_name = "N", default_value_t = api::restore::REVISION_JUMP)]
     pub bump_revision: u64,
 
     /// Continue with the revision after the backup's last. Only safe if no client remembers a revision

@@ -1,12 +1,13 @@
 //! The checked command line of `run`.
 
+use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use archive::{
     digest::Digest,
-    layout::{ArchivePath, LATEST},
-    location::StoreUrl,
+    layout::{ArchivePath, LATEST, OUTSIDE_KUBERNETES},
+    location::{Location, StoreUrl},
     timeline::Moment,
 };
 use archive_reader::{Target, input};
@@ -44,6 +45,8 @@ pub(crate) struct Config {
     pub key_file: Option<PathBuf>,
     /// Whether the backup is kept from being pruned for a day.
     pub pins: bool,
+    /// The names and values of the flags that the other members need as they were passed.
+    pub shared_flags: Vec<(&'static str, String)>,
 }
 
 #[derive(Clone, Debug)]
@@ -81,7 +84,8 @@ impl TryFrom<RunArgs> for Config {
         let from = from(&args.common)?;
         // Another file at the same path is another restore.
         let file = if let From::File(path) = &from { path.metadata().ok() } else { None };
-        let source = match file {
+        // The time of a pipe is that of its last write.
+        let source = match file.filter(Metadata::is_file) {
             Some(file) => format!("{} ({}.{})", args.common.from, file.mtime(), file.mtime_nsec()),
             None => args.common.from.clone(),
         };
@@ -96,6 +100,7 @@ impl TryFrom<RunArgs> for Config {
             },
         };
         Ok(Self {
+            shared_flags: shared_flags(&args.common),
             from,
             target,
             accepts_last_backup: args.to.is_some(),
@@ -133,6 +138,22 @@ fn shaping_flags(args: &RunArgs) -> String {
     given.collect::<Vec<_>>().join(" ")
 }
 
+fn shared_flags(args: &CommonArgs) -> Vec<(&'static str, String)> {
+    let path = |path: &Option<PathBuf>| path.as_ref().map(|it| it.display().to_string());
+    let quota = args.quota_backend_bytes;
+    let flags = [
+        ("from", Some(args.from.clone())),
+        ("namespace", Some(args.namespace.clone()).filter(|it| it != OUTSIDE_KUBERNETES)),
+        ("cluster", args.cluster.clone()),
+        ("tls-dir", path(&args.tls_dir)),
+        ("only", args.only.clone()),
+        ("key-file", path(&args.key_file)),
+        ("etcdutl", path(&args.etcdutl)),
+        ("quota-backend-bytes", (quota != 0).then(|| quota.to_string())),
+    ];
+    flags.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+}
+
 /// Follows a symbolic link, because the final rename cannot replace one.
 fn data_dir(given: &Path) -> Result<PathBuf, RestoreError> {
     let path: PathBuf = std::path::absolute(given).map_err(usage)?.components().collect();
@@ -162,11 +183,34 @@ fn from(args: &CommonArgs) -> Result<From, RestoreError> {
         return Ok(From::File(path.to_owned()));
     }
     let location = input::store(&args.from).map_err(usage)?;
-    let missing = "a store can hold the backups of many clusters; pass --cluster, and also --namespace if it ran in \
-                   Kubernetes";
-    let cluster = args.cluster.clone().ok_or_else(|| usage(missing))?;
+    let Some(cluster) = args.cluster.clone() else { return without_cluster(&location) };
     ArchivePath::folder_of_name(&args.namespace, &cluster).map_err(usage)?;
     Ok(From::Store { location, namespace: args.namespace.clone(), cluster })
+}
+
+/// Without the name of a cluster, only the URL of a file can be restored.
+fn without_cluster(location: &StoreUrl) -> Result<From, RestoreError> {
+    if let Location::Files(path) = location.location() {
+        if path.is_file() {
+            return Ok(From::File(path.clone()));
+        }
+        let shown = path.display();
+        if matches!(path.try_exists(), Ok(false)) {
+            return Err(usage(format!(
+                "{shown} does not exist; check the path. For a store, also pass --cluster"
+            )));
+        }
+        let databases = ["member/snap/db", "snap/db", "db"].map(|file| path.join(file));
+        if let Some(database) = databases.iter().find(|file| file.is_file()) {
+            return Err(usage(format!(
+                "{shown} holds a member's data; stop that etcd, and pass its database with --from {}",
+                database.display()
+            )));
+        }
+    }
+    Err(usage(
+        "a store can hold the backups of many clusters; pass --cluster, and also --namespace if it ran in Kubernetes",
+    ))
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "map_err passes it by value")]
@@ -210,6 +254,20 @@ mod tests {
         assert!(data_dir(&link).unwrap_err().to_string().contains("cannot follow the link"));
         std::fs::create_dir(&target).unwrap();
         assert_eq!(data_dir(&link).unwrap(), target);
+    }
+
+    #[test]
+    fn a_files_url_and_a_data_directory_are_not_taken_for_a_store() {
+        let folder = tempfile::tempdir().unwrap();
+        let database = folder.path().join("member/snap/db");
+        std::fs::create_dir_all(database.parent().unwrap()).unwrap();
+        std::fs::write(&database, "").unwrap();
+        let from = config(&[&format!("--from=file://{}", database.display())]).unwrap().from;
+        assert!(matches!(from, From::File(path) if path == database));
+        let error = config(&[&format!("--from={}", folder.path().display())]).unwrap_err();
+        assert!(error.ends_with(&format!("--from {}", database.display())), "{error}");
+        let error = config(&[&format!("--from=file://{}.typo", database.display())]).unwrap_err();
+        assert!(error.contains("db.typo does not exist"), "{error}");
     }
 
     #[test]

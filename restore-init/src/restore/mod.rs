@@ -1,7 +1,7 @@
 //! Restores a backup into a new etcd data directory.
 //!
 //! ```text
-//!  check the data dir ── has the marker of this restore ──> done
+//!  check the data dir ── has the marker and the data of this restore ──> done
 //!          │ free              (anything else: refused)
 //!  find etcd and the backup ─> are the versions compatible? ─> is there space?
 //!          │
@@ -24,9 +24,12 @@
 pub(crate) mod args;
 mod compatibility;
 pub(crate) mod config;
+mod earlier;
+mod other_members;
 mod refused;
 mod report;
 pub(crate) mod source;
+mod variables;
 mod waits;
 
 use std::sync::{Mutex, PoisonError};
@@ -41,7 +44,9 @@ pub(crate) use waits::Waits;
 
 use self::{args::RunArgs, config::Config};
 use crate::data_dir::marker::{self, State};
-use crate::data_dir::{self, Writer, method::Method, workspace::Workspace};
+use crate::data_dir::{
+    self, Raise, Writer, member::Member, method::Method, raft_index, workspace::Workspace,
+};
 use crate::{
     output::print, problem::RestoreError, progress::Progress, stall_timeout,
     stop_signals::StopSignals,
@@ -58,14 +63,19 @@ pub(crate) async fn run(args: RunArgs) -> Outcome {
 
 pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), RestoreError> {
     let mut signals = StopSignals::new()?;
-    if let State::Restored(earlier, remarks) = marker::check(&config.data_dir, &config.restore_id)?
-    {
+    if let State::Restored(marker) = marker::check(&config.data_dir, &config.restore_id)? {
+        let since = tokio::select! {
+            biased;
+            problem = signals.next() => return Err(problem),
+            checked = Box::pin(earlier::check(config, &marker)) => checked?,
+        };
         Workspace::remove_leftover(&config.data_dir)?;
         refused::forget(&config.data_dir);
-        report.was_restored_before(*earlier, remarks);
+        report.was_restored_before(marker.report, marker.remarks);
+        report.add_remarks(since);
         return Ok(());
     }
-    let (writer, reader, mut plan) = tokio::select! {
+    let (member, writer, reader, mut plan) = tokio::select! {
         biased;
         problem = signals.next() => return Err(problem),
         prepared = Box::pin(prepare(config, report)) => prepared?,
@@ -79,16 +89,28 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
     };
     let made = async {
         let (size, start) = (database?.size, Instant::now());
-        writer.create(&workspace, size, report.raise(), &mut signals).await?;
+        let raise =
+            report.known().bumped_revision.map(|to| Raise::new(&workspace, to)).transpose()?;
+        writer.create(&workspace, size, raise, &mut signals).await?;
         if !writer.is_direct() {
             report.waits.etcdutl = start.elapsed();
         }
         let (database, quota) = (workspace.database(), config.quota);
-        report.add_remarks(data_dir::alarms::remove_outdated(&database, quota, &plan.manifest)?);
-        marker::mark(&workspace.data(), &config.restore_id, report.known(), report.remarks())?;
+        let alarms = data_dir::alarms::remove_outdated(&database, quota, &plan.manifest)?;
+        report.add_remarks(alarms.remarks);
+        let data = workspace.data();
+        marker::mark(
+            &data,
+            &config.restore_id,
+            report.known(),
+            report.remarks(),
+            plan.lacks_only_log,
+        )?;
+        report.add_remarks(data_dir::owner::keep(&data, &config.data_dir).into_iter().collect());
         let start = Instant::now();
         data_dir::publish(&workspace, &config.data_dir)?;
         report.waits.disk += start.elapsed();
+        other_members::announce(config, &plan, &member, raise, alarms.any_removed);
         Ok(())
     };
     let made = Box::pin(made).await;
@@ -113,26 +135,35 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
 async fn prepare(
     config: &Config,
     report: &mut Report,
-) -> Result<(Writer, Reader, RestorePlan), RestoreError> {
+) -> Result<(Member, Writer, Reader, RestorePlan), RestoreError> {
     let start = Instant::now();
     let selecting = async { Ok((source::select(config).await?, start.elapsed())) };
     // Concurrently, because each can take a tenth of a second.
-    let (method, ((reader, plan), took)) = tokio::try_join!(
+    let (method, ((reader, mut plan), took)) = tokio::try_join!(
         Method::find(config.etcd.as_deref(), config.etcdutl.as_deref()),
         selecting
     )?;
     report.waits.store += took;
+    let machine = rustix::system::uname();
+    let member =
+        config.member.member(&plan.manifest.members, &machine.nodename().to_string_lossy());
+    if !member.others().is_empty() {
+        let start = Instant::now();
+        Box::pin(reader.settle_backup(&mut plan)).await?;
+        report.waits.store += start.elapsed();
+    }
     let method = method.map_or_else(|| Method::of_backup(&plan.manifest), Ok)?;
     report.planned(&plan, method.bump(config.bump))?;
     report.add_remarks(source::left_out(config, &reader, &plan).await.into_iter().collect());
     compatibility::check(&plan.manifest, method.version())?;
-    let machine = rustix::system::uname();
-    let member =
-        config.member.member(&plan.manifest.members, &machine.nodename().to_string_lossy());
     print(format_args!("for the member {} with the peer URLs {}", member.name, member.peer_urls));
-    let writer = Writer::new(method, member)?;
+    let raft_index = raft_index::choose(&member, &plan.manifest, config.bump.is_some());
+    let writer = Writer::new(method, &member, raft_index)?;
+    if plan.manifest.auth_enabled && (raft_index.is_none() || !writer.is_direct()) {
+        report.add_remarks(vec![raft_index::NOT_RAISED.to_owned()]);
+    }
     refused::check(&config.data_dir, &reader, &plan).await?;
-    Ok((writer, reader, plan))
+    Ok((member, writer, reader, plan))
 }
 
 /// Writes the database into the workspace. Damage in the log may shorten the plan.
@@ -153,7 +184,7 @@ async fn database(
     let mut to = Destination::new(workspace.folder(), config.bump.is_none(), &on_progress);
     (to.stall_timeout, to.pins) = (stall_timeout::limit(), config.pins);
     (to.is_durable, to.append_up_to) = (is_in_place, is_in_place.then(|| config.quota.max_size()));
-    let (planned, warned) = (plan.revision, plan.warnings.len());
+    let planned = plan.revision;
     let mut written = reader.write_database(plan, &to).await.map_err(RestoreError::from);
     if let Err(problem) = &written
         && (problem.is_damage() || matches!(problem, RestoreError::Vanished(_)))
@@ -166,7 +197,7 @@ async fn database(
             from_copy => written = from_copy.map_err(RestoreError::from),
         }
     }
-    plan.warnings.iter().skip(warned).for_each(|warning| eprintln!("{warning}"));
+    report.warn(plan);
     let database = written?;
     report.waits.store += database.store_wait;
     report.waits.disk += database.disk_wait;

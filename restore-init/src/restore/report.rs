@@ -7,12 +7,15 @@ use archive::manifest::Manifest;
 use archive_reader::RestorePlan;
 
 use super::waits::{Waits, rounded};
-use crate::data_dir::{Raise, etcdutl::Bump};
+use crate::data_dir::etcdutl::Bump;
 use crate::output::print;
 use crate::problem::RestoreError;
 
 /// The kubelet keeps 4096 bytes of a termination message.
 const MAX_MESSAGE: usize = 2048;
+/// The bytes of warnings that become remarks, which that message has twice.
+const MAX_WARNINGS: usize = 700;
+const MORE_WARNINGS: &str = "standard error has more warnings";
 
 #[derive(Debug)]
 pub(crate) struct Outcome {
@@ -27,10 +30,33 @@ pub(crate) struct Report {
     known: RestoreReport,
     bump: Option<u64>,
     remarks: Vec<String>,
+    /// The warnings that were printed.
+    warned: Vec<String>,
     pub waits: Waits,
 }
 
 impl Report {
+    /// A report that does not repeat these warnings.
+    pub(crate) fn after(warned: &[String]) -> Self {
+        Self { warned: warned.to_vec(), ..Self::default() }
+    }
+
+    /// Prints the plan's new warnings, and adds them to the remarks.
+    pub(crate) fn warn(&mut self, plan: &RestorePlan) {
+        for warning in &plan.warnings {
+            if self.warned.contains(warning) {
+                continue;
+            }
+            eprintln!("warning: {warning}");
+            self.warned.push(warning.clone());
+            if self.warned.iter().map(String::len).sum::<usize>() <= MAX_WARNINGS {
+                self.remarks.push(warning.clone());
+            } else if !self.remarks.iter().any(|remark| remark == MORE_WARNINGS) {
+                self.remarks.push(MORE_WARNINGS.to_owned());
+            }
+        }
+    }
+
     /// Adds the facts about the backup, and logs them.
     pub(crate) fn planned(&mut self, plan: &RestorePlan, bump: Bump) -> Result<(), RestoreError> {
         let Manifest { id, cluster, .. } = &plan.manifest;
@@ -40,7 +66,7 @@ impl Report {
         self.known.auth_enabled = Some(plan.manifest.auth_enabled);
         self.bump = bump.by;
         self.remarks.extend(bump.remark.map(str::to_owned));
-        plan.warnings.iter().for_each(|warning| eprintln!("{warning}"));
+        self.warn(plan);
         if plan.manifest.file().is_none() {
             announce(plan);
         }
@@ -81,10 +107,6 @@ impl Report {
 
     pub(crate) fn remarks(&self) -> &[String] {
         &self.remarks
-    }
-
-    pub(crate) fn raise(&self) -> Option<Raise> {
-        Some(Raise { by: self.bump?, to: self.known.bumped_revision? })
     }
 
     /// Takes the report of an earlier run from the marker.

@@ -63,6 +63,17 @@ impl Stored {
         Self { folder, manifest, digest }
     }
 
+    /// Adds a backup of this etcd that starts a minute after the first one.
+    pub(crate) async fn add_later(&self, original: &Original) {
+        let store = Files::open(self.folder.path(), Timeouts::default()).await.unwrap();
+        let start = self.manifest.started + jiff::SignedDuration::from_mins(1);
+        let raw = original.snapshot();
+        let id = self.manifest.cluster.etcd_cluster_id;
+        let change = |manifest: &mut Manifest| manifest.cluster.etcd_cluster_id = id;
+        keep_at(start, Arc::new(store), &raw, &raw, &self.manifest.source.etcd_version, change)
+            .await;
+    }
+
     pub(crate) fn url(&self) -> String {
         format!("file://{}", self.folder.path().display())
     }
@@ -88,7 +99,17 @@ pub(crate) async fn keep(
     version: &str,
     change: impl FnOnce(&mut Manifest),
 ) -> (Manifest, Digest) {
-    let start: Timestamp = "2026-11-22T16:49:06Z".parse().unwrap();
+    keep_at("2026-11-22T16:49:06Z".parse().unwrap(), store, whole, kept, version, change).await
+}
+
+async fn keep_at(
+    start: Timestamp,
+    store: Arc<dyn Store>,
+    whole: &[u8],
+    kept: &[u8],
+    version: &str,
+    change: impl FnOnce(&mut Manifest),
+) -> (Manifest, Digest) {
     let attempt = Attempt::begin(store, archive(), start).await.unwrap();
     let stored = compressed(kept).await;
     let mut upload = attempt.upload(None).await.unwrap();

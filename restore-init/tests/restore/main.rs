@@ -9,24 +9,31 @@
     reason = "a test fails by panicking, and its futures need not be small"
 )]
 
+mod again;
 mod alarms;
 mod backup;
 mod clients;
 mod direct;
 mod drills;
 mod etcdutls;
+mod file_alarms;
 mod files;
+mod gateway;
 mod installed;
 mod killed;
 mod logged;
+mod members;
 mod moments;
 pub(crate) mod network;
 mod original;
+mod owner;
 mod program;
 mod refused;
 mod released;
 mod s3;
+mod selection;
 mod sidecar;
 mod space;
+mod tokens;
 mod versions;
 mod whole;

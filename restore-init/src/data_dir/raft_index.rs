@@ -1,0 +1,59 @@
+//! Chooses the Raft index at which a restored etcd begins.
+//!
+//! A simple token ends with the Raft index of its login, and etcd waits until it has applied that index before it looks
+//! the token up (`isValidSimpleToken` in `server/auth/simple_token.go`). If the restored etcd begins below it, each
+//! request of that client times out, and the client does not log in again.
+
+use archive::manifest::Manifest;
+use jiff::Timestamp;
+
+use super::member::Member;
+
+/// The remark for data with passwords whose index is not raised.
+pub(crate) const NOT_RAISED: &str = "clients that logged in with a password before the restore must be restarted, or \
+                                     their requests time out";
+
+/// More entries than etcd writes between two backups.
+const JUMP: u64 = 1_000_000_000;
+/// Leaves room for etcd's entries within the signed numbers of the operator's status.
+const MAX: u64 = 1 << 62;
+
+/// The raised index, or `None` if the log must begin where etcdutl begins it.
+pub(crate) fn choose(member: &Member, backup: &Manifest, bumps_revision: bool) -> Option<u64> {
+    // Other members may be restored by etcdutl or an earlier release, and all need the same log.
+    if !member.others().is_empty() {
+        return None;
+    }
+    // A chosen token can repeat the cluster's ID, and `once` and `follow` then recognize the restore by its lower index.
+    // That sign is given up only if there are passwords, and the revisions cannot be mistaken for the old ones.
+    let is_worth_it = backup.auth_enabled && bumps_revision;
+    (member.has_random_token || is_worth_it).then(|| above(backup.raft_applied_index, now()))
+}
+
+/// The backup's index alone is too low if the etcd that is replaced was itself restored since. The time in microseconds
+/// is higher than that etcd's index too, because no etcd applies a million entries a second.
+fn above(of_backup: u64, now: Timestamp) -> u64 {
+    let by_clock = u64::try_from(now.as_microsecond()).unwrap_or_default();
+    of_backup.saturating_add(JUMP).max(by_clock).min(MAX)
+}
+
+#[expect(clippy::disallowed_methods, reason = "the index grows with the time")]
+fn now() -> Timestamp {
+    Timestamp::now()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_index_is_above_the_backups_with_any_clock_and_above_an_earlier_restores() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let first = above(507, at(1_800_000_000));
+        assert!(above(507, at(1_800_000_001)) > first + 500_000);
+        for wrong in [-5, 0, 1_700_000_000] {
+            assert_eq!(above(first, at(wrong)), first + JUMP);
+        }
+        assert_eq!(above(u64::MAX, at(0)), MAX);
+    }
+}

@@ -1,0 +1,86 @@
+//! Clients that logged in with a password before the restore.
+
+use serde_json::json;
+use tempfile::NamedTempFile;
+use testbed::{cluster::Cluster, member::Place, on_each_version, programs::Version};
+
+use crate::{
+    gateway::post,
+    original::{Original, Target, etcdctl},
+    program::Program,
+};
+
+on_each_version!(an_old_token_is_refused_instead_of_hanging_after_each_restore);
+
+const ROOT: &str = "--user=root:plum";
+
+async fn with_passwords(version: Version) -> Original {
+    let original = Original::of(version, Cluster::start(version, 1).await);
+    original.ctl(&["user", "add", "root:plum"]);
+    original.ctl(&["user", "grant-role", "root", "root"]);
+    original.ctl(&["auth", "enable"]);
+    original
+}
+
+fn save(version: Version, place: &Place) -> NamedTempFile {
+    let file = NamedTempFile::new().unwrap();
+    etcdctl(version, place, &["snapshot", "save", file.path().to_str().unwrap(), ROOT]);
+    file
+}
+
+/// A token whose index a restored etcd does not reach by starting.
+async fn log_in(version: Version, place: &Place) -> String {
+    let client = testbed::cluster::connect(&place.client_url, testbed::cluster::TIMEOUTS).await;
+    for _ in 0..30 {
+        // Even a refused write is an entry in etcd's log.
+        drop(client.put(b"/plum", b"ripe").await);
+    }
+    etcdctl(version, place, &["put", "/plum", "ripe", ROOT]);
+    let login = json!({"name": "root", "password": "plum"});
+    let response = post(place, "/v3/auth/authenticate", None, &login).await;
+    let (_, rest) = response.split_once(r#""token":""#).expect(&response);
+    rest.split('"').next().unwrap().to_owned()
+}
+
+async fn an_old_token_is_refused_instead_of_hanging_after_each_restore(version: Version) {
+    let original = with_passwords(version).await;
+    let mut files = vec![save(version, original.place())];
+    let mut token = log_in(version, original.place()).await;
+    drop(original);
+    // The first snapshot twice, and then a snapshot of a restored etcd.
+    for (file, flag) in
+        [(0, None), (0, Some("--initial-cluster-token=new")), (1, Some("--keep-revisions"))]
+    {
+        let target = Target::new();
+        let program = Program::from(files[file].path().to_str().unwrap(), &target, version);
+        let report = program.args(flag).run().await.restored();
+        assert!(report.remarks.is_empty(), "{report:?}");
+        let _restored = target.start(version, &[ROOT]).await;
+
+        let response =
+            post(&target.place, "/v3/kv/range", Some(&token), &json!({"key": "eA=="})).await;
+
+        assert!(response.contains("invalid auth token"), "{response}");
+        files.push(save(version, &target.place));
+        token = log_in(version, &target.place).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn where_the_index_is_not_raised_the_report_asks_for_a_restart() {
+    let version = Version::V3_6;
+    let file = save(version, with_passwords(version).await.place());
+    let etcdutl = format!("--etcdutl={}", version.program("etcdutl").display());
+    let token = "--initial-cluster-token=new";
+    for flags in [
+        &[etcdutl.as_str()][..],
+        &[token, "--keep-revisions"],
+        &[token, "--name=a", "--initial-cluster=a=http://a:1,b=http://b:1"],
+    ] {
+        let target = Target::new();
+        let program = Program::for_anybody(file.path().to_str().unwrap(), &target, version);
+        let report = program.args(flags).run().await.restored();
+        assert!(report.message.contains("must be restarted"), "{flags:?}: {report:?}");
+    }
+}
