@@ -9,6 +9,7 @@
 //! shows. What a crash leaves in the store is removed after a day.
 
 pub(crate) mod compare;
+mod earlier;
 pub(crate) mod import;
 pub(crate) mod job;
 mod manifest;

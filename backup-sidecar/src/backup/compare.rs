@@ -5,10 +5,12 @@
 //! revision and the raft index only grow, and the same revision has the same hash of all keys.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{catalogue, layout::ArchivePath, manifest::Manifest, store::Store};
 
+use super::earlier;
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 
@@ -25,18 +27,27 @@ pub(crate) async fn newest(
     Ok(newest.map(|newest| newest.committed.manifest))
 }
 
+/// The newest backup of all clusters with this archive's name, whether or not it can be used.
+pub(crate) async fn newest_of_name(
+    store: &Arc<dyn Store>,
+    archive: &ArchivePath,
+) -> Result<Option<catalogue::Listed>, BackupError> {
+    let overview = earlier::reader(store, archive).overview().await?;
+    Ok(overview.catalog.backups.first().and_then(|newest| newest.listed.clone()))
+}
+
 /// Fails if the store has no keys, but the newest backup of this cluster's name is encrypted. A crontab that has lost its
 /// key must not start to write plain backups.
 pub(crate) async fn refuse_unencrypted(
-    store: &dyn Store,
+    store: &Arc<dyn Store>,
     archive: &ArchivePath,
 ) -> Result<(), BackupError> {
-    let backups = catalogue::list_of_name(store, archive.namespace(), archive.cluster()).await?;
-    let Some(newest) = catalogue::newest(&backups).filter(|it| it.is_encrypted()) else {
+    let newest = newest_of_name(store, archive).await?;
+    let Some(newest) = newest.filter(catalogue::Listed::is_encrypted) else {
         return Ok(());
     };
     if !store.keys().is_empty() {
-        warn_of_other_keys(store, newest).await;
+        warn_of_other_keys(&**store, &newest).await;
         return Ok(());
     }
     let message = format!(

@@ -3,12 +3,19 @@
 use std::sync::Arc;
 
 use anyhow::bail;
-use archive::{attempt::Attempt, catalogue, layout::ArchivePath, manifest::Manifest, store::Store};
+use archive::{
+    attempt::Attempt,
+    catalogue,
+    layout::ArchivePath,
+    manifest::{Follows, Manifest},
+    store::Store,
+};
 use archive_reader::FileSource;
 use futures::TryStreamExt;
 use jiff::SignedDuration;
 use tokio_util::sync::CancellationToken;
 
+use super::earlier::{self, Search};
 use super::{job::Progress, pipeline::StreamError, read_back, upload};
 use crate::clock::now;
 
@@ -22,6 +29,7 @@ pub(crate) async fn run(
 ) -> anyhow::Result<Manifest> {
     let database = file.database().await?.map_err(StreamError::from);
     let attempt = Attempt::begin(store.clone(), archive.clone(), now()).await?;
+    let search = Search::start(store, archive);
     let mut manifest = file.manifest_in(archive, attempt.start());
     manifest.locked_until = lock.and_then(|lock| attempt.start().checked_add(lock).ok());
     progress.expect_bytes(manifest.raw.size);
@@ -39,9 +47,14 @@ pub(crate) async fn run(
             }
         }
     }
+    let before = search.finish().await;
+    if let Some(before) = &before {
+        manifest.set_follows(&Follows::of(before));
+    }
     manifest.finished = now().max(manifest.started);
     attempt.seal(&mut manifest).await?;
     attempt.commit(&manifest).await?;
+    earlier::warn(store, archive, before, Some(&manifest)).await;
     read_back::run(store, archive, manifest.id, progress).await?;
     Ok(manifest)
 }

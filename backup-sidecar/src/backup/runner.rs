@@ -6,9 +6,10 @@ use std::time::Duration;
 use archive::{
     attempt::Attempt,
     digest::Digest,
+    inventory::Listing,
     keep,
     layout::ArchivePath,
-    manifest::{Encryption, Manifest, Reason},
+    manifest::{Encryption, Follows, Manifest, Reason},
     store::Store,
 };
 use async_trait::async_trait;
@@ -16,11 +17,13 @@ use etcd::{ClusterId, MemberId, Window};
 use jiff::{SignedDuration, Timestamp};
 use tokio_util::sync::CancellationToken;
 
+use super::earlier::{self, Search};
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use super::owner::Owner;
 use super::pipeline::{Rate, StreamError, Streamed};
 use super::{compare, manifest, read_back};
 use crate::clock::now;
+use crate::cluster_archive::both::CopyArchive;
 use crate::error::BackupError;
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
@@ -36,6 +39,8 @@ pub(crate) struct EtcdBackup {
     pub members: EtcdConnection,
     pub owner: Owner,
     pub cluster_info: ClusterInfoSource,
+    /// The second store, whose backups a new one also follows.
+    pub copy: Option<Arc<CopyArchive>>,
     /// The time for which the store locks each backup.
     pub lock: Option<SignedDuration>,
     /// The rate limit for reading from etcd while clients write to it.
@@ -57,15 +62,20 @@ impl BackupRunner for EtcdBackup {
         let (all, mut chosen) = self.choose_member(&job, &[]).await?;
         let archive = self.owner.current_archive(&*store, chosen.status.cluster_id, None).await?;
         if self.guards_encryption {
-            compare::refuse_unencrypted(&*store, &archive).await?;
+            compare::refuse_unencrypted(&store, &archive).await?;
         }
+        let has_no_operator = matches!(self.cluster_info, ClusterInfoSource::None);
         if self.is_unchanged(&*store, &archive, &job, &all).await? {
+            if has_no_operator {
+                let before = Search::start(&store, &archive).finish().await;
+                earlier::warn(&store, &archive, before, None).await;
+            }
             return Ok(BackupOutcome::Unchanged);
         }
         let mut failed = Vec::new();
-        let (manifest, digest) = loop {
+        let (manifest, digest, before) = loop {
             let writing = self.write(store.clone(), &archive, &chosen, &job, &progress);
-            let error = match writing.await {
+            let error = match Box::pin(writing).await {
                 Ok(written) => break written,
                 Err(error) => error,
             };
@@ -84,6 +94,9 @@ impl BackupRunner for EtcdBackup {
             );
             chosen = other;
         };
+        if has_no_operator {
+            earlier::warn(&store, &archive, before, Some(&manifest)).await;
+        }
         // An upgrade puts the data at risk, and members that all stop may leave no other copy. So these wait until the
         // backup was read back.
         let verified = match job.reason {
@@ -193,6 +206,17 @@ impl EtcdBackup {
         Ok((all, chosen))
     }
 
+    /// What a new backup is later than. The copy's last list serves, because a slow copy must not delay a backup.
+    fn follows(&self, archive: &ArchivePath, before: &Listing) -> Follows {
+        let mut follows = Follows::of(before);
+        let copied = self.copy.as_ref().and_then(|copy| copy.last_listed()).unwrap_or_default();
+        for backup in copied.backups.iter().filter(|one| one.archive != *archive) {
+            follows.add_backup(&backup.archive, backup.id);
+        }
+        follows
+    }
+
+    /// Also returns what was stored under the cluster's name before, if that could be listed.
     async fn write(
         &self,
         store: Arc<dyn Store>,
@@ -200,9 +224,10 @@ impl EtcdBackup {
         source: &ReachableMember,
         job: &BackupJob,
         progress: &Progress,
-    ) -> Result<(Manifest, Digest), StreamError> {
+    ) -> Result<(Manifest, Digest, Option<Listing>), StreamError> {
         let attempt = Attempt::begin(store.clone(), archive.clone(), now()).await?;
         fault::point("after-attempt");
+        let search = Search::start(&store, archive);
         let lock_until = self.lock.and_then(|lock| attempt.start().checked_add(lock).ok());
         let uploading = self.upload(&attempt, lock_until, source, progress, self.rate(job));
         let streamed = match uploading.await {
@@ -232,7 +257,12 @@ impl EtcdBackup {
             keys_hash,
             spec: self.cluster_info.read().await.spec,
         });
-        manifest.log = manifest::place(&*store, archive, &manifest).await;
+        let (place, before) =
+            tokio::join!(manifest::place(&*store, archive, &manifest), search.finish());
+        manifest.log = place;
+        if let Some(before) = &before {
+            manifest.set_follows(&self.follows(archive, before));
+        }
         attempt.seal(&mut manifest).await?;
         // Write the hold before the manifest, so that an earlier release never lists the log's first backup without its
         // hold.
@@ -241,7 +271,7 @@ impl EtcdBackup {
         }
         let digest = attempt.commit(&manifest).await?;
         fault::point("after-manifest");
-        Ok((manifest, digest))
+        Ok((manifest, digest, before))
     }
 
     /// Uploads the data; the object is complete when this returns.

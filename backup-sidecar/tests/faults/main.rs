@@ -9,8 +9,10 @@
     reason = "tests fail by panicking, and their futures need not be small"
 )]
 
+mod archived;
 mod copying;
 mod credentials;
+mod denied;
 mod disk;
 mod endless;
 mod leader;

@@ -4,10 +4,11 @@ use api::sidecar::StoredBackup;
 use archive::{
     Error,
     catalogue::{Committed, Listed},
+    inventory::{Obstacle, Usability},
     key::Key,
     layout::{ArchivePath, BackupId},
     log::{Base, UsersChanged},
-    manifest::{Encryption, EtcdId, Reason},
+    manifest::{Encryption, EtcdId, Follows, Reason},
     retention::Candidate,
     timeline::Snapshot,
 };
@@ -27,7 +28,11 @@ pub struct Backup {
     pub listed: Option<Listed>,
     /// Its keys, if its manifest was read from a store and it is encrypted.
     pub encryption: Option<Encryption>,
-    locked_until: Option<Timestamp>,
+    /// What its writer found under the cluster's name, if its manifest was read from a store and records that.
+    pub follows: Option<Follows>,
+    pub(crate) locked_until: Option<Timestamp>,
+    /// Why the manifest cannot be read.
+    unreadable: Option<Usability>,
     /// `None` if the manifest cannot be read.
     snapshot: Option<Snapshot>,
 }
@@ -40,7 +45,7 @@ pub enum State<'a> {
     Good,
     /// With the reason.
     Damaged(&'a str),
-    /// It may be intact, but needs a later release or other keys.
+    /// It may be intact, but cannot be read now, see [`Backup::usability`].
     Unread,
 }
 
@@ -71,19 +76,22 @@ impl Backup {
             stored,
             listed: None,
             encryption: manifest.encryption(),
+            follows: manifest.follows(),
             locked_until,
+            unreadable: None,
             snapshot,
         }
     }
 
     /// A backup whose manifest cannot be read.
     pub(crate) fn unreadable(store_url: &str, listed: Listed, error: &Error) -> Self {
+        let unreadable = Usability::of(error);
         let stored = StoredBackup {
             stored_size: listed.stored_size.unwrap_or_default(),
             finish_time: listed.committed,
             verified: listed.verified,
             damaged: Some(error.to_string()),
-            is_unread: error.is_unread(),
+            is_unread: unreadable.is_some_and(Usability::is_unread),
             is_kept: listed.is_kept,
             ..named(store_url, &listed.archive, listed.id)
         };
@@ -94,7 +102,9 @@ impl Backup {
             stored,
             listed: Some(listed),
             encryption: None,
+            follows: None,
             locked_until: None,
+            unreadable,
             snapshot: None,
         }
     }
@@ -114,13 +124,17 @@ impl Backup {
             is_sound: true,
         };
         let snapshot = Some(snapshot).filter(|_| !stored.is_unread);
+        // The list does not name the obstacle.
+        let unreadable = stored.is_unread.then_some(Usability::Unreadable(Obstacle::KeyMissing));
         Ok(Self {
             archive,
             id,
             stored,
             listed: None,
             encryption: None,
+            follows: None,
             locked_until: None,
+            unreadable,
             snapshot,
         })
     }
@@ -141,9 +155,24 @@ impl Backup {
         }
     }
 
+    /// Like [`Self::state`], with the reason why it cannot be read.
+    pub fn usability(&self) -> Usability {
+        match (self.unreadable, &self.stored.damaged) {
+            (Some(usability), _) => usability,
+            (None, Some(_)) => Usability::Damaged,
+            (None, None) => Usability::Usable,
+        }
+    }
+
     /// Whether no damage is known, and this version can read it.
     pub fn is_good(&self) -> bool {
         self.state() == State::Good
+    }
+
+    /// Its start, or the store's time of its manifest if that is earlier. The writer's clock was then ahead.
+    pub(crate) fn taken_by(&self) -> Timestamp {
+        let start = self.id.start();
+        self.listed.as_ref().map_or(start, |listed| listed.committed.min(start))
     }
 
     /// Whether its manifest could be read.

@@ -2,6 +2,7 @@
 
 use archive::{
     log::{self, Run, Step},
+    manifest::Follows,
     timeline::{Choice, Snapshot, Timeline},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -18,7 +19,12 @@ pub(crate) fn end_time(choice: &Choice<'_>, since_backup: &[Step]) -> Timestamp 
 }
 
 /// Why the latest choice, which is as of `time`, lacks changes that the archive knows about.
-pub(crate) fn latest(timeline: &Timeline, choice: &Choice<'_>, time: Timestamp) -> Option<String> {
+pub(crate) fn latest(
+    timeline: &Timeline,
+    choice: &Choice<'_>,
+    time: Timestamp,
+    follows: Option<&Follows>,
+) -> Option<String> {
     let chosen = choice.snapshot;
     let hole = timeline.behind_hole(choice);
     let hole =
@@ -33,8 +39,11 @@ pub(crate) fn latest(timeline: &Timeline, choice: &Choice<'_>, time: Timestamp) 
         };
         timeline.logs.iter().find_map(|log| {
             let is_own = log.uid == chosen.uid;
+            // What the backup's writer saw in another archive is earlier, whatever its time.
+            let seen = follows.and_then(|it| it.seen(&log.uid)).map_or(0, |seen| seen.revision);
+            let is_unseen = |run: &Run| run.pieces.iter().any(|listed| listed.name.last > seen);
             let mut unused = log.runs.iter().filter(|run| {
-                if is_own { !own.contains(&run.id) } else { of_this_etcd(run) }
+                if is_own { !own.contains(&run.id) } else { of_this_etcd(run) && is_unseen(run) }
             });
             let run = unused.find(|run| is_later(run))?.id;
             Some(format!(
@@ -70,6 +79,18 @@ pub(crate) fn time(
     (seen, seen == wanted || is_fresh && !is_in_hole(timeline, choice, wanted))
 }
 
+/// Why the mark for `wanted` may have a wrong time.
+pub(crate) fn clock(timeline: &Timeline, choice: &Choice<'_>, wanted: Timestamp) -> Option<String> {
+    let log = timeline.logs.iter().find(|log| log.uid == choice.snapshot.uid)?;
+    log.mark.filter(|(_, mark)| mark.revision == choice.revision)?;
+    Some(format!(
+        "the clock of the change log went back by about {} s, so the state at {} is uncertain; find the revision with \
+         `history`",
+        log.clock_error()?.as_secs(),
+        seconds(wanted)
+    ))
+}
+
 /// Whether the log lacks the next revision, which may have been written before `wanted`.
 fn is_in_hole(timeline: &Timeline, choice: &Choice<'_>, wanted: Timestamp) -> bool {
     let (runs, last) = (timeline.runs(choice.snapshot), choice.revision);
@@ -92,7 +113,8 @@ pub(crate) fn uncovered(wanted: Timestamp, seen: Timestamp) -> String {
 pub(crate) fn revision(timeline: &Timeline, choice: &Choice<'_>) -> Option<String> {
     let (chosen, wanted) = (choice.snapshot, choice.revision);
     let runs = timeline.logs.iter().filter(|log| log.uid == chosen.uid).flat_map(|log| &log.runs);
-    let later = runs.filter(|run| run.id.start() > chosen.id.start());
+    let later = runs
+        .filter(|run| chosen.run.map_or(run.id.start() > chosen.id.start(), |own| run.id > own));
     let mut later = later
         .filter_map(|run| Some((run, run.info.as_ref()?)))
         .filter(|(_, info)| Some(info.cluster.etcd_cluster_id) == chosen.etcd_cluster)

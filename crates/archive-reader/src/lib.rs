@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! ArchiveSource ─> Reader ─> Catalog                          which backups exist
+//!                     ├────> Inventory                        what must be kept, and what can be restored
 //!                     ├────> RestorePlan ─> DatabaseFile      the data at a moment
 //!                     │                        └─> Keyspace   its keys
 //!                     ├────> Finding, LogFinding              whether all of it can be read
@@ -16,15 +17,21 @@ mod backup;
 mod catalog;
 mod check;
 mod database;
+mod dates;
 mod describe;
 mod error;
 mod inexact;
 pub mod input;
+mod inventory;
 mod key;
+mod later;
 mod log_listing;
+mod newest;
+mod order;
 mod plan;
 mod reader;
 mod resolve;
+mod settle;
 mod sort;
 mod source;
 mod values;
@@ -39,8 +46,11 @@ pub use database::{
 };
 pub use describe::describe;
 pub use error::{Error, Result};
+pub use inventory::{Decision, Inventory, LockRule, LogRule, Rules};
 pub use key::{KeyName, Selection, parse_key, printable, show_key};
+pub use later::{Held, Later, LaterKind, later};
 pub use log_listing::LogListing;
+pub use order::newest_first;
 pub use plan::{RestorePlan, Target};
 pub use reader::Reader;
 pub use sort::{Entries, Sorted, Sorter};

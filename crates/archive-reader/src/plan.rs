@@ -13,6 +13,8 @@ use archive::{
 };
 use jiff::Timestamp;
 
+use crate::later::Later;
+
 /// The data that is asked for. The default is the latest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -62,6 +64,8 @@ pub struct RestorePlan {
     pub lacks_only_log: bool,
     /// What users should know although the result is exact.
     pub warnings: Vec<String>,
+    /// For `latest`, the later data that [`Self::warnings`] names.
+    pub later: Vec<Later>,
     /// The newest backup and its stored size for each other UID of this name, so that users notice a wrong choice.
     pub namesakes: BTreeMap<String, (BackupId, u64)>,
     pub(crate) pieces: Vec<Step>,
@@ -86,6 +90,7 @@ impl RestorePlan {
             inexact: None,
             lacks_only_log: false,
             warnings: Vec::new(),
+            later: Vec::new(),
             namesakes: BTreeMap::new(),
             pieces: Vec::new(),
             joint: None,

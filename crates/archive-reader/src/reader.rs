@@ -5,15 +5,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use archive::{
     catalogue::Committed,
+    inventory::Usability,
     layout::{ArchivePath, BackupId},
     store::Store,
     timeline::{Log, Moment, Timeline},
 };
 use futures::{StreamExt, TryStreamExt, stream};
 
-use crate::backup::{Backup, State};
-use crate::catalog::{Catalog, one_cluster};
+use crate::backup::Backup;
+use crate::catalog::Catalog;
 use crate::error::{Error, Result};
+use crate::order::newest_first;
 use crate::source::store::{Scope, StoreSource};
 use crate::source::{ArchiveSource, Row};
 
@@ -32,13 +34,15 @@ pub struct Reader {
     /// Where the data of backups is read.
     pub(crate) data: Arc<dyn ArchiveSource>,
     known: Arc<Mutex<Known>>,
+    /// Damage that the store has no record of.
+    damaged: BTreeMap<(ArchivePath, BackupId), String>,
 }
 
 impl Reader {
     /// Makes no call yet.
     pub fn new(source: impl ArchiveSource + 'static) -> Self {
         let source: Arc<dyn ArchiveSource> = Arc::new(source);
-        Self { data: source.clone(), source, known: Arc::default() }
+        Self { data: source.clone(), source, known: Arc::default(), damaged: BTreeMap::new() }
     }
 
     /// A reader of one archive, for callers that show no URLs.
@@ -60,31 +64,30 @@ impl Reader {
         Self { data: other.data.clone(), ..self.clone() }
     }
 
+    /// Treats a backup as if a verification had found this problem. Writes nothing.
+    pub fn note_damage(&mut self, archive: &ArchivePath, id: BackupId, problem: String) {
+        self.damaged.insert((archive.clone(), id), problem);
+    }
+
     /// The source of the bytes.
     pub fn source(&self) -> &dyn ArchiveSource {
         &*self.source
     }
 
-    /// All backups, damaged ones included. Leaves out those that are deleted meanwhile. Any other error fails the whole
-    /// list.
+    /// All backups, including those that are damaged or cannot be read. Leaves out those that are deleted meanwhile.
+    /// Fails only if the whole source fails.
     pub async fn catalog(&self) -> archive::Result<Catalog> {
-        let rows = self.source.list().await?;
+        self.catalog_from(self.source.list().await?).await
+    }
+
+    /// Describes the whole list of the source, and forgets the manifests of backups that are gone.
+    pub(crate) async fn catalog_from(&self, rows: Vec<Row>) -> archive::Result<Catalog> {
         let there: BTreeSet<_> = rows.iter().map(|row| (row.archive(), row.id())).collect();
         let only = self.source.only_archive();
         self.known().retain(|(archive, id), _| {
             there.contains(&(archive, *id)) || only.as_ref().is_some_and(|only| only != archive)
         });
         self.describe_all(rows).await
-    }
-
-    /// The backup with this ID. Without an ID, the newest one that is not known to be damaged; if all are damaged, the
-    /// newest. Also returns a note about each newer backup.
-    pub async fn backup(&self, id: Option<BackupId>) -> Result<(Arc<Backup>, Vec<String>)> {
-        let rows = self.rows().await?;
-        let (catalog, backup) = self.find(rows, id).await?;
-        let newer = catalog.backups.iter().take_while(|one| !Arc::ptr_eq(one, &backup));
-        let notes = newer.map(|one| passed_over(one)).collect();
-        Ok((backup, notes))
     }
 
     /// Adds a backup that this process has just stored.
@@ -101,37 +104,18 @@ impl Reader {
         Ok(rows)
     }
 
-    /// Like [`Self::backup`]. Reads no more manifests than it must, and returns those backups, too.
-    pub(crate) async fn find(
-        &self,
-        mut rows: Vec<Row>,
-        id: Option<BackupId>,
-    ) -> Result<(Catalog, Arc<Backup>)> {
-        if let Some(id) = id {
-            rows.retain(|row| row.id() == id);
-            let catalog = self.describe_all(rows).await?;
-            let backup = catalog.by_id(id)?.clone();
-            return Ok((catalog, backup));
-        }
-        one_cluster(rows.iter().map(Row::archive))?;
-        let mut catalog = Catalog::default();
-        for row in rows {
-            let Some(backup) = self.describe(row).await? else { continue };
-            catalog.backups.push(backup.clone());
-            if !matches!(backup.state(), State::Damaged(_)) {
-                break;
-            }
-        }
-        match catalog.latest().or(catalog.backups.first()).cloned() {
-            Some(backup) => Ok((catalog, backup)),
-            None => Err(Error::NoBackup(self.source.why_empty().await)),
-        }
-    }
-
     pub(crate) async fn describe_all(&self, rows: Vec<Row>) -> archive::Result<Catalog> {
         let reads = stream::iter(rows).map(|row| self.describe(row)).buffered(CONCURRENT_READS);
         let backups: Vec<_> = reads.boxed().try_collect().await?;
-        Ok(Catalog { backups: backups.into_iter().flatten().collect() })
+        let backups = backups.into_iter().flatten().map(|one| self.with_found_damage(one));
+        Ok(Catalog { backups: newest_first(backups.collect(), |one| one) })
+    }
+
+    fn with_found_damage(&self, mut backup: Arc<Backup>) -> Arc<Backup> {
+        if let Some(problem) = self.damaged.get(&(backup.archive.clone(), backup.id)) {
+            Arc::make_mut(&mut backup).stored.damaged = Some(problem.clone());
+        }
+        backup
     }
 
     /// `None` if the backup was deleted since it was listed.
@@ -150,9 +134,7 @@ impl Reader {
             None => match self.source.manifest(&listed.archive, listed.id).await {
                 Ok(committed) => Backup::new(self.source.url(), &listed.archive, &committed),
                 Err(archive::Error::NotFound(_)) => return Ok(None),
-                Err(error)
-                    if error.is_unread() || matches!(error, archive::Error::Damaged { .. }) =>
-                {
+                Err(error) if Usability::of(&error).is_some() => {
                     return Ok(Some(Backup::unreadable(self.source.url(), listed, &error).into()));
                 }
                 Err(error) => return Err(error),
@@ -186,9 +168,4 @@ impl Reader {
     fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-pub(crate) fn passed_over(backup: &Backup) -> String {
-    let flaw = backup.stored.damaged.as_deref().unwrap_or_default();
-    format!("the newer backup {} was skipped: {flaw}", backup.id)
 }

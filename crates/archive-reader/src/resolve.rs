@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use archive::{
     catalogue::Committed,
-    layout::ArchivePath,
+    layout::{ArchivePath, BackupId},
     log::{self, Step},
     timeline::{self, Choice, Moment, Refusal, Snapshot, Timeline},
 };
@@ -13,11 +13,15 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::backup::{Backup, State};
 use crate::catalog::{Catalog, one_cluster};
+use crate::dates;
 use crate::error::{Error, Result};
 use crate::inexact;
 use crate::input::now;
+use crate::inventory::Inventory;
+use crate::later::{Held, LaterKind, is_namesake};
+use crate::newest::{Newest, passed_over};
 use crate::plan::{RestorePlan, Target, missing_after, seconds};
-use crate::reader::{Reader, passed_over};
+use crate::reader::Reader;
 use crate::source::Row;
 
 /// Revisions in this range are probably Unix times: they span the years 2020 to 2033.
@@ -34,6 +38,8 @@ struct Candidates {
     /// The backup that is used even if it is known to be damaged, and its manifest.
     forced: Option<(Arc<Backup>, Committed)>,
     rows: Vec<Row>,
+    /// For `latest`. It is listed before the change logs, so that a running log is never ahead of the plan.
+    overview: Option<Inventory>,
 }
 
 impl Reader {
@@ -49,6 +55,9 @@ impl Reader {
             }
         };
         note_file(&mut plan);
+        if let Some(overview) = &candidates.overview {
+            self.note_later(&mut plan, overview, &candidates.catalog);
+        }
         let others = candidates.rows.iter().filter(|row| *row.archive() != plan.archive);
         let newest = |row: &Row| (row.archive().uid().to_owned(), (row.id(), row.stored_size()));
         // Oldest first, so that the newest of each UID stays.
@@ -57,31 +66,65 @@ impl Reader {
     }
 
     async fn candidates(&self, target: Target) -> Result<Candidates> {
-        if let (Some(id), Some(archive)) = (target.backup, self.source.only_archive()) {
+        if let Some(id) = target.backup {
+            let mut named = self.named(id).await?;
+            // A named backup can be restored without permission to list.
+            if target.is_latest()
+                && let Ok(Some(listing)) = self.source.names().await
+            {
+                named.overview = self.overview_of(listing).await.ok();
+            }
+            return Ok(named);
+        }
+        if !target.is_latest() {
+            let rows = self.rows().await?;
+            let archives = archives_of(&rows);
+            one_cluster(&archives)?;
+            let catalog = self.describe_all(rows.clone()).await?;
+            return Ok(Candidates { catalog, archives, forced: None, rows, overview: None });
+        }
+        let Newest { backup, catalog, rows, overview } = self.newest().await?;
+        let committed = self.source.manifest(&backup.archive, backup.id).await?;
+        let forced = Some((backup, committed));
+        let archives = archives_of(&rows);
+        Ok(Candidates { catalog, archives, forced, rows, overview: Some(overview) })
+    }
+
+    async fn named(&self, id: BackupId) -> Result<Candidates> {
+        let (backup, committed, rows) = if let Some(archive) = self.source.only_archive() {
             let committed = self.source.manifest(&archive, id).await?;
             let uid = &committed.manifest.cluster.uid;
             let archive = ArchivePath::new(archive.namespace(), archive.cluster(), uid)?;
             let backup = Arc::new(Backup::new(self.source.url(), &archive, &committed));
-            let (catalog, forced) =
-                (Catalog { backups: vec![backup.clone()] }, (backup, committed));
-            let (archives, forced) = ([archive].into(), Some(forced));
-            return Ok(Candidates { catalog, archives, forced, rows: Vec::new() });
+            (backup, committed, Vec::new())
+        } else {
+            let mut rows = self.rows().await?;
+            let backup = self.by_id(rows.clone(), id).await?;
+            let committed = self.source.manifest(&backup.archive, id).await?;
+            rows.retain(|row| is_namesake(row.archive(), &backup.archive));
+            (backup, committed, rows)
+        };
+        Ok(Candidates {
+            catalog: Catalog { backups: vec![backup.clone()] },
+            archives: [backup.archive.clone()].into(),
+            forced: Some((backup, committed)),
+            rows,
+            overview: None,
+        })
+    }
+
+    /// Later changes in the plan's own log make it inexact. All other later data is a warning.
+    fn note_later(&self, plan: &mut RestorePlan, overview: &Inventory, skipped: &Catalog) {
+        for later in self.unmentioned(&Held::of_plan(plan), overview, skipped) {
+            let is_chosen = plan.target.backup.is_some();
+            if later.is_log_of(&plan.archive) {
+                let why = missing_after(plan.revision, &later.to_string());
+                plan.inexact.get_or_insert(why);
+            } else if !(is_chosen && matches!(later.kind, LaterKind::Concurrent(_))) {
+                plan.warnings.push(later.to_string());
+                plan.later.push(later);
+            }
         }
-        let rows = self.rows().await?;
-        let mut archives: BTreeSet<_> = rows.iter().map(|row| row.archive().clone()).collect();
-        if target.backup.is_none() && !target.is_latest() {
-            one_cluster(&archives)?;
-            let catalog = self.describe_all(rows.clone()).await?;
-            return Ok(Candidates { catalog, archives, forced: None, rows });
-        }
-        let (catalog, backup) = self.find(rows.clone(), target.backup).await?;
-        if target.backup.is_some() {
-            archives = [backup.archive.clone()].into();
-        }
-        let committed = self.source.manifest(&backup.archive, backup.id).await?;
-        let is_namesake = |row: &Row| one_cluster([row.archive(), &backup.archive]).is_ok();
-        let rows = rows.into_iter().filter(is_namesake).collect();
-        Ok(Candidates { catalog, archives, forced: Some((backup, committed)), rows })
     }
 
     async fn follow(
@@ -126,12 +169,13 @@ impl Reader {
         plan.inexact = why.or(unread.map(|why| missing_after(plan.revision, &why))).or(inexact);
         if target.is_latest() {
             note_skipped(&mut plan, &all.catalog, &backup);
+        } else if target.backup.is_none() {
+            note_doubts(&mut plan, &all.catalog, &backup);
         }
         Ok(plan)
     }
 
-    /// The backup for a revision or a time. Fails if a newer backup cannot be read with these keys or by this version,
-    /// because it may be the one.
+    /// The backup for a revision or a time. Fails with the error of a backup that cannot be read, if that is the one.
     async fn chosen(
         &self,
         timeline: &Timeline,
@@ -143,8 +187,16 @@ impl Reader {
         let is_chosen = |one: &Backup| {
             choice.as_ref().is_ok_and(|it| (it.id, &*it.uid) == (one.id, one.archive.uid()))
         };
-        let mut backups = catalog.backups.iter();
-        match backups.find(|one| is_chosen(one) || one.state() == State::Unread) {
+        let is_unread = |one: &Backup| one.state() == State::Unread;
+        let is_in_time = |one: &Backup| match moment {
+            Moment::Revision(revision) => one.id.revision() <= revision,
+            Moment::Time(time) => one.id.start() <= time,
+            Moment::Latest => true,
+        };
+        let backups = || catalog.backups.iter();
+        let found = backups().find(|one| is_chosen(one) || is_unread(one) && is_in_time(one));
+        // A backup also has the revisions before its last one.
+        match found.or_else(|| backups().rfind(|one| is_unread(one))) {
             Some(one) => Ok((one.clone(), self.source.manifest(&one.archive, one.id).await?)),
             None => Err(self.refused(&choice.err().unwrap_or(Refusal::Nothing))),
         }
@@ -162,12 +214,13 @@ impl Reader {
             Moment::Latest => {
                 let time = inexact::end_time(choice, &timeline.since(choice.snapshot));
                 plan.time = Some(time);
-                inexact::latest(timeline, choice, time)
+                inexact::latest(timeline, choice, time, plan.manifest.follows().as_ref())
             }
             Moment::Time(wanted) => {
                 let (seen, is_exact) = inexact::time(timeline, choice, wanted);
                 plan.time = Some(seen);
-                (!is_exact).then(|| inexact::uncovered(wanted, seen))
+                inexact::clock(timeline, choice, wanted)
+                    .or_else(|| (!is_exact).then(|| inexact::uncovered(wanted, seen)))
             }
             Moment::Revision(revision) => {
                 if revision != plan.manifest.revision {
@@ -256,6 +309,22 @@ fn note_file(plan: &mut RestorePlan) {
         plan.lacks_only_log = false;
         plan.inexact =
             Some(format!("a snapshot file records no times, so the state at {wanted} is unknown"));
+    }
+}
+
+fn archives_of(rows: &[Row]) -> BTreeSet<ArchivePath> {
+    rows.iter().map(|row| row.archive().clone()).collect()
+}
+
+/// Says what may have misled the choice for a revision or a time.
+fn note_doubts(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
+    let newer = catalog.backups.iter().take_while(|one| !Arc::ptr_eq(one, chosen));
+    let unread = newer.filter(|one| one.state() == State::Unread).last();
+    plan.warnings.extend(unread.map(|one| passed_over(one)));
+    match dates::contradiction(catalog, plan) {
+        Some(why) if plan.inexact.is_some() => plan.warnings.push(why),
+        Some(why) => plan.inexact = Some(why),
+        None => {}
     }
 }
 

@@ -12,6 +12,7 @@ use archive::{
     Result,
     catalogue::{Committed, Listed},
     download::Origin,
+    inventory::Listing,
     layout::{ArchivePath, BackupId},
     log::Step,
     manifest::Manifest,
@@ -72,6 +73,21 @@ pub trait ArchiveSource: Debug + Send + Sync {
 
     /// All backups, newest first.
     async fn list(&self) -> Result<Vec<Row>>;
+
+    /// Everything in the scope, from one listing. `None` if the source cannot list objects.
+    async fn listing(&self) -> Result<Option<Listing>> {
+        Ok(None)
+    }
+
+    /// Like [`Self::listing`], but it reads no object, and has every UID of the names in the scope.
+    async fn names(&self) -> Result<Option<Listing>> {
+        Ok(None)
+    }
+
+    /// Whether an archive in [`Self::names`] is in the scope.
+    fn selects(&self, _archive: &ArchivePath) -> bool {
+        true
+    }
 
     /// What to tell users if the list is empty.
     async fn why_empty(&self) -> String;

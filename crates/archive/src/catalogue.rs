@@ -143,10 +143,14 @@ pub async fn list_in(
 }
 
 async fn list_below(store: &dyn Store, folder: &Key) -> Result<Vec<Listed>> {
-    let folders = folders_below(store, folder).await?;
+    Ok(backups_in(folders_below(store, folder).await?))
+}
+
+/// The committed backups in these folders, newest first.
+pub(crate) fn backups_in(folders: BTreeMap<(ArchivePath, Timestamp), Folder>) -> Vec<Listed> {
     let found = folders.into_iter();
     let found = found.flat_map(|((archive, start), folder)| folder.list(&archive, start));
-    Ok(choice::newest_first(found.collect()))
+    choice::newest_first(found.collect())
 }
 
 /// The archives below a folder, also those with abandoned uploads only.

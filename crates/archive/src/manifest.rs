@@ -19,6 +19,10 @@ use crate::{
     log::Place,
 };
 
+mod follows;
+
+pub use follows::{Follows, Seen};
+
 /// The format of unencrypted backups.
 pub const FORMAT: u64 = 1;
 /// The format of encrypted backups. It has its own number, because earlier releases would take an unknown encoding for
@@ -32,6 +36,8 @@ pub const AGE: &str = "age";
 pub(crate) const ENCRYPTION: &str = "encryption";
 /// The field of [`Manifest::file`], also in [`Manifest::unknown`].
 const FILE: &str = "file";
+/// The field of [`Manifest::follows`], also in [`Manifest::unknown`].
+const FOLLOWS: &str = "follows";
 
 /// Everything known about one backup.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -128,23 +134,33 @@ pub struct ImportedFile {
     pub name: String,
     /// Whether the file ended with the SHA-256 that etcd appends to a snapshot.
     pub has_checksum: bool,
+    /// Whether the file has a CORRUPT alarm that may be for the member that it came from.
+    #[serde(default)]
+    pub has_corrupt_alarm: bool,
 }
 
 impl ImportedFile {
     /// A description with these values.
     pub fn new(name: &str, has_checksum: bool) -> Self {
-        Self { name: name.to_owned(), has_checksum }
+        Self { name: name.to_owned(), has_checksum, has_corrupt_alarm: false }
     }
 
     /// What users must know before they rely on the data.
     pub fn caveat(&self) -> Option<String> {
-        (!self.has_checksum).then(|| {
+        let name = &self.name;
+        let alarm = self.has_corrupt_alarm.then(|| {
             format!(
-                "{:?} has no checksum, like any copy of member/snap/db: damage inside a value cannot be detected, and \
-                 changes that were only in the member's WAL are missing",
-                self.name
+                "{name:?} has a CORRUPT alarm: the members of its etcd had different data, and this copy may be the \
+                 wrong one"
             )
-        })
+        });
+        let checksum = (!self.has_checksum).then(|| {
+            format!(
+                "{name:?} has no checksum, like any copy of member/snap/db: damage inside a value cannot be detected, \
+                 and changes that were only in the member's WAL are missing"
+            )
+        });
+        alarm.into_iter().chain(checksum).reduce(|all, next| format!("{all}; {next}"))
     }
 }
 
@@ -313,9 +329,27 @@ impl Manifest {
     /// Records that the backup is made from a file.
     #[must_use]
     pub fn with_file(mut self, file: &ImportedFile) -> Self {
-        let value = serde_json::json!({"name": file.name, "hasChecksum": file.has_checksum});
-        self.unknown.insert(FILE.to_owned(), value);
+        let mut value = Map::new();
+        value.insert("name".to_owned(), file.name.clone().into());
+        value.insert("hasChecksum".to_owned(), file.has_checksum.into());
+        // Absent if false, so that the manifests of other files keep their digests.
+        if file.has_corrupt_alarm {
+            value.insert("hasCorruptAlarm".to_owned(), true.into());
+        }
+        self.unknown.insert(FILE.to_owned(), value.into());
         self
+    }
+
+    /// `None` if an earlier release wrote the backup, or if its writer could not list the store.
+    pub fn follows(&self) -> Option<Follows> {
+        Follows::deserialize(self.unknown.get(FOLLOWS)?).ok()
+    }
+
+    /// Records what was stored under the cluster's name when the backup began.
+    pub fn set_follows(&mut self, follows: &Follows) {
+        if let Ok(value) = serde_json::to_value(follows) {
+            self.unknown.insert(FOLLOWS.to_owned(), value);
+        }
     }
 
     /// The manifest's bytes, ending in a line feed.

@@ -12,6 +12,7 @@ use sidecar_client::{SidecarClient, SidecarError};
 use url::Url;
 
 use super::config::{Config, From};
+use super::variables;
 use crate::{certificates, output::print, problem::RestoreError};
 
 /// Fails if the plan is not exactly what was asked for, unless the user allows that.
@@ -28,11 +29,12 @@ pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), Res
         }
         eprintln!("warning: the archive has no change log, so this restores {plan}");
     }
+    variables::warn_of_uid(&config.from, &plan.manifest.cluster.uid);
     print_namesakes(&plan);
     Ok((reader, plan))
 }
 
-/// A remark if a backup was named without a moment and the change log goes further. The operator, which reads from a
+/// A remark if a backup was named without a moment and the store has later data. The operator, which reads from a
 /// sidecar, says that in the status.
 pub(super) async fn left_out(
     config: &Config,
@@ -46,18 +48,22 @@ pub(super) async fn left_out(
     let mut latest = Target::new(config.target.backup, Some(Moment::Latest));
     latest.or_earlier = true;
     // The backup alone can be restored whatever is wrong with the log.
-    let end = match reader.plan(latest).await {
-        Ok(latest) => latest.revision,
+    let latest = match reader.plan(latest).await {
+        Ok(latest) => latest,
         Err(error) => {
             return Some(format!("any change log is left out, and cannot be checked: {error}"));
         }
     };
-    (end > plan.revision).then(|| {
+    let end = latest.revision;
+    let log = (end > plan.revision).then(|| {
         format!("the change log up to revision {end} is left out; add --at {end} to restore it too")
-    })
+    });
+    let later = latest.later.iter().map(ToString::to_string);
+    log.into_iter().chain(later).reduce(|all, next| format!("{all}; {next}"))
 }
 
 pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {
+    variables::warn_of_source(&config.from);
     let (uid, keys) = (config.uid.as_deref(), keys(config)?);
     match &config.from {
         From::Store { location, namespace, cluster } => {

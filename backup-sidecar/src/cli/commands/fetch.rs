@@ -5,8 +5,9 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use archive::timeline::OtherUsers;
-use archive_reader::{RestorePlan, Target, input};
+use archive::timeline::{Moment, OtherUsers};
+use archive_reader::{DatabaseFile, RestorePlan, Target, input};
+use tempfile::TempDir;
 
 use super::moment::{self, ChoiceArgs, announce, blocking};
 use super::opened::{Opened, private_folder};
@@ -63,7 +64,7 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     }
     let at = args.at.or(args.at_or_last_backup);
     let at = moment::combined(args.id.as_deref(), args.revision, at)?;
-    let opened = Opened::new(&args.store, &args.scope).await?;
+    let mut opened = Opened::new(&args.store, &args.scope).await?;
     let mut plan = opened.plan(args.choice.lenient(at)?).await?;
     refuse_inexact(&args, &plan)?;
     let unwritten =
@@ -71,9 +72,9 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     let beside = args.output.parent().filter(|folder| !folder.as_os_str().is_empty());
     let temporary = std::env::temp_dir();
     let beside = if is_piped { &temporary } else { beside.unwrap_or(Path::new(".")) };
-    let folder = private_folder(beside, args.output.file_name().unwrap_or_default())
-        .with_context(unwritten)?;
-    let written = opened.database(&mut plan, folder.path(), args.keep_revisions).await?;
+    let name = args.output.file_name().unwrap_or_default();
+    let new_folder = || private_folder(beside, name).with_context(unwritten);
+    let (written, _folder) = Box::pin(database(&args, &mut opened, &mut plan, new_folder)).await?;
     refuse_inexact(&args, &plan)?;
     let (id, revision, size) = (plan.manifest.id, plan.revision, written.size);
     if written.other_users == Some(OtherUsers::Opened)
@@ -115,6 +116,38 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
         output::line(format!("it holds the data as it was at revision {revision}"))?;
     }
     written.remarks().iter().try_for_each(output::line)
+}
+
+/// Writes the database into a new folder. For `--time`, damage that shows only now counts as if it had been marked.
+async fn database(
+    args: &FetchArgs,
+    opened: &mut Opened,
+    plan: &mut RestorePlan,
+    new_folder: impl Fn() -> anyhow::Result<TempDir>,
+) -> anyhow::Result<(DatabaseFile, TempDir)> {
+    let target = plan.target;
+    let may_skip = args.at_or_last_backup.is_some()
+        && target.backup.is_none()
+        && matches!(target.moment, Some(Moment::Time(_)));
+    loop {
+        let folder = new_folder()?;
+        let error = match opened.database(plan, folder.path(), args.keep_revisions).await {
+            Ok(written) => return Ok((written, folder)),
+            Err(error) => error,
+        };
+        let is_damage = matches!(
+            error.downcast_ref(),
+            Some(archive_reader::Error::Store(archive::Error::Damaged { .. }))
+        );
+        if !may_skip || !is_damage {
+            return Err(error);
+        }
+        opened.reader.note_damage(&plan.archive, plan.manifest.id, error.to_string());
+        let Ok(other) = opened.plan(target).await else { return Err(error) };
+        output::warn(format!("{error}; skipping it"));
+        refuse_inexact(args, &other)?;
+        *plan = other;
+    }
 }
 
 /// Scripts that were written for release eb27553c rely on `--time` without a change log.

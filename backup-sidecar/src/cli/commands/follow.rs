@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{anyhow, bail};
 use archive::{
@@ -12,7 +13,8 @@ use archive_reader::input;
 use etcd::ClusterId;
 use jiff::SignedDuration;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::backup::pipeline::Rate;
@@ -21,12 +23,16 @@ use crate::change_log::members::find;
 use crate::change_log::{BackupRequests, Backups, ChangeLog, Ending, Limits, Settings};
 use crate::cli::args::{EncryptionArgs, EtcdArgs, OwnerArgs, StoreArgs};
 use crate::cli::{config, output};
+use crate::error::BackupError;
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
 
 /// How long the exit waits for a backup that the log needs.
-const BACKUP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(10);
+/// An unencrypted log looks for encrypted backups after ten times `--max-loss`, within these limits.
+const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_mins(1);
 
 /// Arguments of `follow`.
 #[derive(Debug, clap::Args)]
@@ -69,13 +75,15 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
     let store: Arc<dyn Store> =
         Arc::new(Keyed::new(location.open(config::store_timeouts()?).await?, keys));
     let (archive, mut cluster) = first_archive(&owner, &members, &*store).await?;
+    let mut guard = JoinSet::new();
     if !args.encryption.no_encryption {
-        // A store that fails now must not keep the log from starting.
-        let checked = timeout(BACKUP_TIMEOUT, compare::refuse_unencrypted(&*store, &archive)).await;
-        if let Ok(Err(refusal)) = checked
-            && refusal.is_final
-        {
+        if let Some(refusal) = refusal(&store, &archive).await {
             bail!(refusal);
+        }
+        if store.keys().is_empty() {
+            let pause = args.max_loss.unsigned_abs().saturating_mul(10);
+            let pause = pause.clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+            guard.spawn(stop_when_encrypted(store.clone(), archive.clone(), pause, stop.clone()));
         }
     }
     let mut settings = Settings {
@@ -95,7 +103,10 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
             store.name()
         ));
         match Box::pin(write(&owner, cluster, &settings, rate, &store, &stop)).await? {
-            Ending::Stopped => return Ok(()),
+            Ending::Stopped => match guard.join_next().await {
+                Some(Ok(Some(refusal))) => bail!(refusal),
+                _ => return Ok(()),
+            },
             Ending::Crashed => bail!("the change log ended unexpectedly"),
             Ending::Failed(problem) => bail!(problem),
             Ending::Moved(next, id) => {
@@ -106,6 +117,32 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
             }
         }
     }
+}
+
+/// Why nothing may be written without a key. A store that fails must not keep the log from running.
+async fn refusal(store: &Arc<dyn Store>, archive: &ArchivePath) -> Option<BackupError> {
+    let checking = Box::pin(compare::refuse_unencrypted(store, archive));
+    timeout(BACKUP_TIMEOUT, checking).await.ok()?.err().filter(|problem| problem.is_final)
+}
+
+/// Stops an unencrypted log once an encrypted backup appears, because a restore with the key would ignore the log.
+async fn stop_when_encrypted(
+    store: Arc<dyn Store>,
+    archive: ArchivePath,
+    pause: Duration,
+    stop: CancellationToken,
+) -> Option<BackupError> {
+    let watching = async {
+        loop {
+            sleep(pause).await;
+            if let Some(refusal) = refusal(&store, &archive).await {
+                return refusal;
+            }
+        }
+    };
+    let refusal = stop.run_until_cancelled(watching).await;
+    stop.cancel();
+    refusal
 }
 
 /// The archive of the etcd cluster that answers, and the cluster ID if the UID is derived from it.
@@ -139,6 +176,7 @@ async fn write(
             members: settings.members.clone(),
             owner: Owner::Known(settings.archive.clone()),
             cluster_info: ClusterInfoSource::None,
+            copy: None,
             lock: settings.lock,
             rate,
             guards_encryption: false,

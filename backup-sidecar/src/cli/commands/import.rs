@@ -40,13 +40,27 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<()> {
         OpenStore::with_escrow(&args.store, &ScopeArgs::default(), &args.encryption.escrow).await?;
     import::check_name(&*opened.store, &named).await?;
     if !args.encryption.no_encryption {
-        refuse_unencrypted(&*opened.store, &named).await?;
+        refuse_unencrypted(&opened.store, &named).await?;
     }
     let file = open_file(&args.file, opened.is_quiet).await?;
     let (archive, counts) = (archive(file.uid())?, Progress::default());
+    warn_of_variables(&archive);
     let storing = import::run(&opened.store, &archive, &file, opened.location.lock(), &counts);
     let transferred = || [counts.received(), counts.expected(), counts.sent()];
     let manifest = pin!(Bar::new("import", opened.is_quiet).follow(transferred, storing)).await?;
     manifest.file().as_ref().and_then(ImportedFile::caveat).iter().for_each(output::warn);
     super::once::print_result(&opened, &manifest, args.store.json)
+}
+
+/// With these variables, the other commands would not find the imported backup.
+fn warn_of_variables(archive: &ArchivePath) {
+    for (variable, used) in
+        [("ETCD_BACKUP_CLUSTER", archive.cluster()), ("ETCD_BACKUP_UID", archive.uid())]
+    {
+        if std::env::var(variable).is_ok_and(|value| !value.is_empty() && value != used) {
+            output::warn(format!(
+                "{variable} names other data, and is ignored; the file is stored in {archive}"
+            ));
+        }
+    }
 }

@@ -17,7 +17,13 @@ pub(crate) struct ListArgs {
 pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     let opened = OpenStore::new(&args.store, &args.scope).await?;
     let bar = Bar::new("listing", opened.is_quiet);
-    let catalog = opened.reader.catalog().await?;
+    let inventory = if args.store.json {
+        opened.reader.inventory_of_backups().await?
+    } else {
+        opened.reader.inventory().await?
+    };
+    let catalog = &inventory.catalog;
+    bar.around(|| inventory.unlisted().iter().for_each(output::warn));
     if catalog.backups.is_empty() {
         let hidden = opened.source.hidden().await;
         bar.around(|| hidden.iter().for_each(output::warn));
@@ -25,7 +31,7 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     if args.store.json {
         return output::json(&catalog.backups.iter().map(|it| &it.stored).collect::<Vec<_>>());
     }
-    let ranges = opened.reader.ranges(&catalog).await?;
+    let ranges = inventory.restorable();
     drop(bar);
     if catalog.backups.is_empty() {
         output::remark(format!("no backups in {}", opened.store.name()));

@@ -61,7 +61,8 @@ pub(super) fn combined(
     at: Option<Target>,
 ) -> Result<Target, Usage> {
     let backup = id.filter(|id| *id != LATEST).map(config::id).transpose()?;
-    let at = at.unwrap_or_else(|| Target::new(None, revision.map(Moment::Revision)));
+    let latest = (id == Some(LATEST)).then_some(Moment::Latest);
+    let at = at.unwrap_or_else(|| Target::new(None, revision.map(Moment::Revision).or(latest)));
     ChoiceArgs { backup, allow_inexact: false }.strict(at)
 }
 

@@ -89,6 +89,7 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
         members,
         owner,
         cluster_info,
+        copy: None,
         lock,
         rate,
         guards_encryption,

@@ -20,8 +20,6 @@ use crate::cli::{config, output, progress::Bar};
 pub(super) struct OpenStore {
     pub location: StoreUrl,
     pub store: Arc<dyn Store>,
-    /// The same store.
-    pub keyed: Keyed,
     pub scope: Scope,
     pub source: StoreSource,
     /// Of the selected backups.
@@ -43,14 +41,13 @@ impl OpenStore {
     ) -> anyhow::Result<Self> {
         let (location, keys) = (config::location(&args.store)?, config::keys(&args.key, escrow)?);
         let keyed = Keyed::new(location.open(config::store_timeouts()?).await?, keys);
-        let store: Arc<dyn Store> = Arc::new(keyed.clone());
+        let store: Arc<dyn Store> = Arc::new(keyed);
         let scope =
             Scope::new(scope.namespace.as_deref(), scope.cluster.as_deref(), scope.uid.as_deref());
         let source = StoreSource::new(store.clone(), &location.to_string(), scope.clone());
         Ok(Self {
             location,
             store,
-            keyed,
             scope,
             reader: Reader::new(source.clone()),
             source,
@@ -92,6 +89,11 @@ impl Opened {
             self.reader.backup(id).await.map_err(|error| self.explain(error))?;
         skipped.iter().for_each(output::warn);
         Ok(backup)
+    }
+
+    /// For commands that read all of an archive without a plan.
+    pub async fn warn_of_later_data(&self) {
+        self.reader.later_notes().await.iter().for_each(output::warn);
     }
 
     /// Adds where to look if a backup is missing.

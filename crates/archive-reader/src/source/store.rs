@@ -7,6 +7,7 @@ use archive::{
     Result,
     catalogue::{self, Committed},
     download::{self, Origin},
+    inventory::{self, Listing},
     key::Key,
     layout::{ArchivePath, BackupId, VERSION},
     log::{self, Step},
@@ -18,7 +19,7 @@ use async_trait::async_trait;
 use jiff::Timestamp;
 
 use super::{ArchiveSource, Row};
-use crate::{catalog::one_cluster, input::now};
+use crate::{catalog::one_cluster, input::now, later::is_namesake};
 
 /// Selects archives. `None` matches every value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -124,6 +125,30 @@ impl ArchiveSource for StoreSource {
         }?;
         let selected = found.into_iter().filter(|listed| self.scope.contains(&listed.archive));
         Ok(selected.map(Row::Listed).collect())
+    }
+
+    async fn listing(&self) -> Result<Option<Listing>> {
+        let is_selected = |archive: &ArchivePath| self.scope.contains(archive);
+        inventory::list(&*self.store, &self.scope.folder()?, &is_selected).await.map(Some)
+    }
+
+    async fn names(&self) -> Result<Option<Listing>> {
+        let any_uid = Scope { uid: None, ..self.scope.clone() };
+        let is_selected = |archive: &ArchivePath| any_uid.contains(archive);
+        let mut listing =
+            inventory::list_names(&*self.store, &any_uid.folder()?, &is_selected).await?;
+        if self.scope.uid.is_some() {
+            let own = listing.archives.keys().filter(|archive| self.scope.contains(archive));
+            let own: Vec<_> = own.cloned().collect();
+            let has_name = |archive: &ArchivePath| own.iter().any(|it| is_namesake(it, archive));
+            listing.backups.retain(|listed| has_name(&listed.archive));
+            listing.archives.retain(|archive, _| has_name(archive));
+        }
+        Ok(Some(listing))
+    }
+
+    fn selects(&self, archive: &ArchivePath) -> bool {
+        self.scope.contains(archive)
     }
 
     async fn why_empty(&self) -> String {

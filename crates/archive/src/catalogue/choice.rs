@@ -1,8 +1,8 @@
 //! Sorts backups, and chooses one of them.
 //!
-//! All programs use this order. Within an archive the revision decides: it only grows, while clocks may go back.
-//! Between archives, such as those of a cluster before and after a restore, revisions cannot be compared, so the
-//! time decides.
+//! Within an archive the revision decides: it only grows, while clocks may go back. Between archives, such as those of
+//! a cluster before and after a restore, revisions cannot be compared, and a listing shows only times.
+//! `archive_reader` corrects this order with what the manifests record, see [`crate::manifest::Follows`].
 
 use std::collections::BTreeMap;
 

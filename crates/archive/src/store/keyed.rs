@@ -24,12 +24,10 @@ use crate::{
     error::{Error, Result},
     key::Key,
     layout::ArchivePath,
-    log::RunId,
+    log::{MAX_PIECE_SIZE, RunId},
 };
 use names::Object;
-
-/// A piece is closed at 16 MiB, and its last revision has at most 32 MiB.
-const LARGEST: u64 = 64 << 20;
+pub(crate) use names::Object as RunObject;
 
 /// A store with keys, or with none. Clones share what they have listed.
 #[derive(Clone, Debug)]
@@ -125,7 +123,7 @@ impl Keyed {
     }
 
     async fn read(&self, stored_key: &Key) -> Result<Bytes> {
-        let bytes = self.inner.get(stored_key, Span::ALL).await?.bytes(LARGEST).await?;
+        let bytes = self.inner.get(stored_key, Span::ALL).await?.bytes(MAX_PIECE_SIZE).await?;
         self.decode(stored_key, bytes).await
     }
 
@@ -194,6 +192,13 @@ impl Store for Keyed {
     fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
         let store = self.clone();
         self.inner.list(folder).try_filter_map(move |entry| ready(store.shown(entry))).boxed()
+    }
+
+    fn list_stored(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
+        let store = self.clone();
+        // Reading a run depends on what `shown` has noted about it.
+        let noted = move |entry: Entry| ready(store.shown(entry.clone()).map(|_| entry));
+        self.inner.list(folder).and_then(noted).boxed()
     }
 
     async fn delete(&self, key: &Key) -> Result<()> {

@@ -13,7 +13,7 @@ const AGE: &str = ".age";
 
 /// An object of a run, by its stored name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Object {
+pub(crate) enum Object {
     /// `run.json`.
     Info,
     /// `run-KEYID.json`.
@@ -26,7 +26,7 @@ pub(super) enum Object {
 
 impl Object {
     /// The run's folder and the object. `None` for any key outside a change log.
-    pub(super) fn parse(key: &Key) -> Option<(Key, Self)> {
+    pub(crate) fn parse(key: &Key) -> Option<(Key, Self)> {
         let folder = log::folder(&ArchivePath::of(key)?).ok()?;
         let mut names = key.below(&folder)?.skip(1);
         let (Some(name), None) = (names.next(), names.next()) else { return None };

@@ -1,0 +1,286 @@
+//! Answers one question: given some data, does any store hold something later that it lacks?
+//!
+//! What a manifest records about the other archives decides. Only without that record do clocks decide, and then a
+//! higher revision is reason enough for doubt.
+
+use std::fmt;
+
+use archive::{
+    inventory::{StoredRun, Usability},
+    layout::{ArchivePath, BackupId},
+    log::PieceName,
+    manifest::{Follows, Seen},
+};
+use jiff::Timestamp;
+
+use crate::{backup::Backup, inventory::Inventory, plan::RestorePlan};
+
+/// The data that is about to be restored or served.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Held {
+    /// Its archive. Only archives of the same namespace and name count.
+    pub archive: ArchivePath,
+    /// The backup that it starts from.
+    pub backup: Option<BackupId>,
+    /// Its last revision.
+    pub revision: u64,
+    /// When it was last known to be etcd's state.
+    pub time: Option<Timestamp>,
+    /// What the writer of its backup has seen.
+    pub follows: Option<Follows>,
+}
+
+impl Held {
+    /// No data at all, so that everything under the name is later.
+    pub fn nothing(archive: &ArchivePath) -> Self {
+        Self { archive: archive.clone(), backup: None, revision: 0, time: None, follows: None }
+    }
+
+    /// A backup without the change log.
+    pub fn of_backup(backup: &Backup) -> Self {
+        Self {
+            archive: backup.archive.clone(),
+            backup: Some(backup.id),
+            revision: backup.id.revision(),
+            time: Some(backup.id.start()),
+            follows: backup.follows.clone(),
+        }
+    }
+
+    /// What a plan restores.
+    pub fn of_plan(plan: &RestorePlan) -> Self {
+        Self {
+            archive: plan.archive.clone(),
+            backup: Some(plan.manifest.id),
+            revision: plan.revision,
+            time: plan.time.or(Some(plan.manifest.id.start())),
+            follows: plan.manifest.follows(),
+        }
+    }
+
+    /// `None` if nothing was recorded.
+    fn seen(&self, archive: &ArchivePath) -> Option<Seen> {
+        Some(self.follows.as_ref()?.seen(archive.uid()).unwrap_or_default())
+    }
+}
+
+/// Stored data that [`Held`] lacks. Its text says how to select it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Later {
+    /// The name of the store that has it.
+    pub store: String,
+    /// Its archive.
+    pub archive: ArchivePath,
+    /// Its last revision; 0 if that is unknown.
+    pub revision: u64,
+    /// What it is.
+    pub kind: LaterKind,
+    /// Why it cannot be used, if it is a backup.
+    pub flaw: Option<String>,
+    is_own: bool,
+}
+
+/// The kinds of [`Later`] data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LaterKind {
+    /// A later backup.
+    Backup(BackupId),
+    /// A backup that only the clocks call earlier.
+    Unordered(BackupId),
+    /// The newest backup of an archive that was written in turns with the held one.
+    Concurrent(BackupId),
+    /// Changes in a log.
+    Log,
+    /// Changes in a log whose archive has no backup.
+    LogWithoutBackup,
+    /// Changes in an unencrypted log while keys are in use, and the archive's newest unencrypted backup.
+    UnsignedLog(Option<BackupId>),
+    /// The data of a backup that has no manifest, with its start.
+    Incomplete(Timestamp),
+}
+
+/// Everything in these stores that is, or may be, later than `held`. For each archive it names only the newest of a
+/// kind. Of each archive's backups, the inventories need only the newest.
+pub fn later(held: &Held, inventories: &[Inventory]) -> Vec<Later> {
+    let mut found = Vec::new();
+    for inventory in inventories {
+        for archive in inventory.archives.keys().filter(|one| is_namesake(one, &held.archive)) {
+            let place = Place { held, inventory, archive };
+            found.extend(place.backup().or_else(|| place.log()));
+            found.extend(place.unsigned_log());
+            found.extend(place.incomplete());
+        }
+    }
+    found
+}
+
+pub(crate) fn is_namesake(one: &ArchivePath, other: &ArchivePath) -> bool {
+    one.namespace() == other.namespace() && one.cluster() == other.cluster()
+}
+
+/// The piece with the highest revision in the unsigned runs, or in the others.
+pub(crate) fn last_piece(runs: &[StoredRun], is_unsigned: bool) -> Option<PieceName> {
+    let runs = runs.iter().filter(|one| (one.usability == Usability::Unsigned) == is_unsigned);
+    let names = runs.flat_map(|one| &one.run.pieces).map(|piece| piece.name);
+    names.filter(|name| !name.is_empty()).max_by_key(|name| (name.last, name.time))
+}
+
+/// One archive in one store.
+struct Place<'a> {
+    held: &'a Held,
+    inventory: &'a Inventory,
+    archive: &'a ArchivePath,
+}
+
+impl Place<'_> {
+    fn is_own(&self) -> bool {
+        *self.archive == self.held.archive
+    }
+
+    fn newest(&self) -> Option<&Backup> {
+        self.inventory.backups_of(self.archive).next().map(AsRef::as_ref)
+    }
+
+    fn found(&self, kind: LaterKind, revision: u64) -> Later {
+        Later {
+            store: self.inventory.store.clone(),
+            archive: self.archive.clone(),
+            revision,
+            kind,
+            flaw: None,
+            is_own: self.is_own(),
+        }
+    }
+
+    fn backup(&self) -> Option<Later> {
+        let newest = self.newest()?;
+        let kind = if self.is_own() {
+            (newest.id.revision() > self.held.revision).then_some(LaterKind::Backup(newest.id))
+        } else {
+            self.foreign_backup(newest)
+        };
+        let flaw = newest.stored.damaged.clone();
+        Some(Later { flaw, ..self.found(kind?, newest.id.revision()) })
+    }
+
+    fn foreign_backup(&self, other: &Backup) -> Option<LaterKind> {
+        let (held, id) = (self.held, other.id);
+        let Some(own) = held.backup else { return Some(LaterKind::Backup(id)) };
+        let seen_by_other = other.follows.as_ref().and_then(|it| it.seen(held.archive.uid()));
+        let seen_by_other = seen_by_other.and_then(|seen| seen.backup);
+        if held.seen(self.archive).is_some_and(|seen| seen.backup >= Some(id)) {
+            return seen_by_other.map(|_| LaterKind::Concurrent(id));
+        }
+        if seen_by_other >= Some(own) || other.taken_by().as_second() > own.start().as_second() {
+            return Some(LaterKind::Backup(id));
+        }
+        let is_doubtful = held.follows.is_some() || id.revision() > held.revision;
+        is_doubtful.then_some(LaterKind::Unordered(id))
+    }
+
+    fn log(&self) -> Option<Later> {
+        let last = last_piece(self.inventory.runs_of(self.archive), false)?;
+        let kind =
+            if self.newest().is_some() { LaterKind::Log } else { LaterKind::LogWithoutBackup };
+        self.is_later(last).then(|| self.found(kind, last.last))
+    }
+
+    fn unsigned_log(&self) -> Option<Later> {
+        let last = last_piece(self.inventory.runs_of(self.archive), true)?;
+        // The writer lists the store while it takes the snapshot, so it may have seen changes that the backup lacks.
+        let is_later =
+            if self.is_own() { last.last > self.held.revision } else { self.is_later(last) };
+        let mut backups = self.inventory.backups_of(self.archive);
+        let start = backups.find(|one| one.usability() == Usability::Unsigned);
+        let kind = LaterKind::UnsignedLog(start.map(|one| one.id));
+        is_later.then(|| self.found(kind, last.last))
+    }
+
+    fn is_later(&self, piece: PieceName) -> bool {
+        let is_higher = piece.last > self.held.revision;
+        let is_after = Some(piece.time) > self.held.time;
+        match (self.held.seen(self.archive), self.is_own()) {
+            (Some(seen), true) => is_higher && piece.last > seen.revision,
+            (Some(seen), false) => piece.last > seen.revision,
+            (None, true) => is_higher && is_after,
+            (None, false) => is_higher || is_after,
+        }
+    }
+
+    /// Without a manifest, only its start is known.
+    fn incomplete(&self) -> Option<Later> {
+        let start = *self.inventory.archives.get(self.archive)?.incomplete.iter().max()?;
+        (Some(start) > self.held.time).then(|| self.found(LaterKind::Incomplete(start), 0))
+    }
+}
+
+impl fmt::Display for Later {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { archive, revision, .. } = self;
+        let uid = archive.uid();
+        let select = |id: BackupId| match &self.flaw {
+            Some(flaw) => format!("it cannot be used: {flaw}"),
+            None if self.is_own => format!("select it with --backup {id}"),
+            None => format!("select it with --uid {uid}"),
+        };
+        match self.kind {
+            LaterKind::Backup(id) => {
+                write!(
+                    f,
+                    "{archive} has the later backup {id} (revision {revision}); {}",
+                    select(id)
+                )
+            }
+            LaterKind::Unordered(id) => write!(
+                f,
+                "the backup {id} of {archive} (revision {revision}) may be later, because only the clocks say that it \
+                 is not; {}",
+                select(id)
+            ),
+            LaterKind::Concurrent(id) => write!(
+                f,
+                "{archive} was backed up in turns with this cluster, so it is another cluster with the same name or an \
+                 abandoned restore, and neither is the later one. Its newest backup is {id} (revision {revision}); {}",
+                select(id)
+            ),
+            LaterKind::Log if self.is_own => {
+                write!(
+                    f,
+                    "the change log of {archive} has later changes, up to revision {revision}"
+                )
+            }
+            LaterKind::Log => write!(
+                f,
+                "the change log of {archive} has later changes, up to revision {revision}; select them with --uid {uid}"
+            ),
+            LaterKind::LogWithoutBackup => write!(
+                f,
+                "the change log of {archive} has later changes, up to revision {revision}, but no backup to start from; \
+                 if the store is a copy, finish copying it"
+            ),
+            LaterKind::UnsignedLog(start) => {
+                write!(
+                    f,
+                    "an unencrypted change log of {archive} has later changes, up to revision {revision}, which are not \
+                     used with a key; restart `follow` with the key"
+                )?;
+                let Some(id) = start else { return Ok(()) };
+                write!(
+                    f,
+                    ". If you trust them, omit the key and pass --uid {uid} --backup {id} --at latest"
+                )
+            }
+            LaterKind::Incomplete(start) => write!(
+                f,
+                "{archive} has a later backup from {start} without a manifest; it is still being written or copied, or \
+                 was interrupted"
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,150 @@
+use std::sync::Arc;
+
+use archive::{
+    catalogue::Committed,
+    digest::Digest,
+    inventory::Contents,
+    log::{Listed, Run, RunId},
+    manifest::Manifest,
+};
+use proptest::prelude::*;
+
+use super::*;
+use crate::order::newest_first;
+
+const MANIFEST: &[u8] = include_bytes!(
+    "../../../../backup-sidecar/tests/golden/archive/v1/shop/kv/0e1f-77/snapshots/20261226T182128Z/manifest-0000000000000004.json"
+);
+
+fn path(uid: &str) -> ArchivePath {
+    ArchivePath::new("shop", "kv", uid).unwrap()
+}
+
+fn at(second: i64) -> Timestamp {
+    Timestamp::from_second(second).unwrap()
+}
+
+/// A backup by a writer that has seen these backups. `None` is an earlier release.
+fn backup(uid: &str, revision: u64, second: i64, seen: Option<&[&Backup]>) -> Backup {
+    let mut manifest = Manifest::from_bytes("golden", MANIFEST).unwrap();
+    manifest.id = BackupId::new(revision, at(second));
+    if let Some(seen) = seen {
+        let mut follows = Follows::default();
+        for one in seen {
+            follows.add_backup(&one.archive, one.id);
+        }
+        manifest.set_follows(&follows);
+    }
+    Backup::new("", &path(uid), &Committed { manifest, digest: Digest::of(b"") })
+}
+
+fn store(backups: &[&Backup]) -> Inventory {
+    let mut inventory = Inventory::default();
+    let mut by_time: Vec<_> = backups.iter().map(|one| Arc::new((*one).clone())).collect();
+    by_time.sort_by_key(|one| std::cmp::Reverse(one.id.start()));
+    inventory.archives =
+        backups.iter().map(|it| (it.archive.clone(), Contents::default())).collect();
+    inventory.catalog.backups = newest_first(by_time, |one| one);
+    inventory
+}
+
+fn add_log(inventory: &mut Inventory, uid: &str, last: u64, second: i64, usability: Usability) {
+    let name = PieceName { first: last, last, time: at(second) };
+    let pieces = vec![Listed { name, size: 1, modified: name.time }];
+    let mut run = StoredRun::new(Run { id: RunId::new(name.time, 1), info: None, pieces });
+    run.usability = usability;
+    inventory.archives.entry(path(uid)).or_default().runs.push(run);
+}
+
+fn kinds(held: &Backup, inventories: &[Inventory]) -> Vec<LaterKind> {
+    later(&Held::of_backup(held), inventories).iter().map(|one| one.kind).collect()
+}
+
+proptest! {
+    #[test]
+    fn backups_are_in_the_order_of_their_writing_whatever_the_clocks_say(
+        writes in prop::collection::vec((0..4_u8, 0..1000_i64), 1..12),
+    ) {
+        let mut written: Vec<Backup> = Vec::new();
+        for (revision, (uid, second)) in (1..).zip(writes) {
+            let seen: Vec<_> = written.iter().collect();
+            let next = backup(&uid.to_string(), revision, second, Some(&seen));
+            written.push(next);
+        }
+        let inventory = store(&written.iter().collect::<Vec<_>>());
+        let listed: Vec<_> = inventory.catalog.backups.iter().rev().map(|one| one.id).collect();
+        prop_assert_eq!(listed, written.iter().map(|one| one.id).collect::<Vec<_>>());
+        for kind in kinds(written.last().unwrap(), &[inventory]) {
+            prop_assert!(matches!(kind, LaterKind::Concurrent(_)));
+        }
+    }
+}
+
+#[test]
+fn one_record_orders_a_backup_of_an_earlier_release() {
+    let old = backup("a", 90, 900, None);
+    let new = backup("b", 2, 100, Some(&[&old]));
+    let both = [store(&[&old, &new])];
+    assert_eq!(both[0].catalog.backups[0].id, new.id);
+    assert_eq!(kinds(&new, &both), []);
+    assert_eq!(kinds(&old, &both), [LaterKind::Backup(new.id)]);
+}
+
+#[test]
+fn without_records_the_clock_decides_and_a_higher_revision_is_a_doubt() {
+    let newer = backup("b", 50, 200, None);
+    for (revision, expected) in [(40, 0), (60, 1)] {
+        let older = backup("a", revision, 100, None);
+        let both = [store(&[&older, &newer])];
+        assert_eq!(both[0].catalog.backups[0].id, newer.id);
+        assert_eq!(kinds(&newer, &both), vec![LaterKind::Unordered(older.id); expected]);
+    }
+}
+
+#[test]
+fn a_writer_in_an_empty_store_is_not_outranked_by_a_longer_history_in_another() {
+    let first = backup("a", 1, 100, Some(&[]));
+    let second = backup("b", 2, 200, Some(&[&first]));
+    let alone = backup("c", 3, 300, Some(&[]));
+    assert_eq!(store(&[&first, &second, &alone]).catalog.backups[0].id, alone.id);
+    let stores = [store(&[&alone]), store(&[&second])];
+    assert_eq!(kinds(&alone, &stores), [LaterKind::Unordered(second.id)]);
+    assert_eq!(kinds(&second, &stores), [LaterKind::Backup(alone.id)]);
+}
+
+#[test]
+fn archives_that_take_turns_have_no_order() {
+    let first = backup("a", 1, 100, Some(&[]));
+    let other = backup("b", 7, 200, Some(&[&first]));
+    let again = backup("a", 2, 300, Some(&[&first, &other]));
+    let all = [store(&[&first, &other, &again])];
+    assert_eq!(kinds(&again, &all), [LaterKind::Concurrent(other.id)]);
+}
+
+#[test]
+fn a_log_is_later_if_it_has_grown_since_the_backup_whatever_its_time() {
+    let old = backup("a", 5, 100, None);
+    let new = backup("b", 1000, 500, Some(&[&old]));
+    for (uid, last, second, usability, expected) in [
+        ("a", 5, 900, Usability::Usable, None),
+        ("a", 6, 200, Usability::Usable, Some(LaterKind::Log)),
+        ("b", 1001, 200, Usability::Usable, Some(LaterKind::Log)),
+        ("b", 1000, 900, Usability::Unsigned, None),
+        ("b", 1001, 200, Usability::Unsigned, Some(LaterKind::UnsignedLog(None))),
+        ("c", 2, 200, Usability::Usable, Some(LaterKind::LogWithoutBackup)),
+    ] {
+        let mut inventory = store(&[&old, &new]);
+        add_log(&mut inventory, uid, last, second, usability);
+        assert_eq!(kinds(&new, &[inventory]), Vec::from_iter(expected), "{uid} {last}");
+    }
+}
+
+#[test]
+fn everything_of_the_name_is_later_than_an_empty_cluster() {
+    let old = backup("a", 5, 100, None);
+    let stores = [store(&[&old])];
+    let found = later(&Held::nothing(&path("new")), &stores);
+    assert!(found[0].to_string().ends_with("select it with --uid a"), "{found:?}");
+    let other = ArchivePath::new("shop", "other", "new").unwrap();
+    assert_eq!(later(&Held::nothing(&other), &stores), []);
+}

@@ -1,0 +1,76 @@
+//! What a writer found under its cluster's name. This orders archives without a clock.
+//!
+//! A counter would not do. It starts again in an empty store, and once that store is copied to one with earlier
+//! backups, those would have the higher numbers.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    inventory::{Listing, StoredRun},
+    layout::{ArchivePath, BackupId},
+};
+
+/// Keeps the manifest small whatever the store holds. Clocks order the archives beyond this number.
+const MAX_ARCHIVES: usize = 1000;
+
+/// The end of each archive of one name when a backup began, by UID. The backup is later than all of that.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Follows(BTreeMap<String, Seen>);
+
+/// The end of one archive.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Seen {
+    /// Its newest backup, if it had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupId>,
+    /// The highest revision in its backups and its change log.
+    pub revision: u64,
+}
+
+impl Follows {
+    /// From the listing of one name. Only names of objects count, so it includes what the writer cannot read.
+    pub fn of(listing: &Listing) -> Self {
+        let mut follows = Self::default();
+        for listed in &listing.backups {
+            follows.add_backup(&listed.archive, listed.id);
+        }
+        for (archive, contents) in &listing.archives {
+            if let Some(revision) = contents.runs.iter().filter_map(last_change).max() {
+                follows.add(archive, None, revision);
+            }
+        }
+        follows
+    }
+
+    /// Adds a backup, such as one in a second store.
+    pub fn add_backup(&mut self, archive: &ArchivePath, id: BackupId) {
+        self.add(archive, Some(id), id.revision());
+    }
+
+    /// `None` if the writer found nothing under this UID.
+    pub fn seen(&self, uid: &str) -> Option<Seen> {
+        self.0.get(uid).copied()
+    }
+
+    /// Whether the writer found this backup, or a newer one of its archive.
+    pub fn has_backup(&self, archive: &ArchivePath, id: BackupId) -> bool {
+        self.seen(archive.uid()).is_some_and(|seen| seen.backup >= Some(id))
+    }
+
+    fn add(&mut self, archive: &ArchivePath, backup: Option<BackupId>, revision: u64) {
+        if self.0.len() >= MAX_ARCHIVES && !self.0.contains_key(archive.uid()) {
+            return;
+        }
+        let seen = self.0.entry(archive.uid().to_owned()).or_default();
+        seen.backup = seen.backup.max(backup);
+        seen.revision = seen.revision.max(revision);
+    }
+}
+
+fn last_change(stored: &StoredRun) -> Option<u64> {
+    let names = stored.run.pieces.iter().map(|piece| piece.name);
+    names.filter(|name| !name.is_empty()).map(|name| name.last).max()
+}
