@@ -21,9 +21,9 @@ pub(crate) async fn now(store: &dyn Store, folder: &Key, local: Timestamp) -> Re
         return Ok(time);
     }
     let probe = removing(folder, local)?;
-    let own = Bytes::from(format!("{{\"removal\":\"{:016x}\"}}\n", fastrand::u64(..)));
-    // An object that another process has written in the same second shows the same time.
-    retry(|| store.put_if_absent(&probe, own.clone(), None)).await?;
+    // The probe is empty, so that it fits on a full disk. One that another process has written in the same second
+    // shows the same time.
+    retry(|| store.put_if_absent(&probe, Bytes::new(), None)).await?;
     let time = retry(|| store.head(&probe)).await?.modified;
     if let Err(error) = store.delete(&probe).await {
         tracing::debug!("cannot delete the object that probed the store's clock: {error}");

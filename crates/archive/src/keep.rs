@@ -115,6 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[expect(deprecated, reason = "released names stay")]
     async fn pruning_renews_the_note_that_earlier_releases_go_by() {
         let store = Objects::memory();
         let id = fixture::store(&store, 5, "10:00:00").await;

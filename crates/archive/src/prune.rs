@@ -9,6 +9,7 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 
@@ -48,7 +49,8 @@ pub async fn is_one_store(
     archive: &ArchivePath,
 ) -> Result<bool> {
     let probe = archive.folder()?.join(&format!("probe-{:016x}", fastrand::u64(..)))?;
-    written.put_if_absent(&probe, "\n".into(), None).await?;
+    // Empty, so that it fits on a full disk.
+    written.put_if_absent(&probe, Bytes::new(), None).await?;
     let found = read.head(&probe).await;
     if let Err(error) = written.delete(&probe).await {
         tracing::debug!("cannot delete the object that probed the store: {error}");
@@ -59,8 +61,14 @@ pub async fn is_one_store(
     }
 }
 
+/// The store's current time. May write an object into the folder of this backup to read the store's clock.
+pub async fn now(store: &dyn Store, backup: &Listed, local: Timestamp) -> Result<Timestamp> {
+    clock::now(store, &backup.archive.backup(backup.id.start())?, local).await
+}
+
 /// The pinned backups, see [`retention::pinned`]. Uses the store's clock, because the local clock may be a day ahead.
 /// May write an object into the store to read that clock. Renews the markers of backups that are kept indefinitely.
+#[deprecated(note = "use `archive_reader::Inventory::decide`")]
 pub async fn pinned(
     store: &dyn Store,
     backups: &[Listed],
@@ -68,7 +76,7 @@ pub async fn pinned(
 ) -> Result<BTreeSet<BackupId>> {
     let read = backups.iter().find(|one| one.is_kept || one.wanted.is_some());
     let Some(read) = read else { return Ok(BTreeSet::new()) };
-    let now = clock::now(store, &read.archive.backup(read.id.start())?, now).await?;
+    let now = self::now(store, read, now).await?;
     for one in backups.iter().filter(|one| one.is_kept) {
         keep::hold(store, one, true, now).await?;
     }

@@ -2,7 +2,8 @@
 //!
 //! A pure function of the backups, the policy and the time. A backup is kept as long as at least one rule keeps it.
 //! Independently of the policy these are kept: the newest backup, the newest one that is not damaged, those that a
-//! client reads, and those that the store locks. A second run deletes nothing more.
+//! client reads, and those that the store locks. A second run deletes nothing more. `archive_reader::Inventory` adds
+//! what a change log needs, and what cannot be read.
 //!
 //! After a restore the cluster has another archive. So all archives with one name may be judged together: the rules
 //! count over all of them, but the newest backup of each archive is kept, because it may belong to another cluster.
@@ -10,6 +11,7 @@
 //! The time of a backup is the start in its ID, which stays the same if an archive is copied. A time in the future
 //! comes from a clock that was ahead: such backups count as the oldest, so that they do not push out others.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp, civil::Date, tz::TimeZone};
@@ -116,8 +118,22 @@ pub fn judge_together<A: Copy + Ord>(
     pinned: &BTreeSet<BackupId>,
     now: Timestamp,
 ) -> Vec<(A, Verdict)> {
-    backups.sort_by_key(|(_, one)| std::cmp::Reverse(rank(one.id, now)));
-    let kept = kept(&backups, policy, pinned);
+    backups.sort_by_key(|(_, one)| Reverse(rank(one.id, now)));
+    let newest = backups.first().map(|(archive, _)| *archive);
+    judge_in_order(&backups, newest, policy, pinned, now)
+}
+
+/// Like [`judge_together`], for a caller that knows better than the clocks how the archives follow each other.
+/// `newest_first` has that order, and `newest` is the archive with the newest backup of the cluster's name.
+pub fn judge_in_order<A: Copy + Ord>(
+    newest_first: &[(A, Candidate)],
+    newest: Option<A>,
+    policy: &Policy,
+    pinned: &BTreeSet<BackupId>,
+    now: Timestamp,
+) -> Vec<(A, Verdict)> {
+    let backups = ranked(newest_first, now);
+    let kept = kept(&backups, newest, policy, pinned, now);
     let verdict = |(archive, one): &(A, Candidate)| {
         let (fate, why) = match kept.get(&(*archive, one.id)) {
             Some(reasons) => (Fate::Keep, reasons.join(", ")),
@@ -128,7 +144,24 @@ pub fn judge_together<A: Copy + Ord>(
     backups.iter().map(verdict).collect()
 }
 
+/// Each archive keeps its places in the order, and fills them by [`rank`].
+fn ranked<A: Copy + Ord>(newest_first: &[(A, Candidate)], now: Timestamp) -> Vec<(A, Candidate)> {
+    let mut of_each: BTreeMap<A, Vec<Candidate>> = BTreeMap::new();
+    for (archive, one) in newest_first {
+        of_each.entry(*archive).or_default().push(*one);
+    }
+    for own in of_each.values_mut() {
+        own.sort_by_key(|one| rank(one.id, now));
+    }
+    let places = newest_first.iter().map(|(archive, _)| *archive);
+    let mut ranked: Vec<_> =
+        places.filter_map(|archive| Some((archive, of_each.get_mut(&archive)?.pop()?))).collect();
+    ranked.sort_by_key(|(_, one)| is_ahead(one.id, now));
+    ranked
+}
+
 /// Also keeps these backups, because a change log starts from them.
+#[deprecated(note = "use `archive_reader::Inventory::decide`")]
 pub fn keep_for_log<A: Copy + Ord>(
     verdicts: &mut [(A, Verdict)],
     begins: &BTreeSet<(A, BackupId)>,
@@ -153,8 +186,10 @@ fn deletion(one: &Candidate, now: Timestamp) -> (Fate, String) {
 /// The backups to keep, with the reasons. `backups` are newest first.
 fn kept<A: Copy + Ord>(
     backups: &[(A, Candidate)],
+    newest: Option<A>,
     policy: &Policy,
     pinned: &BTreeSet<BackupId>,
+    now: Timestamp,
 ) -> BTreeMap<(A, BackupId), Vec<String>> {
     let mut kept: BTreeMap<(A, BackupId), Vec<String>> = BTreeMap::new();
     let mut keep = |(archive, one): &(A, Candidate), why: String| {
@@ -164,14 +199,16 @@ fn kept<A: Copy + Ord>(
         }
     };
     let good: Vec<_> = backups.iter().filter(|(_, one)| !one.is_damaged).copied().collect();
-    for newest in [backups, &good] {
-        for one in newest_of_each(newest) {
-            let is_of_the_newest = newest.first().is_some_and(|(archive, _)| *archive == one.0);
-            let why = if is_of_the_newest { "the newest" } else { "the newest of its UID" };
-            keep(one, why.to_owned());
-        }
+    for (one, why) in newest_of_each(backups, &good, newest) {
+        keep(one, why);
+    }
+    for newest_first in [backups, &good] {
+        // Periods are spans of the clock, whatever the order of the archives is.
+        let mut by_time = newest_first.to_vec();
+        by_time.sort_by_key(|(_, one)| Reverse(rank(one.id, now)));
         for rule in policy.rules() {
-            rule.choose(newest).for_each(|(one, why)| keep(one, why));
+            let order = if rule.period.is_some() { &by_time } else { newest_first };
+            rule.choose(order).for_each(|(one, why)| keep(one, why));
         }
     }
     let named = backups.iter().filter(|(_, one)| pinned.contains(&one.id));
@@ -179,22 +216,42 @@ fn kept<A: Copy + Ord>(
     kept
 }
 
-/// The newest backups of each archive, by time and by revision. The clock may have gone back, and revisions may go back
-/// after a restore.
-fn newest_of_each<A: Copy + Ord>(
-    newest_first: &[(A, Candidate)],
-) -> impl Iterator<Item = &(A, Candidate)> {
-    let archives: BTreeSet<A> = newest_first.iter().map(|(archive, _)| *archive).collect();
-    archives.into_iter().flat_map(move |archive| {
-        let own = || newest_first.iter().filter(move |(of, _)| *of == archive);
-        let by_time = own().max_by_key(|(_, one)| age(one.id));
-        [own().next(), by_time, own().max_by_key(|(_, one)| one.id)].into_iter().flatten()
-    })
+/// The newest backups of each archive and its newest good ones, each with one reason. Both the revision and the time
+/// count: the clock may have gone back, and revisions may go back after a restore.
+fn newest_of_each<'a, A: Copy + Ord>(
+    all: &'a [(A, Candidate)],
+    good: &'a [(A, Candidate)],
+    newest: Option<A>,
+) -> Vec<(&'a (A, Candidate), String)> {
+    let archives: BTreeSet<A> = all.iter().map(|(archive, _)| *archive).collect();
+    let mut found = BTreeMap::new();
+    for archive in archives {
+        let own = |list: &'a [(A, Candidate)]| list.iter().filter(move |(of, _)| *of == archive);
+        let by_revision = |list| own(list).max_by_key(|(_, one)| one.id);
+        let by_time = |list| own(list).max_by_key(|(_, one)| age(one.id));
+        let of_uid = if Some(archive) == newest { "" } else { " of its UID" };
+        for (one, why) in [
+            (by_revision(all), "the newest"),
+            (by_revision(good), "the newest good one"),
+            (own(all).next(), "the last one taken"),
+            (own(good).next(), "the last good one taken"),
+            (by_time(all), "dated last"),
+            (by_time(good), "dated last of the good ones"),
+        ] {
+            let Some(one) = one else { continue };
+            found.entry((archive, one.1.id)).or_insert_with(|| (one, format!("{why}{of_uid}")));
+        }
+    }
+    found.into_values().collect()
 }
 
 /// The sort key: by time, but backups from the future count as the oldest.
 fn rank(id: BackupId, now: Timestamp) -> (bool, (Timestamp, u64)) {
-    (id.start().duration_since(now) <= SKEW, age(id))
+    (!is_ahead(id, now), age(id))
+}
+
+fn is_ahead(id: BackupId, now: Timestamp) -> bool {
+    id.start().duration_since(now) > SKEW
 }
 
 /// The sort key: by time, then by revision.

@@ -19,16 +19,19 @@ fn key(archive: &ArchivePath, step: &Step) -> Result<Key> {
     folder(archive)?.join(&step.run.to_string())?.join(&step.piece.to_string())
 }
 
+/// The piece that this object records. `None` if it is no such record.
+pub(crate) fn parse(archive: &ArchivePath, key: &Key) -> Option<Step> {
+    let folder = folder(archive).ok()?;
+    let mut names = key.below(&folder)?;
+    Some(Step { run: names.next()?.parse().ok()?, piece: names.next()?.parse().ok()? })
+}
+
 /// The pieces that are recorded as damaged.
 pub async fn list(store: &dyn Store, archive: &ArchivePath) -> Result<BTreeSet<Step>> {
-    let (folder, mut found) = (folder(archive)?, BTreeSet::new());
-    let step = |key: &Key| {
-        let mut names = key.below(&folder)?;
-        Some(Step { run: names.next()?.parse().ok()?, piece: names.next()?.parse().ok()? })
-    };
-    let mut entries = store.list(&folder);
+    let mut found = BTreeSet::new();
+    let mut entries = store.list(&folder(archive)?);
     while let Some(entry) = entries.try_next().await? {
-        found.extend(step(&entry.key));
+        found.extend(parse(archive, &entry.key));
     }
     Ok(found)
 }

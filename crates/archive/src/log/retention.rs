@@ -160,6 +160,7 @@ pub fn needed(bases: &[Base], now: Timestamp, keep: SignedDuration) -> Vec<Base>
 
 /// The backups that the log needs to reach every revision in the retention time, and every revision that it reaches
 /// now. `now` is the store's current time.
+#[deprecated(note = "use `archive_reader::Inventory::needed_by_log`, which tells histories apart")]
 pub fn staying(
     runs: &[Run],
     bases: &[Base],

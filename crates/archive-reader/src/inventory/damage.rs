@@ -1,0 +1,32 @@
+//! Names the damage that an inventory shows, for commands that touch an archive without verifying it.
+
+use archive::inventory::Usability;
+
+use super::Inventory;
+use crate::backup::{Backup, State};
+
+impl Inventory {
+    /// A sentence for each selected backup that is damaged, and for each damaged part of a change log.
+    pub fn damage(&self, is_selected: impl Fn(&Backup) -> bool) -> Vec<String> {
+        let store = &self.store;
+        let mut found = Vec::new();
+        for backup in self.catalog.backups.iter().filter(|backup| is_selected(backup)) {
+            if let State::Damaged(flaw) = backup.state() {
+                found.push(format!("{store} holds the damaged backup {}: {flaw}", backup.id));
+            }
+        }
+        for (archive, contents) in &self.archives {
+            let log = format!("the change log of {archive} in {store}");
+            for stored in contents.runs.iter().filter(|it| it.info_state == Usability::Damaged) {
+                found.push(format!("{log} has a damaged run.json in run {}", stored.run.id));
+            }
+            for step in contents.stored_damage() {
+                found.push(format!(
+                    "{log} has the damaged piece {}/{}; `list` shows what can still be restored",
+                    step.run, step.piece
+                ));
+            }
+        }
+        found
+    }
+}

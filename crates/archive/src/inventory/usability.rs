@@ -1,0 +1,58 @@
+//! Whether a stored backup or run can be used, and if not, why.
+
+use crate::error::Error;
+
+/// The state of a backup, or of a run of a change log. Match on it without a wildcard: each state needs a decision, so
+/// the type is exhaustive on purpose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Usability {
+    /// Nothing is known against it. A reader without any key cannot check signatures, and counts encrypted items as
+    /// usable so that it can list, prune and copy them.
+    Usable,
+    /// Known to be bad. This is the only state in which an older backup may take its place.
+    Damaged,
+    /// It may be intact, and become readable later.
+    Unreadable(Obstacle),
+    /// Keys are in use, but it is not encrypted, so anybody could have written it.
+    Unsigned,
+    /// The object that describes it is missing: a backup's manifest, or a run's `run.json`.
+    Incomplete,
+}
+
+/// What keeps an item from being read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Obstacle {
+    /// It needs another key.
+    KeyMissing,
+    /// It is in an archive tier, or the store cannot use its KMS key.
+    Inaccessible,
+    /// The store refuses to return it.
+    Denied,
+    /// A later release wrote it.
+    LaterFormat,
+}
+
+impl Usability {
+    /// What a failed read says about the object. `None` if the error concerns the whole store, such as a timeout.
+    pub fn of(error: &Error) -> Option<Self> {
+        match error.reason() {
+            "NotFound" => Some(Self::Incomplete),
+            "Damaged" => Some(Self::Damaged),
+            "NotEncrypted" => Some(Self::Unsigned),
+            "KeyMissing" => Some(Self::Unreadable(Obstacle::KeyMissing)),
+            "Inaccessible" => Some(Self::Unreadable(Obstacle::Inaccessible)),
+            "Denied" => Some(Self::Unreadable(Obstacle::Denied)),
+            "UnknownFormat" => Some(Self::Unreadable(Obstacle::LaterFormat)),
+            _ => None,
+        }
+    }
+
+    /// Whether it may be intact although it cannot be used here and now.
+    pub fn is_unread(self) -> bool {
+        match self {
+            Self::Unreadable(_) | Self::Unsigned => true,
+            Self::Usable | Self::Damaged | Self::Incomplete => false,
+        }
+    }
+}
