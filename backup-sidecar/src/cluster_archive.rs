@@ -16,12 +16,13 @@ use archive::{
     Error, Result,
     catalogue::{self, Committed},
     digest::Digest,
+    inventory::{Obstacle, Usability},
     keep,
     layout::{ArchivePath, BackupId},
     manifest::Manifest,
     store::{Keyed, Reading, Span, Store},
 };
-use archive_reader::{Backup, Catalog, Reader, RestorePlan, Scope, StoreSource, Target};
+use archive_reader::{Backup, Catalog, Inventory, Reader, RestorePlan, Scope, StoreSource, Target};
 use bytes::Bytes;
 use jiff::Timestamp;
 use tokio::time::timeout;
@@ -94,6 +95,10 @@ impl ClusterArchive {
         {
             tracing::warn!("{hidden}");
         }
+        if let Some(backup) = own.iter().find(|backup| is_withheld(backup)) {
+            let why = backup.stored.damaged.as_deref().unwrap_or_default();
+            tracing::warn!("some backups cannot be read, such as {}: {why}", backup.id);
+        }
         Ok(Listing { own, earlier })
     }
 
@@ -106,6 +111,12 @@ impl ClusterArchive {
     pub(crate) async fn catalog_of(&self, uid: Option<&str>) -> Result<Catalog> {
         let reader = self.reader_of(self.archive_of(uid)?.uid());
         with_timeout(LIST_TIMEOUT, "listing the backups", reader.catalog()).await
+    }
+
+    /// Everything in this cluster's archive.
+    pub(crate) async fn inventory(&self) -> Result<Inventory> {
+        let reader = self.reader_of(self.path.uid());
+        with_timeout(LIST_TIMEOUT, "listing the archive", reader.inventory()).await
     }
 
     pub(crate) fn reader_of(&self, uid: &str) -> Reader {
@@ -235,6 +246,12 @@ impl ClusterArchive {
         self.pins.add(&*self.store, &archive, manifest.id).await;
         archive::download::Download::open(self.store.clone(), &archive, manifest)
     }
+}
+
+/// Whether the store has the backup's manifest but does not return it, as in an archive tier. That says nothing about
+/// its bytes, whereas an unexpected key or format may mean that it was overwritten.
+pub(crate) fn is_withheld(backup: &Backup) -> bool {
+    matches!(backup.usability(), Usability::Unreadable(Obstacle::Inaccessible | Obstacle::Denied))
 }
 
 async fn with_timeout<T>(

@@ -3,36 +3,34 @@
 //! The copy is an ordinary archive with the same paths and bytes. One round:
 //!
 //! 1. copies the backups that the copy's retention would keep, newest first, and reads each back
-//! 2. replaces a backup that is damaged in one store with the good one from the other
-//! 3. copies the pieces of the change log that the copy does not cover yet
+//! 2. copies the pieces of the change log that the copy does not cover yet
+//! 3. replaces a backup or piece that is damaged in one store with the good one from the other
 //! 4. prunes the copy by its own rules
 //!
 //! Nothing in the copy is deleted or replaced because it is missing or different in the first store.
 
 mod backup;
 mod pieces;
+mod prune;
+mod repair;
 mod side;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use archive::{
     Error, Result,
     catalogue::Listed,
+    inventory::Usability,
     keep,
     layout::{ArchivePath, BackupId},
-    log::{self, Run},
-    prune,
-    retention::{self, Candidate, Fate, Policy},
+    retention::Policy,
 };
-use archive_reader::{Backup, Catalog, State};
+use archive_reader::{Backup, Catalog, Inventory, State};
 use jiff::SignedDuration;
 use serde::Serialize;
 
 use crate::change_log::Locks;
-use crate::clock::now;
-use crate::cluster_archive::both::is_better;
-use crate::retention::{bases, unread_but_needed};
+use crate::cluster_archive::{both::is_better, is_withheld};
 
 pub(crate) use backup::escrowed;
 pub(crate) use side::Side;
@@ -62,7 +60,10 @@ pub(crate) struct Summary {
     pub(crate) deleted: usize,
     /// What is in the first store and cannot be copied, and why.
     pub(crate) skipped: Vec<String>,
-    /// The newest of those, with its revision, if no later backup in the copy makes up for it.
+    /// Damage that remains, and what was passed over without making the round fail.
+    #[serde(skip)]
+    pub(crate) warnings: Vec<String>,
+    /// The newest of the skipped ones, with its revision, if no later backup in the copy makes up for it.
     #[serde(skip)]
     pub(crate) lacking: Option<(u64, String)>,
 }
@@ -78,65 +79,41 @@ impl Summary {
 impl Copier {
     /// Adds its work to `done`. A failed backup or piece does not stop the others; the first error is returned.
     pub(crate) async fn round(&mut self, done: &mut Summary) -> Result<()> {
-        let ((first, runs), (copied, copied_runs)) =
-            tokio::try_join!(self.list(&self.from), self.list(&self.to))?;
-        let wanted = self.wanted(&first, &copied, &runs);
-        let before = done.backups + done.repaired;
-        let backups = Box::pin(self.backups(&first, &copied, &wanted, done)).await;
-        let pieces = Box::pin(self.pieces(&runs, copied_runs, done)).await;
-        let is_changed = done.backups + done.repaired > before;
-        let copied = if is_changed { self.to.reader.catalog().await? } else { copied };
-        let good = copied.backups.iter().filter(|one| one.is_good());
+        let (first, copied) =
+            tokio::try_join!(self.from.reader.inventory(), self.to.reader.inventory())?;
+        let wanted = self.wanted(&first, &copied);
+        let repaired = done.repaired;
+        let added = done.backups + done.pieces;
+        let backups = Box::pin(self.backups(&first.catalog, &copied.catalog, &wanted, done)).await;
+        let pieces = Box::pin(self.pieces(&first, &copied, done)).await;
+        Box::pin(self.repair_pieces(&first, &copied, done)).await;
+        let is_repaired = done.repaired > repaired;
+        let is_changed = is_repaired || done.backups + done.pieces > added;
+        let first = if is_repaired { self.from.reader.inventory().await? } else { first };
+        let copied = if is_changed { self.to.reader.inventory().await? } else { copied };
+        let good = copied.catalog.backups.iter().filter(|one| one.is_good());
         let newest = good.map(|one| one.id.revision()).max();
         done.lacking.take_if(|(revision, _)| Some(*revision) <= newest);
-        let pruned = Box::pin(self.prune(&copied, &wanted, &runs, done)).await;
+        done.warnings.extend(self.warnings(&first, &copied));
+        let pruned = Box::pin(self.prune(&first, &copied, wanted, done)).await;
         backups.and(pieces).and(pruned)
     }
 
-    async fn list(&self, side: &Side) -> Result<(Catalog, Vec<Run>)> {
-        tokio::try_join!(side.reader.catalog(), log::list(&side.store, &self.archive))
-    }
-
-    /// The backups that the copy would keep if it had all good ones. Others would be copied only to be deleted.
-    fn wanted(&self, first: &Catalog, copied: &Catalog, runs: &[Run]) -> BTreeSet<BackupId> {
-        let good = first.backups.iter().chain(&copied.backups).filter(|one| one.is_good());
-        let good: BTreeMap<_, _> = good.map(|one| (one.id, one.clone())).collect();
-        let mut all = Catalog::default();
-        all.backups = good.into_values().rev().collect();
-        let kept =
-            first.backups.iter().filter(|one| one.stored.is_kept).map(|one| one.id).collect();
-        let unwanted = self.unwanted(&all, runs, &kept, Fate::Later);
-        all.backups.iter().map(|one| one.id).filter(|id| !unwanted.contains(id)).collect()
-    }
-
-    /// The backups that no rule keeps. `least` is [`Fate::Later`] to include the locked ones.
-    fn unwanted(
-        &self,
-        all: &Catalog,
-        runs: &[Run],
-        pinned: &BTreeSet<BackupId>,
-        least: Fate,
-    ) -> BTreeSet<BackupId> {
-        let (Some(policy), now) = (&self.retention, now()) else { return BTreeSet::new() };
-        let listed: Vec<_> = all.backups.iter().filter_map(|one| one.listed.clone()).collect();
-        let keep_log = self.keep_log.unwrap_or(SignedDuration::MAX);
-        let for_log = if runs.is_empty() {
-            BTreeSet::new()
-        } else {
-            log::staying(runs, &bases(all, now), now, keep_log)
-        };
-        let pinned = &(pinned | &for_log) | &retention::pinned(&listed, now);
-        // The lock in the manifest is that of the first store.
-        let own_lock = |one: &Arc<Backup>| Candidate {
-            locked_until: self.to.lock_until(one.id.start()),
-            ..one.candidate()
-        };
-        let candidates: Vec<_> = all.backups.iter().map(own_lock).collect();
-        let verdicts = retention::judge(&candidates, policy, &pinned, now).into_iter();
-        verdicts
-            .filter(|one| one.fate == Fate::Delete || one.fate == least)
-            .map(|one| one.id)
-            .collect()
+    /// The damage that is left in either store, and the part of the log that the keys hide.
+    fn warnings(&self, first: &Inventory, copied: &Inventory) -> Vec<String> {
+        // The others are among the skipped ones.
+        let is_copied = |one: &Backup| copied.catalog.by_id(one.id).is_ok();
+        let mut warnings = [first.damage(is_copied), copied.damage(|_| true)].concat();
+        let runs = first.runs_of(&self.archive).iter();
+        let unsigned = runs.filter(|stored| stored.usability == Usability::Unsigned);
+        if let Some(last) = unsigned.flat_map(|it| &it.run.pieces).map(|it| it.name.last).max() {
+            warnings.push(format!(
+                "the unencrypted change log of {}, up to revision {last}, was not copied; if you trust it, copy it \
+                 without a key",
+                self.archive
+            ));
+        }
+        warnings
     }
 
     async fn backups(
@@ -157,6 +134,10 @@ impl Copier {
                 Err(error @ Error::Locked(_)) => {
                     done.skipped.push(format!("backup {} was not repaired: {error}", one.id));
                 }
+                Err(error) if error.is_inaccessible() => {
+                    let why = format!("backup {} was not copied or repaired: {error}", one.id);
+                    done.lacks(one.id.revision(), why);
+                }
                 // The next backup would wait just as long.
                 Err(error @ Error::Timeout(_)) => return Err(error),
                 Err(error) => outcome = outcome.and(Err(error)),
@@ -176,7 +157,12 @@ impl Copier {
         match copy {
             None if !first.is_good() => {
                 let why = first.stored.damaged.as_deref().unwrap_or_default();
-                done.skipped.push(format!("backup {id} was not copied: {why}"));
+                let why = format!("backup {id} was not copied: {why}");
+                if is_withheld(first) {
+                    done.lacks(id.revision(), why);
+                } else {
+                    done.skipped.push(why);
+                }
                 return Ok(());
             }
             None if !is_wanted => return Ok(()),
@@ -189,6 +175,8 @@ impl Copier {
                     (done.backups + 1, done.bytes + first.stored.stored_size);
             }
             Some(copy) if is_disproven(copy) || is_disproven(first) => return Ok(()),
+            // Neither is known to be bad, or could replace the other.
+            Some(copy) if is_withheld(copy) || is_withheld(first) => {}
             Some(copy) if is_better(copy, first) => {
                 return repair(to, from, archive, id, done).await;
             }
@@ -201,35 +189,6 @@ impl Copier {
             keep::begin(&to.store, archive, id).await?;
         }
         Ok(())
-    }
-
-    async fn prune(
-        &self,
-        copied: &Catalog,
-        wanted: &BTreeSet<BackupId>,
-        first_runs: &[Run],
-        done: &mut Summary,
-    ) -> Result<()> {
-        let (store, archive) = (&self.to.store, &self.archive);
-        if self.retention.is_none() && self.keep_log.is_none() {
-            return Ok(());
-        }
-        let runs = log::list(store, archive).await?;
-        let pinned = wanted | &unread_but_needed(store, archive, copied).await?;
-        let unwanted = self.unwanted(copied, &runs, &pinned, Fate::Delete);
-        let going = copied.backups.iter().filter(|one| unwanted.contains(&one.id));
-        let going: Vec<&Listed> = going.filter_map(|one| one.listed.as_ref()).collect();
-        if !going.is_empty()
-            && prune::is_one_store(&**self.from.store.inner(), &**store.inner(), archive).await?
-        {
-            let detail =
-                "both stores are the same one; name another bucket, prefix or folder".into();
-            return Err(Error::Other { what: "pruning the copy".into(), detail });
-        }
-        let pruned = prune::delete_all(store, &going).await;
-        done.deleted += pruned.deleted.len();
-        self.expire_pieces(copied, &runs, first_runs).await?;
-        pruned.failed.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
     }
 }
 
@@ -264,7 +223,7 @@ async fn repair(
         return Ok(());
     }
     let listed = archive::catalogue::list_in(&bad.store, archive, id.start()).await?;
-    prune::delete(&bad.store, archive, id).await?;
+    archive::prune::delete(&bad.store, archive, id).await?;
     fault::point("mid-repair");
     if backup::copy(good, bad, archive, id).await?.is_none() {
         tracing::warn!(backup = %id, "the damaged backup in {name} was replaced");

@@ -1,161 +1,119 @@
-//! Decides which backups of one cluster name `prune` deletes, and deletes change logs that nobody writes any more. The
-//! sidecar judges only the backups of its own UID, in `cluster_archive`. Every route that prunes spares the backups of
-//! [`unread_but_needed`].
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Carries out what [`Inventory::decide`] has decided, and deletes change logs that nobody writes any more.
+//!
+//! Deleting must work in a full store, so nothing here depends on a write.
 
 use archive::{
-    catalogue::Listed,
-    layout::{ArchivePath, BackupId},
-    log::{self, Base},
-    prune,
-    retention::{self, Candidate, Policy, Verdict},
+    Error, Result,
+    inventory::Usability,
+    keep,
+    layout::ArchivePath,
+    log,
+    prune::{self, Pruned},
     store::{Keyed, Store},
 };
-use archive_reader::{Backup, Catalog, Range};
+use archive_reader::{Decision, Inventory, LogRule, Rules};
 use bytes::Bytes;
-use encryption::Keys;
 use jiff::Timestamp;
 
-/// What is judged.
-pub(crate) struct Stored<'a> {
-    /// Newest first.
-    pub listed: &'a [Listed],
-    /// In the same order.
-    pub candidates: Vec<Candidate>,
-    pub ranges: &'a [Range],
+/// The rules with the time of the store, because the local clock may be a day ahead. Reading that time may write an
+/// object, so it is read only if a pin or the retention of a log depends on it.
+pub(crate) async fn with_store_time(
+    store: &dyn Store,
+    inventory: &Inventory,
+    mut rules: Rules,
+) -> Result<Rules> {
+    let mut listed = inventory.catalog.backups.iter().filter_map(|backup| backup.listed.as_ref());
+    let is_timed = rules.log != LogRule::Stored;
+    if let Some(backup) = listed.find(|one| is_timed || one.is_kept || one.wanted.is_some()) {
+        rules.store_time = or_last_write(prune::now(store, backup, rules.now).await, inventory)?;
+    }
+    Ok(rules)
 }
 
-/// The verdict on each backup, and whether several running clusters share the name. A dry run writes nothing.
-pub(crate) async fn judge<'a>(
+/// The time of the store. If the store is too full to tell, that of its last write: an earlier time deletes less.
+pub(crate) fn or_last_write(time: Result<Timestamp>, inventory: &Inventory) -> Result<Timestamp> {
+    match time {
+        Err(error @ Error::Full(_)) => inventory.last_write().ok_or(error),
+        time => time,
+    }
+}
+
+/// Writes the markers that later prunes depend on, and deletes the unwanted backups. In a full store the markers come
+/// last.
+pub(crate) async fn carry_out(
     store: &dyn Store,
-    Stored { listed, candidates, ranges }: Stored<'a>,
-    policy: &Policy,
-    now: Timestamp,
-    dry_run: bool,
-) -> archive::Result<(Vec<(&'a ArchivePath, Verdict)>, bool)> {
-    // Reading the store's clock writes an object, so a dry run uses the local clock.
-    let pinned = if dry_run {
-        retention::pinned(listed, now)
-    } else {
-        prune::pinned(store, listed, now).await?
+    inventory: &Inventory,
+    decision: &Decision,
+    store_time: Timestamp,
+) -> Result<Pruned> {
+    let is_marked = match mark(store, inventory, decision, store_time).await {
+        Ok(()) => true,
+        Err(Error::Full(_)) => false,
+        Err(error) => return Err(error),
     };
-    let concurrent = concurrent(store, listed, dry_run).await?;
-    // The backups of a cluster before and after a restore are one group. Each concurrent archive has its own, so that
-    // it does not push out the backups of another cluster.
-    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (archive, candidate) in listed.iter().map(|one| &one.archive).zip(candidates) {
-        groups
-            .entry(concurrent.contains(archive).then_some(archive))
-            .or_default()
-            .push((archive, candidate));
+    let pruned = prune::delete_all(store, &decision.unwanted()).await;
+    if !is_marked && let Err(error) = mark(store, inventory, decision, store_time).await {
+        tracing::warn!("cannot write the markers of retention: {error}");
     }
-    let judged =
-        groups.into_values().flat_map(|it| retention::judge_together(it, policy, &pinned, now));
-    let mut verdicts: Vec<_> = judged.collect();
-    // Only the writer of a log deletes pieces, because it knows their retention.
-    let begins: BTreeSet<(&ArchivePath, BackupId)> = ranges
-        .iter()
-        .flat_map(|range| range.backups.iter().map(|id| (&range.archive, *id)))
-        .collect();
-    retention::keep_for_log(&mut verdicts, &begins);
-    Ok((verdicts, !concurrent.is_empty()))
+    Ok(pruned)
 }
 
-/// Finds the archives whose backups alternate with another archive's, which means that several clusters share this
-/// name. Records the finding in the store, because the backups left after a prune may no longer show it.
-async fn concurrent<'a>(
+/// Records concurrent clusters, because the backups left after a prune may no longer show them. Also keeps earlier
+/// releases away from kept backups.
+async fn mark(
     store: &dyn Store,
-    found: &'a [Listed],
-    dry_run: bool,
-) -> archive::Result<BTreeSet<&'a ArchivePath>> {
-    let mut turns: Vec<_> = found.iter().map(|listed| &listed.archive).collect();
-    turns.dedup();
-    let mut concurrent = BTreeSet::new();
-    for (index, archive) in turns.iter().enumerate() {
-        let last = turns.iter().rposition(|other| other == archive).unwrap_or(index);
-        concurrent.extend(turns.get(index..last).unwrap_or_default().iter().copied());
-    }
-    let all: BTreeSet<_> = turns.iter().copied().filter(|_| turns.len() > 1).collect();
-    for archive in all {
-        let record = archive.concurrent()?;
-        match store.head(&record).await {
-            Ok(_) => _ = concurrent.insert(archive),
-            Err(archive::Error::NotFound(_)) if concurrent.contains(archive) && !dry_run => {
-                store.put_if_absent(&record, Bytes::from_static(b"{}\n"), None).await?;
-            }
-            Err(archive::Error::NotFound(_)) => {}
-            Err(error) => return Err(error),
+    inventory: &Inventory,
+    decision: &Decision,
+    store_time: Timestamp,
+) -> Result<()> {
+    for (archive, contents) in &inventory.archives {
+        if decision.concurrent.contains(archive) && !contents.is_concurrent {
+            store.put_if_absent(&archive.concurrent()?, Bytes::from_static(b"{}\n"), None).await?;
         }
     }
-    Ok(concurrent)
+    for backup in &inventory.catalog.backups {
+        if let Some(listed) = backup.listed.as_ref().filter(|listed| listed.is_kept) {
+            keep::hold(store, listed, true, store_time).await?;
+        }
+    }
+    Ok(())
 }
 
-/// The backups as starting points of a change log.
-pub(crate) fn bases(catalog: &Catalog, now: Timestamp) -> Vec<Base> {
-    catalog.backups.iter().map(|backup| base(backup, now)).collect()
-}
-
-/// A backup whose key is missing counts, so that the log is whole again when the key is back.
-pub(crate) fn base(backup: &Backup, now: Timestamp) -> Base {
-    let needs_key = is_unread(backup) && backup.listed.as_ref().is_some_and(Listed::is_encrypted);
-    Base { is_sound: backup.is_good() || needs_key, ..backup.base(Some(now)) }
-}
-
-/// The backups of an archive that need other keys or a later release, and that must stay: those that no good backup
-/// supersedes, and those that a change log continues. Only their manifests could tell which of them are spare.
-pub(crate) async fn unread_but_needed(
+/// Deletes the change logs that nobody writes any more, a day after their last write, if a usable backup has their last
+/// revision: the unencrypted one after encryption was enabled, and the current one unless `is_written`.
+pub(crate) async fn delete_discontinued_logs(
     store: &Keyed,
     archive: &ArchivePath,
-    catalog: &Catalog,
-) -> archive::Result<BTreeSet<BackupId>> {
-    let own = || catalog.backups.iter().filter(|one| one.archive == *archive);
-    let mut needed: BTreeSet<_> = own().filter(|one| is_unread(one)).map(|one| one.id).collect();
-    if needed.is_empty() {
-        return Ok(needed);
+    inventory: &Inventory,
+    is_written: bool,
+    now: Timestamp,
+) -> Result<()> {
+    let Some(contents) = inventory.archives.get(archive) else { return Ok(()) };
+    if !is_written {
+        delete_discontinued(store, archive, &contents.listed_runs(), inventory, now).await?;
     }
-    let newest_good = own().filter(|one| one.is_good()).map(|one| one.id).max();
-    // A store with keys hides an unencrypted log.
-    let without_keys = Keyed::new(store.inner().clone(), Keys::default());
-    let runs = log::list(&without_keys, archive).await?;
-    let is_continued = |revision: u64| {
-        let mut pieces = runs.iter().flat_map(|run| &run.pieces);
-        pieces.any(|it| (it.name.first.saturating_sub(1)..=it.name.last).contains(&revision))
-    };
-    needed.retain(|id| Some(*id) > newest_good || is_continued(id.revision()));
-    Ok(needed)
+    if contents.runs.iter().any(|stored| stored.usability == Usability::Unsigned) {
+        // Only the store without keys can read and delete these runs.
+        let store = &**store.inner();
+        let runs = log::list(store, archive).await?;
+        delete_discontinued(store, archive, &runs, inventory, now).await?;
+    }
+    Ok(())
 }
 
-/// Whether the backup needs other keys or a later release, and its listing shows no damage.
-fn is_unread(backup: &Backup) -> bool {
-    backup.stored.is_unread && backup.listed.as_ref().is_some_and(|it| it.flaw(None).is_none())
-}
-
-/// Deletes a change log that was removed from the policy, a day after its last write, if a backup has its last
-/// revision.
-pub(crate) async fn delete_discontinued_log(
+async fn delete_discontinued(
     store: &dyn Store,
     archive: &ArchivePath,
-    catalog: &Catalog,
+    runs: &[log::Run],
+    inventory: &Inventory,
     now: Timestamp,
-) -> archive::Result<()> {
-    let runs = log::list(store, archive).await?;
+) -> Result<()> {
     if runs.is_empty() {
         return Ok(());
     }
-    let now = log::now(store, archive, now).await?;
-    log::discontinued(&runs, &bases(catalog, now), now).delete(store, archive).await
+    let now = or_last_write(log::now(store, archive, now).await, inventory)?;
+    log::discontinued(runs, &inventory.bases(archive, now), now).delete(store, archive).await
 }
 
-/// The same for the log from before encryption was enabled, which a store with keys does not show.
-pub(crate) async fn delete_unencrypted_log(
-    store: &Keyed,
-    archive: &ArchivePath,
-    catalog: &Catalog,
-    now: Timestamp,
-) -> archive::Result<()> {
-    if store.keys().is_empty() {
-        return Ok(());
-    }
-    delete_discontinued_log(&**store.inner(), archive, catalog, now).await
-}
+#[cfg(test)]
+mod tests;

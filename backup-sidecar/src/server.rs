@@ -89,6 +89,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         members: EtcdConnection::of_sidecar(&settings.config, args.user.clone()),
         owner: Owner::Known(settings.archive.clone()),
         cluster_info: ClusterInfoSource::ConfigFile { path: args.config.clone(), initial },
+        copy: protection.copy_archive(),
         lock: settings.config.store.parse::<archive::location::StoreUrl>()?.lock(),
         rate: args.rate,
         // The spec is explicit about encryption.

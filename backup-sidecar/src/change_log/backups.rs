@@ -3,20 +3,19 @@
 //! A piece expires only behind a later backup. So besides the backups that the log orders, one is taken whenever the
 //! newest is too old. These backups are deleted when the log starts from a later one.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{
-    Error,
-    catalogue::{self, Listed},
-    layout::{ArchivePath, BackupId},
-    log,
+    layout::ArchivePath,
     manifest::{Encryption, Reason},
     prune,
+    retention::Policy,
     store::Store,
 };
+use archive_reader::{Inventory, LogRule, Reader, Rules};
 use etcd::ClusterId;
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::{Mutex, mpsc};
@@ -31,6 +30,7 @@ use crate::backup::job::{BackupJob, BackupRunner};
 use crate::backup::{EtcdBackup, compare};
 use crate::clock::now;
 use crate::error::BackupError;
+use crate::retention::with_store_time;
 
 /// The pause after a backup that failed.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -117,11 +117,11 @@ impl Backups {
             tracing::warn!("no backup has the current key and escrow keys yet: {problem}");
             sleep(PAUSE).await;
         }
-        let mut foreign = BTreeSet::new();
+        let reader = Reader::of_archive(self.store.clone(), &self.archive);
         loop {
             sleep(pause).await;
             let Ok(_turn) = turn.try_lock() else { continue };
-            if let Err(problem) = self.renew_once(&mut foreign).await {
+            if let Err(problem) = self.renew_once(&reader, now()).await {
                 tracing::warn!("cannot shorten the change log: {problem}");
             }
         }
@@ -144,70 +144,33 @@ impl Backups {
         self.take(order_id("keys")).await
     }
 
-    async fn renew_once(&self, foreign: &mut BTreeSet<BackupId>) -> Result<(), BackupError> {
-        let listed = catalogue::list(&*self.store, &self.archive).await?;
-        let Some(newest) = listed.iter().find(|one| one.flaw(None).is_none()) else {
+    async fn renew_once(&self, reader: &Reader, now: Timestamp) -> Result<(), BackupError> {
+        let inventory = reader.inventory().await?;
+        let mut listed = inventory.catalog.backups.iter().filter_map(|one| one.listed.as_ref());
+        let Some(newest) = listed.find(|one| one.flaw(None).is_none()).map(|one| one.id) else {
             return Ok(());
         };
-        let is_old = now().duration_since(newest.id.start()) >= interval(self.keep);
+        let is_old = now.duration_since(newest.start()) >= interval(self.keep);
         // A failed deletion must not prevent the backup, nor the reverse: the store may be full.
-        let deleted = self.delete_old(&listed, foreign).await;
-        if is_old && self.state.status().revision > Some(newest.id.revision()) {
+        let deleted = self.delete_old(&inventory, now).await;
+        if is_old && self.state.status().revision > Some(newest.revision()) {
             self.take(order_id("renewal")).await?;
         }
         Ok(deleted?)
     }
 
-    /// Deletes the log's own backups before the one that it starts from. `foreign` caches the backups of others.
-    async fn delete_old(
-        &self,
-        listed: &[Listed],
-        foreign: &mut BTreeSet<BackupId>,
-    ) -> archive::Result<()> {
-        foreign.retain(|id| listed.iter().any(|one| one.id == *id));
+    /// Deletes the log's own backups before the one that it starts from.
+    async fn delete_old(&self, inventory: &Inventory, now: Timestamp) -> archive::Result<()> {
+        let mut rules = Rules::new(Policy { keep_last: Some(0), ..Policy::default() }, now);
+        rules.log = LogRule::Only(self.keep);
+        rules.own_requests = Some(BackupJob::LOG_ORDER);
         // Reading the store's clock needs a write, so the local clock decides first.
-        if self.superseded(listed, foreign, now()).await?.is_empty() {
+        if inventory.decide(&rules).unwanted().is_empty() {
             return Ok(());
         }
-        let present = log::now(&*self.store, &self.archive, now()).await?;
-        let superseded = self.superseded(listed, foreign, present).await?;
-        let pruned = prune::delete_all(&*self.store, &superseded).await;
+        let decision = inventory.decide(&with_store_time(&*self.store, inventory, rules).await?);
+        let pruned = prune::delete_all(&*self.store, &decision.unwanted()).await;
         pruned.failed.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
-    }
-
-    async fn superseded<'a>(
-        &self,
-        listed: &'a [Listed],
-        foreign: &mut BTreeSet<BackupId>,
-        present: Timestamp,
-    ) -> archive::Result<Vec<&'a Listed>> {
-        let border = present.checked_sub(self.keep).unwrap_or(Timestamp::MIN);
-        let before: Vec<_> = listed.iter().filter(|one| one.committed <= border).cloned().collect();
-        let first = match catalogue::newest_whole(&*self.store, &before).await {
-            Err(error) if error.is_unread() => None,
-            first => first?,
-        };
-        let Some(first) = first else { return Ok(Vec::new()) };
-        let (first, mut superseded) = (first.listed.id, Vec::new());
-        for one in listed {
-            let is_earlier = one.id < first && one.id.start() < first.start();
-            if !is_earlier || one.is_kept || one.is_read(present) || foreign.contains(&one.id) {
-                continue;
-            }
-            let manifest = match catalogue::read(&*self.store, &self.archive, one.id).await {
-                Ok(committed) => Some(committed.manifest),
-                Err(Error::NotFound(_) | Error::Damaged { .. }) => None,
-                Err(error) if error.is_unread() => None,
-                Err(error) => return Err(error),
-            };
-            let is_own = |id: &str| id.starts_with(BackupJob::LOG_ORDER);
-            match manifest.filter(|it| it.request.as_deref().is_some_and(is_own)) {
-                Some(own) if own.locked_until > Some(present) => {}
-                Some(_) => superseded.push(one),
-                None => _ = foreign.insert(one.id),
-            }
-        }
-        Ok(superseded)
     }
 }
 

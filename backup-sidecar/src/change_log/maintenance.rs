@@ -1,25 +1,26 @@
 //! Merges small pieces, locks the others, deletes old ones, and computes since when every revision is restorable.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{
     Error,
-    catalogue::Listed,
+    inventory::Contents,
     keep,
     layout::{ArchivePath, BackupId},
-    log::{self, Base, Expired, LONGEST, Run, Step},
+    log::{self, Expired, LONGEST, Run, Step},
     store::Store,
 };
-use archive_reader::Reader;
+use archive_reader::{Inventory, LogRule, Reader};
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::{sleep, timeout};
 
 use super::{merge, snapshots::BackupRequests, state::State};
 use crate::clock::now;
 use crate::cluster_archive::merged::{steps, without_false_merges, without_merged};
-use crate::retention::base;
+use crate::retention::or_last_write;
 use locks::Locks;
 
 pub(super) mod locks;
@@ -66,40 +67,60 @@ impl Maintenance {
                     "maintenance of the change log failed: {error}"
                 );
             }
-            // Retry soon after a failure, or if the backup that the log starts from does not exist yet.
-            if done.is_ok() && self.state.status().since.is_some() {
-                tokio::select! {
-                    () = sleep(INTERVAL) => continue,
-                    () = self.state.restarted() => {}
-                }
+            tokio::select! {
+                () = self.pause(done.is_ok()) => {}
+                never = self.report_after_backups() => match never {},
             }
-            sleep(RETRY).await;
+        }
+    }
+
+    /// Short after a failure, or if the backup that the log starts from does not exist yet.
+    async fn pause(&self, has_succeeded: bool) {
+        if has_succeeded && self.state.status().since.is_some() {
+            tokio::select! {
+                () = sleep(INTERVAL) => return,
+                () = self.state.restarted() => {}
+            }
+        }
+        sleep(RETRY).await;
+    }
+
+    /// A backup that the log has ordered makes it restorable, and the status must not wait for the next round.
+    async fn report_after_backups(&self) -> Infallible {
+        loop {
+            self.state.next_backup().await;
+            // The next round reports a store that fails.
+            if let Ok(inventory) = self.reader.inventory().await {
+                self.state.set_reach(&inventory.reach(&self.archive));
+            }
         }
     }
 
     async fn maintain(&self, locks: &mut Locks) -> log::Result<()> {
-        let backups = self.reader.catalog().await?.backups;
-        let listed: Vec<_> = backups.iter().filter_map(|backup| backup.listed.clone()).collect();
-        let runs = log::list(&*self.store, &self.archive).await?;
-        let before = now();
-        // Reading the store's clock may need a write. If that fails, still report the restorable revisions.
-        let present = log::now(&*self.store, &self.archive, before).await;
-        let time = present.clone().unwrap_or(before);
-        let bases: Vec<_> = backups.iter().map(|backup| backup.base(Some(time))).collect();
-        self.state.set_reach(&log::holes(&runs, &bases));
-        self.order_backup(&runs, &bases);
+        let inventory = self.reader.inventory().await?;
+        let runs = self.runs(&inventory);
+        let reach = inventory.reach(&self.archive);
+        self.state.set_reach(&reach);
+        self.order_backup(&inventory, &runs, reach.since.is_some(), now());
         self.compare(&runs).await;
-        let present = present?;
-        self.state.set_clock_ahead(before.duration_since(present));
-        let bases: Vec<_> = backups.iter().map(|backup| base(backup, time)).collect();
-        let expired = log::expired(&runs, &bases, present, self.keep);
+        let before = now();
+        let present = log::now(&*self.store, &self.archive, before).await;
+        if let Ok(present) = present {
+            self.state.set_clock_ahead(before.duration_since(present));
+        }
+        let present = or_last_write(present, &inventory)?;
+        let expired = inventory.expired(&self.archive, self.keep, present);
         expired.delete(&*self.store, &self.archive).await?;
-        let mut runs = if expired.pieces.is_empty() {
-            runs
-        } else {
-            log::list(&*self.store, &self.archive).await?
-        };
-        self.hold(&listed, log::staying(&runs, &bases, present, self.keep), present).await?;
+        let inventory =
+            if expired.pieces.is_empty() { inventory } else { self.reader.inventory().await? };
+        let mut runs = self.runs(&inventory);
+        match self.hold(&inventory, present).await {
+            // Deleting the parts of merged pieces may make room.
+            Err(error @ Error::Full(_)) => {
+                tracing::warn!("cannot renew the markers of backups: {error}");
+            }
+            held => held?,
+        }
         // Expired pieces that are still locked are not merged, which would start their retention again.
         let expired: BTreeSet<_> = expired.pieces.into_iter().collect();
         for Run { id, pieces, .. } in &mut runs {
@@ -120,6 +141,10 @@ impl Maintenance {
         Ok(unneeded.delete(&*self.store, &self.archive).await?)
     }
 
+    fn runs(&self, inventory: &Inventory) -> Vec<Run> {
+        inventory.archives.get(&self.archive).map(Contents::listed_runs).unwrap_or_default()
+    }
+
     /// Reports two writers that disagree. A piece that cannot be read must not stop the rest of the work.
     async fn compare(&self, runs: &[Run]) {
         match log::conflict(&*self.store, &self.archive, runs).await {
@@ -128,38 +153,40 @@ impl Maintenance {
         }
     }
 
-    /// Stops earlier releases from deleting the `staying` backups and the newest one, which the log may start from
+    /// Stops earlier releases from deleting the backups that the log needs, and the newest one, which it may start from
     /// later.
-    async fn hold(
-        &self,
-        listed: &[Listed],
-        mut staying: BTreeSet<BackupId>,
-        present: Timestamp,
-    ) -> archive::Result<()> {
-        staying.extend(listed.first().map(|newest| newest.id));
-        for one in listed {
+    async fn hold(&self, inventory: &Inventory, present: Timestamp) -> archive::Result<()> {
+        let rule = LogRule::StoredAnd(self.keep);
+        let mut staying = inventory.needed_by_log(&self.archive, rule, present);
+        let backups = &inventory.catalog.backups;
+        staying.extend(backups.first().map(|newest| newest.id));
+        for backup in backups {
+            let Some(one) = &backup.listed else { continue };
             keep::hold(&*self.store, one, one.is_kept || staying.contains(&one.id), present)
                 .await?;
         }
         Ok(())
     }
 
-    /// Orders a backup if the log does not connect the newest backup to its end, or has grown too long since that
-    /// backup.
-    fn order_backup(&self, runs: &[Run], bases: &[Base]) {
-        let newest = bases.iter().filter(|base| base.is_sound).max_by_key(|base| base.start);
+    /// Orders a backup if none leads to the end of the log, or if the log has grown too long since the newest one.
+    fn order_backup(
+        &self,
+        inventory: &Inventory,
+        runs: &[Run],
+        is_restorable: bool,
+        now: Timestamp,
+    ) {
         let Some(run) = runs.last() else { return };
-        let end = run.pieces.iter().map(|piece| piece.name.last).max().unwrap_or_default();
-        let leads =
-            |base: &Base| end <= base.revision || log::path(runs, base.revision, end).is_ok();
-        let Some(newest) = newest.filter(|base| leads(base)) else {
+        let usable = inventory.backups_of(&self.archive).filter(|backup| backup.is_good());
+        let newest = usable.map(|backup| backup.id).max_by_key(BackupId::start);
+        let (Some(newest), true) = (newest, is_restorable) else {
             // A failed order is not retried under the same ID, so the ID changes every ten minutes.
-            return self.snapshots.order(format!("log-{}-{:x}", run.id, now().as_second() / 600));
+            return self.snapshots.order(format!("log-{}-{:x}", run.id, now.as_second() / 600));
         };
-        let later = || run.pieces.iter().filter(|piece| piece.name.last > newest.revision);
+        let later = || run.pieces.iter().filter(|piece| piece.name.last > newest.revision());
         let last = later().map(|piece| piece.name.last).max().unwrap_or_default();
         let bytes = later().map(|piece| piece.size).fold(0, u64::saturating_add);
-        if last.saturating_sub(newest.revision) > LONGEST || bytes > LARGEST {
+        if last.saturating_sub(newest.revision()) > LONGEST || bytes > LARGEST {
             self.snapshots.order(format!("log-{}-{last:x}", run.id));
         }
     }

@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use archive::{
     Error, Result,
+    inventory::Usability,
     layout::BackupId,
     log::{self, Run, Step},
 };
-use archive_reader::{Backup, Catalog, RestorePlan, State, Target};
+use archive_reader::{Backup, Catalog, RestorePlan, State, Target, newest_first};
 use bytes::Bytes;
 use tokio::time::Instant;
 
@@ -53,6 +54,11 @@ impl CopyArchive {
         last.failure = listed.as_ref().err().map(|error| (Instant::now(), error.clone()));
         last.catalog = listed.as_ref().ok().cloned().or(last.catalog.take());
         listed
+    }
+
+    /// The result of the last listing that succeeded.
+    pub(crate) fn last_listed(&self) -> Option<Catalog> {
+        self.last().catalog.clone()
     }
 
     /// While the copy fails, its last list counts. So a recovery waits for a backup that only the copy has.
@@ -178,19 +184,21 @@ impl<'a> Stores<'a> {
         Ok(runs)
     }
 
-    /// A piece from the first store, or from the copy if it is missing or damaged there. `None` without a copy.
+    /// A piece from the first store, or from the copy if it is missing, damaged or unreadable there. `None` without a copy.
     pub(crate) async fn piece(self, step: Step, uid: Option<&str>) -> Result<Option<Bytes>> {
         let Some(copy) = self.copy else { return Ok(None) };
         let archive = self.first.archive_of(uid)?;
         let first = match log::read_piece(&*self.first.store, &archive, &step).await {
             Ok(bytes) if is_whole(step, bytes.clone()).await => return Ok(Some(bytes)),
-            Err(error) if !is_absent(&error) && !matches!(error, Error::Damaged { .. }) => {
+            Err(error) if !is_absent(&error) && Usability::of(&error).is_none() => {
                 return Err(error);
             }
             first => first,
         };
         match (first, log::read_piece(&*copy.open()?.store, &archive, &step).await) {
-            (Ok(damaged), Err(error)) if is_absent(&error) => Ok(Some(damaged)),
+            (first, Err(error)) if is_absent(&error) && !first.as_ref().is_err_and(is_absent) => {
+                first.map(Some)
+            }
             (_, copied) => copied.map(Some),
         }
     }
@@ -225,12 +233,12 @@ fn merge(first: Catalog, copied: Result<Catalog>) -> Result<Vec<(Holder, Arc<Bac
             all.insert(name(&one), (Holder::Copy, one));
         }
     }
-    // Within one archive the revision decides, and between archives the time.
+    // Within one archive the revision decides, and between archives what the manifests record, or else the time.
     let mut rows: Vec<_> = all.into_values().rev().collect();
     if rows.first().map(|(_, one)| &one.archive) != rows.last().map(|(_, one)| &one.archive) {
         rows.sort_by_key(|(_, one)| std::cmp::Reverse(one.id.start()));
     }
-    Ok(rows)
+    Ok(newest_first(rows, |(_, one)| one))
 }
 
 /// Whether the copy's version of a backup counts. If the manifests differ, somebody has overwritten the first store.

@@ -1,18 +1,18 @@
 //! Deletes backups: one backup, all backups, by retention, and abandoned uploads.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use archive::{
     Result, abandoned, catalogue,
     layout::{ArchivePath, BackupId},
     prune::{self, Pruned},
-    retention::{self, Fate},
+    retention::Policy,
 };
+use archive_reader::{LogRule, Rules};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{ClusterArchive, with_timeout};
-use crate::retention::{delete_discontinued_log, delete_unencrypted_log, unread_but_needed};
+use crate::retention::{carry_out, delete_discontinued_logs, with_store_time};
 
 /// Thousands of deletions take minutes.
 const DELETE_TIMEOUT: Duration = Duration::from_mins(10);
@@ -46,32 +46,20 @@ impl ClusterArchive {
     /// Deletes the backups that neither the policy keeps nor the change log needs. `log` is the retention of the log.
     pub(crate) async fn prune(
         &self,
-        policy: &retention::Policy,
+        policy: &Policy,
         log: Option<SignedDuration>,
         now: Timestamp,
     ) -> Result<Pruned> {
         with_timeout(DELETE_TIMEOUT, "deleting old backups", async {
-            let catalog = self.catalog_of(None).await?;
-            let listed: Vec<_> =
-                catalog.backups.iter().filter_map(|it| it.listed.clone()).collect();
-            let candidates: Vec<_> = catalog.backups.iter().map(|it| it.candidate()).collect();
-            let noted = prune::pinned(&*self.store, &listed, now).await?;
-            let pinned = &self.pins.of(&self.path) | &noted;
-            let needed = match log {
-                Some(keep) => self.needed_by_log(&catalog, now, keep).await?,
-                None => BTreeSet::new(),
-            };
-            let unread = unread_but_needed(&self.keyed, &self.path, &catalog).await?;
-            let pinned = &(&pinned | &needed) | &unread;
-            let verdicts = retention::judge(&candidates, policy, &pinned, now);
-            let unwanted = verdicts.iter().filter(|verdict| verdict.fate == Fate::Delete);
-            let unwanted: BTreeSet<_> = unwanted.map(|one| one.id).collect();
-            let backups: Vec<_> = listed.iter().filter(|one| unwanted.contains(&one.id)).collect();
-            let pruned = prune::delete_all(&*self.store, &backups).await;
-            if log.is_none() {
-                delete_discontinued_log(&*self.store, &self.path, &catalog, now).await?;
-            }
-            delete_unencrypted_log(&self.keyed, &self.path, &catalog, now).await?;
+            let inventory = self.inventory().await?;
+            let mut rules = Rules::new(*policy, now);
+            rules.log = log.map_or(LogRule::Stored, LogRule::StoredAnd);
+            rules.pinned = self.pins.of(&self.path);
+            let rules = with_store_time(&*self.store, &inventory, rules).await?;
+            let decision = inventory.decide(&rules);
+            let pruned = carry_out(&*self.store, &inventory, &decision, rules.store_time).await?;
+            delete_discontinued_logs(&self.keyed, &self.path, &inventory, log.is_some(), now)
+                .await?;
             Ok(pruned)
         })
         .await

@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use archive::{
-    Error, Result,
+    Result,
+    inventory::Usability,
     layout::ArchivePath,
     log::{self, Listed, PieceName, PieceReader, Run, Step},
     store::Store,
@@ -50,8 +51,7 @@ pub(crate) async fn without_false_merges(
         for step in unread {
             let is_good = match log::read_piece(store, archive, &step).await {
                 Ok(bytes) => is_whole(step, bytes).await,
-                Err(Error::NotFound(_) | Error::Damaged { .. }) => false,
-                Err(error) if error.is_unread() => false,
+                Err(error) if Usability::of(&error).is_some() => false,
                 Err(error) => return Err(error),
             };
             if is_good {
@@ -64,7 +64,7 @@ pub(crate) async fn without_false_merges(
 }
 
 /// Whether these bytes are that piece, undamaged.
-pub(super) async fn is_whole(step: Step, bytes: Bytes) -> bool {
+pub(crate) async fn is_whole(step: Step, bytes: Bytes) -> bool {
     let read = move || -> log::Result<()> {
         let mut piece = PieceReader::open(step.run, step.piece, &bytes[..])?;
         while piece.next()?.is_some() {}

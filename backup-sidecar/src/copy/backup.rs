@@ -19,7 +19,6 @@ use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
 use super::side::Side;
-use crate::clock::now;
 
 /// `key.age` has a key file of at most 64 KiB.
 const MAX_ESCROWED_SIZE: u64 = 1 << 20;
@@ -97,7 +96,7 @@ async fn mark_if_damaged(
         Err(error @ Error::Damaged { .. }) => error.to_string(),
         other => return other.map(|()| None),
     };
-    let time = now();
+    let time = side.clock.now();
     let record = Verification::new(id, digest, Depth::Stored, [time, time], Some(problem.clone()));
     let key = archive.verification(id, time, false)?;
     if let Err(error) = side.store.put_if_absent(&key, record.to_bytes()?, None).await {

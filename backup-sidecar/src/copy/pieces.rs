@@ -2,28 +2,27 @@
 //!
 //! Small pieces are copied at once, and deleted from the copy when their merged piece has arrived. A piece must agree
 //! with the one in the copy that it overlaps, so a forged merge cannot replace genuine pieces.
+//!
+//! No piece is deleted while the first store has it, because a round without the key would copy it again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use archive::{
     Error, Result,
-    log::{self, Expired, PieceName, PieceReader, Position, Run, RunId, Step},
+    inventory::{Contents, Obstacle, StoredRun, Usability},
+    log::{self, Expired, MAX_PIECE_SIZE, PieceName, PieceReader, Position, Run, RunId, Step},
     store::{Span, Store},
 };
-use archive_reader::Catalog;
+use archive_reader::Inventory;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use super::{Copier, Summary, backup::put};
 use crate::change_log::MERGED_SIZE;
-use crate::clock::now;
 use crate::cluster_archive::merged::{steps, without_false_merges, without_merged};
-use crate::retention::bases;
 
 const CONCURRENT_PIECES: usize = 4;
-/// A piece is closed at 16 MiB, and its last revision has at most 32 MiB.
-const LARGEST: u64 = 64 << 20;
 /// No merge replaces a piece of this age any more, so it is locked.
 const SETTLED: SignedDuration = SignedDuration::from_mins(25);
 
@@ -40,64 +39,110 @@ impl From<Error> for Failure {
     }
 }
 
+impl Failure {
+    /// A piece that cannot be read must not stop the others.
+    fn of_read(error: Error) -> Self {
+        if Usability::of(&error).is_some_and(Usability::is_unread) {
+            Self::Skipped(error.to_string())
+        } else {
+            Self::Store(error)
+        }
+    }
+}
+
 impl Copier {
     pub(super) async fn pieces(
         &mut self,
-        runs: &[Run],
-        copied: Vec<Run>,
+        first: &Inventory,
+        copied: &Inventory,
         done: &mut Summary,
     ) -> Result<()> {
-        let mut copied: BTreeMap<_, _> = copied.into_iter().map(|run| (run.id, run)).collect();
+        let empty = Contents::default();
+        let first = first.archives.get(&self.archive).unwrap_or(&empty);
+        let copied = copied.archives.get(&self.archive).unwrap_or(&empty);
+        let mut runs: BTreeMap<_, _> =
+            copied.listed_runs().into_iter().map(|run| (run.id, run)).collect();
         let mut outcome = Ok(());
-        for run in runs {
-            let there =
-                copied.entry(run.id).or_insert(Run { id: run.id, info: None, pieces: Vec::new() });
-            match self.run(run, there, done).await {
+        for source in first.signed_runs().collect::<Vec<_>>() {
+            let id = source.run.id;
+            let target = copied.signed_runs().find(|stored| stored.run.id == id);
+            let there = runs.entry(id).or_insert(Run { id, info: None, pieces: Vec::new() });
+            let copying = async {
+                if self.begin_run(source, target, done).await? {
+                    self.run(first, source, there, done).await?;
+                }
+                Ok(())
+            };
+            match copying.await {
                 // The next run would wait just as long.
                 Err(error @ Error::Timeout(_)) => return Err(error),
                 other => outcome = outcome.and(other),
             }
         }
         let Some(lock) = self.to.lock else { return outcome };
-        let (mut settled, now): (Vec<_>, _) =
-            (copied.into_values().map(|run| without_merged(run).0).collect(), now());
+        let now = self.to.clock.now();
+        let mut settled: Vec<_> = runs.into_values().map(|run| without_merged(run).0).collect();
         for run in &mut settled {
             run.pieces.retain(|piece| now.duration_since(piece.modified) > SETTLED);
         }
         outcome.and(self.locks.extend(&self.to.store, &self.archive, &settled, lock, now).await)
     }
 
-    async fn run(&self, run: &Run, there: &mut Run, done: &mut Summary) -> Result<()> {
-        let (id, end) =
-            (run.id, run.pieces.iter().map(|it| it.name.last).max().unwrap_or_default());
-        let keys = self.from.store.keys();
-        let key = self.from.store.key_of_run(&self.archive, id);
-        if let Some(key) = key.filter(|key| !keys.is_empty() && !keys.contains(*key)) {
-            done.lacks(
-                end,
-                Error::key_missing(format!("run {id} of the change log"), key).to_string(),
-            );
-            return Ok(());
-        }
-        let is_encrypted = self.from.store.is_encrypted(&self.archive, id);
-        if !there.pieces.is_empty() && is_encrypted != self.to.store.is_encrypted(&self.archive, id)
+    /// Copies the `run.json` unless the copy has it. Returns whether the run's pieces can be copied.
+    async fn begin_run(
+        &self,
+        source: &StoredRun,
+        target: Option<&StoredRun>,
+        done: &mut Summary,
+    ) -> Result<bool> {
+        let id = source.run.id;
+        let end = source.run.pieces.iter().map(|it| it.name.last).max().unwrap_or_default();
+        if let (Usability::Unreadable(Obstacle::KeyMissing), Some(key)) =
+            (source.usability, source.key)
         {
-            done.lacks(
-                end,
-                format!(
-                    "run {id} of the change log was not copied: only one store has it encrypted"
-                ),
-            );
-            return Ok(());
+            let error = Error::key_missing(format!("run {id} of the change log"), key);
+            done.lacks(end, error.to_string());
+            return Ok(false);
         }
-        if run.info.is_some() && there.info.is_none() {
-            let key = self.from.store.stored_key(&id.info(&self.archive)?)?;
-            let bytes = self.from.store.inner().get(&key, Span::ALL).await?.bytes(LARGEST).await?;
-            put(&self.to, &key, bytes, self.to.lock_until(now())).await?;
+        if target
+            .is_some_and(|it| !it.run.pieces.is_empty() && it.is_encrypted != source.is_encrypted)
+        {
+            let why = "only one store has it encrypted";
+            done.lacks(end, format!("run {id} of the change log was not copied: {why}"));
+            return Ok(false);
         }
+        let is_there =
+            |it: &StoredRun| it.info_state == Usability::Usable || it.info_state.is_unread();
+        if target.is_some_and(is_there) {
+            return Ok(true);
+        }
+        match source.info_state {
+            Usability::Usable => {
+                let key = self.from.store.stored_key(&id.info(&self.archive)?)?;
+                let reading = self.from.store.inner().get(&key, Span::ALL).await?;
+                put(&self.to, &key, reading.bytes(MAX_PIECE_SIZE).await?, self.to.new_lock())
+                    .await?;
+            }
+            Usability::Unreadable(_) | Usability::Unsigned => {
+                done.skipped.push(format!("{id}/run.json was not copied: it cannot be read"));
+            }
+            // The pieces repeat most of it, and the round warns of damage.
+            Usability::Damaged | Usability::Incomplete => {}
+        }
+        Ok(true)
+    }
+
+    async fn run(
+        &self,
+        first: &Contents,
+        stored: &StoredRun,
+        there: &mut Run,
+        done: &mut Summary,
+    ) -> Result<()> {
+        let id = stored.run.id;
         // Without the key nothing shows that a merged piece holds its parts, so both are copied, and none is deleted.
-        let is_readable = !is_encrypted || !keys.is_empty();
-        let mut source = run.clone();
+        let is_readable = !stored.is_encrypted || !self.from.store.keys().is_empty();
+        let mut source = stored.as_listed();
         if is_readable {
             // A round without the key may have copied a false merge.
             let (store, unread) = (&self.to.store, &mut BTreeSet::new());
@@ -110,10 +155,10 @@ impl Copier {
         }
         let have: Vec<_> = there.pieces.iter().map(|piece| piece.name).collect();
         let (names, merged) = (have.iter().collect::<BTreeSet<_>>(), Merged::of(there));
+        // Names do not show whether a piece has the marks of an empty one before it, so empty ones are always copied.
+        let is_covered = |name: &PieceName| is_readable && !name.is_empty() && merged.covers(name);
         let new = source.pieces.into_iter().map(|piece| piece.name);
-        let new: Vec<_> = new
-            .filter(|name| !(names.contains(name) || is_readable && merged.covers(name)))
-            .collect();
+        let new: Vec<_> = new.filter(|name| !names.contains(name) && !is_covered(name)).collect();
         let have = &have;
         let copies = stream::iter(new)
             .map(|piece| async move { (piece, self.piece(id, piece, have).await) });
@@ -122,7 +167,12 @@ impl Copier {
             match outcome {
                 Ok(size) => {
                     done.pieces += 1;
-                    there.pieces.push(log::Listed { name, size, modified: now() });
+                    there.pieces.push(log::Listed { name, size, modified: self.to.clock.now() });
+                    let step = Step { piece: name, run: id };
+                    // It was copied unchecked, so it is as damaged as the original.
+                    if !is_readable && first.damaged_pieces.contains(&step) {
+                        log::damage::record(&self.to.store, &self.archive, &step).await?;
+                    }
                 }
                 // It was merged meanwhile.
                 Err(Failure::Store(Error::NotFound(_))) => {}
@@ -139,8 +189,8 @@ impl Copier {
             return Ok(());
         }
         let merged = Merged::of(there);
-        let parts = there.pieces.iter().filter(|piece| merged.covers(&piece.name));
-        let pieces: Vec<_> = parts.map(|piece| Step { piece: piece.name, run: id }).collect();
+        let parts = steps(there).filter(|step| merged.covers(&step.piece) && !first.has(step));
+        let pieces = parts.collect();
         there.pieces.retain(|piece| !merged.covers(&piece.name));
         Expired { pieces, runs: Vec::new() }.delete(&self.to.store, &self.archive).await
     }
@@ -153,7 +203,8 @@ impl Copier {
         have: &[PieceName],
     ) -> Result<u64, Failure> {
         let key = self.from.store.stored_key(&run.piece(&self.archive, &piece)?)?;
-        let bytes = self.from.store.inner().get(&key, Span::ALL).await?.bytes(LARGEST).await?;
+        let reading = self.from.store.inner().get(&key, Span::ALL).await;
+        let bytes = reading.map_err(Failure::of_read)?.bytes(MAX_PIECE_SIZE).await?;
         let overlaps =
             |it: &&PieceName| !it.is_empty() && it.first <= piece.last && it.last >= piece.first;
         let other =
@@ -166,7 +217,7 @@ impl Copier {
         }
         let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         // As in the first store, small pieces are not locked, because most are merged soon.
-        let lock = self.to.lock_until(now()).filter(|_| size >= MERGED_SIZE || other.is_some());
+        let lock = self.to.new_lock().filter(|_| size >= MERGED_SIZE || other.is_some());
         put(&self.to, &key, bytes, lock).await?;
         fault::point("copy-after-piece");
         Ok(size)
@@ -184,7 +235,8 @@ impl Copier {
             .await
             .map_err(|error| Failure::Skipped(error.to_string()))?;
         let Some(other) = other.map(|piece| Step { piece, ..step }) else { return Ok(()) };
-        let bytes = log::read_piece(&self.to.store, &self.archive, &other).await?;
+        let bytes = log::read_piece(&self.to.store, &self.archive, &other).await;
+        let bytes = bytes.map_err(Failure::of_read)?;
         // A damaged piece in the copy proves nothing.
         match position(other, bytes, common).await {
             Ok(copied) if copied != own => Err(Failure::Skipped(format!(
@@ -193,29 +245,6 @@ impl Copier {
             ))),
             _ => Ok(()),
         }
-    }
-
-    /// Deletes expired pieces, except those that the next round would copy again.
-    pub(super) async fn expire_pieces(
-        &self,
-        copied: &Catalog,
-        runs: &[Run],
-        first_runs: &[Run],
-    ) -> Result<()> {
-        let Some(keep) = self.keep_log else { return Ok(()) };
-        let in_first: BTreeSet<_> = first_runs.iter().flat_map(steps).collect();
-        let expired = |now: Timestamp| {
-            let mut expired = log::expired(runs, &bases(copied, now), now, keep);
-            expired.pieces.retain(|step| !in_first.contains(step));
-            expired.runs.retain(|id| first_runs.iter().all(|run| run.id != *id));
-            expired
-        };
-        // Reading the store's clock may need a write, so it is asked only if something seems to have expired.
-        if expired(now()) == Expired::default() {
-            return Ok(());
-        }
-        let present = log::now(&self.to.store, &self.archive, now()).await?;
-        expired(present).delete(&self.to.store, &self.archive).await
     }
 }
 

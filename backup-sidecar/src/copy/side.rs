@@ -4,7 +4,7 @@ use archive::store::Keyed;
 use archive_reader::Reader;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::clock::now;
+use crate::clock::Clock;
 
 /// One of the two stores.
 #[derive(Clone, Debug)]
@@ -14,11 +14,17 @@ pub(crate) struct Side {
     pub(crate) reader: Reader,
     /// For how long the store locks objects.
     pub(crate) lock: Option<SignedDuration>,
+    pub(crate) clock: Clock,
 }
 
 impl Side {
     /// The end of the lock of an object from this time, unless that is over.
     pub(super) fn lock_until(&self, from: Timestamp) -> Option<Timestamp> {
-        from.checked_add(self.lock?).ok().filter(|until| *until > now())
+        from.checked_add(self.lock?).ok().filter(|until| *until > self.clock.now())
+    }
+
+    /// The end of the lock of an object that is written now.
+    pub(super) fn new_lock(&self) -> Option<Timestamp> {
+        self.lock_until(self.clock.now())
     }
 }

@@ -1,7 +1,7 @@
 //! The scheduler with a paused clock, a store in memory and prepared results of backups.
 
 mod archive;
-mod failing_store;
+pub(crate) mod failing_store;
 mod failures;
 mod orders;
 mod stop;

@@ -93,6 +93,7 @@ fn report(id: &str, shared: &SharedState) -> bool {
     });
     let Some(order) = order else {
         log.state.works(Stage::Backup);
+        log.state.backup_stored();
         return false;
     };
     if let Some(why) = order.message {

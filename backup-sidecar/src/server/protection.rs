@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::settings::{Settings, opener};
+use crate::clock::Clock;
 use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
 use crate::error::Usage;
 use crate::scheduler::{Command, SharedState};
@@ -97,8 +98,9 @@ impl Protection {
             shared.status.update_protection(|report| report.copy = Some(CopyReport::default()));
         }
         let registry = (!self.is_read_only).then_some(registry);
-        let copying =
-            self.copy.map(|settings| Copying::new(settings, shared.clone(), commands, registry));
+        let copying = self.copy.map(|settings| {
+            Copying::new(settings, shared.clone(), commands, registry, Clock::system())
+        });
         let task = Task { shared, copying, keys: self.keys, is_read_only: self.is_read_only };
         Running { task: tokio::spawn(Box::pin(task.run(stop.clone()))), stop }
     }

@@ -7,3 +7,4 @@ mod legacy;
 mod limits;
 mod orders;
 mod tls;
+mod unreadable;

@@ -2,6 +2,7 @@
 
 use std::{
     fs::File,
+    io::Write,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -9,7 +10,7 @@ use std::{
 use tempfile::TempDir;
 use testbed::{cluster::Cluster, programs::Version};
 
-use crate::harness::{Archive, Run, fill};
+use crate::harness::{Archive, Run, fill, output};
 
 /// The size of the file system, and of the other data on it.
 const SIZE: u64 = 64 << 20;
@@ -33,6 +34,15 @@ impl SmallDisk {
     /// Frees space on the disk.
     fn clear(&self) {
         std::fs::remove_file(self.path().join("other")).unwrap();
+    }
+
+    /// Takes the last free block.
+    fn fill(&self) {
+        for (name, size) in [("large", 1 << 20), ("small", 1 << 10)] {
+            let mut file = File::create(self.path().join(name)).unwrap();
+            let block = vec![7; size];
+            while file.write_all(&block).and_then(|()| file.sync_all()).is_ok() {}
+        }
     }
 
     fn path(&self) -> PathBuf {
@@ -73,6 +83,29 @@ async fn a_full_disk_is_reported_and_the_next_attempt_works_when_there_is_room()
     let run = on_disk(archive.once(&cluster, &["--json"])).await;
     assert_eq!(run.code, Some(0), "{}", run.stderr);
     assert_eq!(on_disk(archive.command(&["verify", "--all"])).await.code, Some(0));
+}
+
+#[tokio::test]
+#[ignore = "needs root"]
+async fn prune_and_copy_delete_on_a_full_disk() {
+    let archive = Archive::golden();
+    std::fs::remove_dir_all(archive.scratch("v1/shop/kv/0e1f-77/log")).unwrap();
+    let ids = archive.ids().await;
+    // With a pin, retention needs the store's clock.
+    archive.json(&["fetch", &ids[0], "-o", archive.scratch("kv.db").to_str().unwrap()]).await;
+    let disk = SmallDisk::mount();
+    let store = disk.path().display().to_string();
+    for words in [&["prune", "--keep", &ids[0], "--store"][..], &["copy", "--to"]] {
+        output("cp", &["-r", archive.scratch("v1").to_str().unwrap(), &store]);
+        disk.fill();
+
+        archive.json(&[words, &[&store, "--keep-last=1"]].concat()).await;
+
+        let left = archive.json(&["list", "--store", &store]).await;
+        assert_eq!(left.as_array().unwrap().len(), 1, "{words:?}");
+        assert_eq!(left[0]["isKept"], true);
+        std::fs::remove_file(disk.path().join("large")).unwrap();
+    }
 }
 
 fn files_below(folder: &Path) -> usize {

@@ -1,5 +1,7 @@
 //! Thousands of backups.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Instant;
 
 use archive::{
@@ -14,7 +16,10 @@ use futures::StreamExt;
 use jiff::SignedDuration;
 use testbed::{cluster::Cluster, programs::Version, s3};
 
-use crate::harness::{Archive, inside};
+use crate::{
+    harness::{Archive, inside},
+    proxy::{Deed, Proxy},
+};
 
 const DATA: &[u8] = b"plums";
 /// One backup for each hour of more than half a year.
@@ -102,7 +107,21 @@ async fn more_backups_than_s3_lists_at_once_are_listed_and_pruned() {
     let manifest = serde_json::to_string(&newest(&archive).await).unwrap();
     let test = "many::more_backups_than_s3_lists_at_once_are_listed_and_pruned";
     archive.inside(test, &[(MANIFEST, &manifest)]).await;
+    let pages = (on_s3() * 2 + 1).div_ceil(1_000);
+    assert_eq!(requests_of_list(&archive, &server).await, pages + on_s3());
     are_listed_and_pruned(&archive, on_s3()).await;
+}
+
+async fn requests_of_list(archive: &Archive, server: &s3::Server) -> usize {
+    let requests = Arc::new(AtomicUsize::new(0));
+    let counted = requests.clone();
+    let proxy = Proxy::start(server, move |_| {
+        counted.fetch_add(1, SeqCst);
+        Deed::Pass
+    });
+    let run = archive.run(&["list", "--store", &proxy.url("plums")]).await;
+    assert_eq!(run.code, Some(0), "{}", run.stderr);
+    requests.load(SeqCst)
 }
 
 /// The number of backups on S3. A number above the default makes the test slow to write them.

@@ -19,6 +19,7 @@ use crate::metrics::LogMetrics;
 use crate::scheduler::tests::world;
 
 mod locked;
+mod restorable;
 
 fn archive() -> ArchivePath {
     ArchivePath::new("shop", "kv", "u1").unwrap()
@@ -56,7 +57,8 @@ async fn write_from(store: &dyn Store, continues: Option<Place>, revisions: i64)
 /// Stores a backup that started `age` seconds ago.
 async fn back_up(store: &dyn Store, revision: u64, age: i64) {
     let start = now() - SignedDuration::from_secs(age);
-    let manifest = world::manifest(&archive(), revision, start, start);
+    let mut manifest = world::manifest(&archive(), revision, start, start);
+    manifest.cluster.etcd_cluster_id = EtcdId(7);
     world::put(store, &archive(), &manifest, bytes::Bytes::from_static(world::GZIPPED)).await;
 }
 

@@ -1,12 +1,12 @@
 //! `copy`: copies archives to a second store.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use anyhow::{bail, ensure};
+use anyhow::bail;
 use api::sidecar::store_identity;
 use archive::{
     abandoned,
+    inventory::{self, Listing},
     layout::ArchivePath,
     location::{Location, StoreUrl},
     retention::Policy,
@@ -19,7 +19,7 @@ use jiff::SignedDuration;
 use crate::change_log::Locks;
 use crate::cli::args::{KeepArgs, KeyArgs, ScopeArgs};
 use crate::cli::{config, output, progress::Bar};
-use crate::clock::now;
+use crate::clock::Clock;
 use crate::copy::{Copier, Side, Summary};
 use crate::error::Usage;
 
@@ -64,18 +64,22 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
     let (first, second) = tokio::try_join!(open(&from, &keys), open(&to, &keys))?;
     let ScopeArgs { namespace, cluster, uid } = &args.scope;
     let scope = Scope::new(namespace.as_deref(), cluster.as_deref(), uid.as_deref());
-    let source = StoreSource::new(Arc::new(first.clone()), "", scope);
+    let source = StoreSource::new(Arc::new(first.clone()), "", scope.clone());
     let (bar, mut done) = (Bar::new("copying", args.json), Summary::default());
-    let archives: BTreeSet<ArchivePath> = source.archives().await?;
-    if archives.is_empty() {
+    let is_selected = |archive: &ArchivePath| scope.contains(archive);
+    let listing = inventory::list_names(&first, &scope.folder()?, &is_selected).await?;
+    if listing.archives.is_empty() {
         bail!("{}; nothing was copied", source.why_empty().await);
     }
+    done.warnings = unfinished(&listing);
+    let clock = Clock::system();
     let mut outcome = Ok(());
-    for archive in archives {
+    for archive in listing.archives.into_keys() {
         let side = |store: &Keyed, url: &StoreUrl| Side {
             store: store.clone(),
             reader: Reader::of_archive(Arc::new(store.clone()), &archive),
             lock: url.lock(),
+            clock: clock.clone(),
         };
         let (from, to) = (side(&first, &from), side(&second, &to));
         let (retention, folder) = (
@@ -92,7 +96,7 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
         };
         let round = async {
             Box::pin(copier.round(&mut done)).await?;
-            abandoned::remove(&second, &abandoned::find(&second, &folder, now()).await?)
+            abandoned::remove(&second, &abandoned::find(&second, &folder, clock.now()).await?)
                 .await
                 .map(drop)
         };
@@ -101,12 +105,26 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
     drop(bar);
     print(&done, args.json)?;
     outcome?;
-    ensure!(
-        done.skipped.is_empty(),
-        "{} backups or pieces were not copied or repaired",
-        done.skipped.len()
-    );
-    Ok(())
+    match done.skipped.len() {
+        0 => Ok(()),
+        1 => bail!("1 backup or piece was not copied or repaired"),
+        count => bail!("{count} backups or pieces were not copied or repaired"),
+    }
+}
+
+/// Warnings about data without a manifest that is later than all backups of its archive.
+fn unfinished(listing: &Listing) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (archive, contents) in &listing.archives {
+        let backups = listing.backups.iter().filter(|listed| listed.archive == *archive);
+        let newest = backups.map(|listed| listed.id.start()).max();
+        if let Some(start) = contents.incomplete.iter().max().filter(|it| Some(**it) > newest) {
+            warnings.push(format!(
+                "the backup of {archive} from {start} has no manifest, and was not copied; it may still be running"
+            ));
+        }
+    }
+    warnings
 }
 
 async fn open(url: &StoreUrl, keys: &Keys) -> anyhow::Result<Keyed> {
@@ -128,7 +146,7 @@ fn identity(url: &StoreUrl) -> String {
 }
 
 fn print(done: &Summary, is_json: bool) -> anyhow::Result<()> {
-    done.skipped.iter().for_each(output::warn);
+    done.warnings.iter().chain(&done.skipped).for_each(output::warn);
     if is_json {
         return output::json(done);
     }

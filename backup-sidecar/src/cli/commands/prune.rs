@@ -1,23 +1,20 @@
 //! `prune`: deletes the backups that no rule keeps.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use anyhow::{bail, ensure};
 use archive::{
-    abandoned,
-    catalogue::Listed,
-    keep,
-    layout::ArchivePath,
-    prune::{self, Pruned},
+    Error, abandoned, keep,
+    prune::Pruned,
     retention::{Fate, Verdict},
 };
-use archive_reader::Catalog;
+use archive_reader::{Backup, Inventory, Rules};
 
 use super::opened::OpenStore;
 use crate::cli::args::{KeepArgs, ScopeArgs, StoreArgs};
 use crate::cli::{output, progress::Bar};
 use crate::clock::now;
-use crate::retention::{self, Stored};
+use crate::retention;
 
 #[derive(Debug, clap::Args)]
 #[command(mut_group("keep", |group| group.required(true)))]
@@ -52,89 +49,71 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
         output::remark(none);
         return Ok(());
     };
-    let (catalog, now, store) = (opened.reader.catalog().await?, now(), &*opened.store);
-    let mut found: Vec<_> = catalog.backups.iter().filter_map(|it| it.listed.clone()).collect();
-    set_kept(&opened, &mut found, &args).await?;
-    let candidates = catalog.backups.iter().map(|it| it.candidate()).collect();
-    let ranges = opened.reader.ranges(&catalog).await?;
-    let stored = Stored { listed: &found, candidates, ranges: &ranges };
-    let (mut verdicts, is_shared) =
-        retention::judge(store, stored, &args.keep.into(), now, args.dry_run).await?;
-    let spared = spare_unread(&opened, &catalog, &mut verdicts).await?;
-    let left = abandoned::find(store, &folder, now).await?;
-    drop(bar);
-    if spared {
-        output::warn(
-            "some backups are kept because they cannot be read; `list` with the same --key-file says why. If a key is \
-             missing, add it and prune again",
-        );
+    let store = &*opened.store;
+    let mut inventory = opened.reader.inventory().await?;
+    let unmarked = set_kept(&opened, &mut inventory, &args).await?;
+    let mut rules = Rules::new(args.keep.into(), now());
+    // Reading the store's clock writes an object, so a dry run uses the local clock.
+    if !args.dry_run {
+        rules = retention::with_store_time(store, &inventory, rules).await?;
     }
-    if is_shared {
+    let decision = inventory.decide(&rules);
+    let left = abandoned::find(store, &folder, rules.now).await?;
+    drop(bar);
+    decision.warnings.iter().chain(&inventory.damage(|_| true)).for_each(output::warn);
+    if !decision.concurrent.is_empty() {
         output::remark(
             "several running clusters share this name, so the rules apply to each separately",
         );
     }
-    print_verdicts(&verdicts, left.len(), args.store.json)?;
+    print_verdicts(&decision.verdicts, left.len(), args.store.json)?;
     if args.dry_run {
         return Ok(());
     }
-    let unwanted = verdicts.iter().filter(|(_, verdict)| verdict.fate == Fate::Delete);
-    let unwanted: BTreeSet<_> = unwanted.map(|(archive, verdict)| (*archive, verdict.id)).collect();
-    let is_unwanted = |listed: &&Listed| unwanted.contains(&(&listed.archive, listed.id));
-    let going: Vec<_> = found.iter().filter(is_unwanted).collect();
     let bar = Bar::new("deleting", opened.is_quiet);
-    let pruned = prune::delete_all(store, &going).await;
-    let removed = abandoned::remove(store, &left).await?;
-    drop(bar);
-    print_summary(&pruned, removed)
-}
-
-/// Keeps the backups that cannot be read and may be needed. Returns whether that changed a verdict.
-async fn spare_unread(
-    opened: &OpenStore,
-    catalog: &Catalog,
-    verdicts: &mut [(&ArchivePath, Verdict)],
-) -> archive::Result<bool> {
-    let mut spared = false;
-    for archive in catalog.archives() {
-        let needed = retention::unread_but_needed(&opened.keyed, &archive, catalog).await?;
-        for (of, verdict) in &mut *verdicts {
-            if **of == archive && verdict.fate != Fate::Keep && needed.contains(&verdict.id) {
-                verdict.fate = Fate::Keep;
-                "it cannot be read, and may still be needed".clone_into(&mut verdict.why);
-                spared = true;
-            }
-        }
+    let pruned = retention::carry_out(store, &inventory, &decision, rules.store_time).await?;
+    let removed = abandoned::remove(store, &left).await;
+    for backup in unmarked {
+        keep::begin(store, &backup.archive, backup.id).await?;
     }
-    Ok(spared)
+    drop(bar);
+    print_summary(&pruned, removed?)
 }
 
-/// Sets or clears the keep mark. A dry run changes only the list in memory.
+/// Sets or clears the keep marks, in the inventory and, unless this is a dry run, in the store. Returns the backups whose
+/// mark must wait until the deletions have made room.
 async fn set_kept(
     opened: &OpenStore,
-    found: &mut [Listed],
+    inventory: &mut Inventory,
     args: &PruneArgs,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<Arc<Backup>>> {
+    let mut unmarked = Vec::new();
     let keep = args.keep_ids.iter().map(|id| (id, true));
     for (id, is_kept) in keep.chain(args.unkeep_ids.iter().map(|id| (id, false))) {
         let backup = opened.for_reading().backup(id).await?;
-        let (id, archive) = (backup.id, backup.archive.clone());
+        let is_same = |one: &Backup| one.id == backup.id && one.archive == backup.archive;
         if args.dry_run {
             // The store stays unchanged.
         } else if is_kept {
-            keep::begin(&*opened.store, &archive, id).await?;
+            match keep::begin(&*opened.store, &backup.archive, backup.id).await {
+                Err(Error::Full(_)) => unmarked.push(backup.clone()),
+                marked => marked?,
+            }
         } else {
-            keep::end(&*opened.store, &archive, id).await?;
+            unmarked.retain(|one| !is_same(one));
+            keep::end(&*opened.store, &backup.archive, backup.id).await?;
         }
-        for one in found.iter_mut().filter(|one| one.id == id && one.archive == archive) {
-            one.is_kept = is_kept;
+        for one in inventory.catalog.backups.iter_mut().filter(|one| is_same(one)) {
+            if let Some(listed) = &mut Arc::make_mut(one).listed {
+                listed.is_kept = is_kept;
+            }
         }
     }
-    Ok(())
+    Ok(unmarked)
 }
 
 fn print_verdicts(
-    verdicts: &[(&ArchivePath, Verdict)],
+    verdicts: &[(Arc<Backup>, Verdict)],
     leftovers: usize,
     is_json: bool,
 ) -> anyhow::Result<()> {
@@ -144,9 +123,9 @@ fn print_verdicts(
         Fate::Later => "later",
     };
     if is_json {
-        let all = verdicts.iter().map(|(archive, one)| {
+        let all = verdicts.iter().map(|(backup, one)| {
             serde_json::json!({
-                "id": one.id, "clusterUid": archive.uid(), "fate": word(one), "why": one.why
+                "id": one.id, "clusterUid": backup.archive.uid(), "fate": word(one), "why": one.why
             })
         });
         let all: Vec<_> = all.collect();
@@ -154,15 +133,14 @@ fn print_verdicts(
     }
     let rows: Vec<_> = verdicts
         .iter()
-        .map(|(of, one)| {
-            [one.id.to_string(), word(one).to_owned(), of.to_string(), one.why.clone()]
+        .map(|(backup, one)| {
+            [one.id.to_string(), word(one).to_owned(), backup.archive.to_string(), one.why.clone()]
         })
         .collect();
     output::table(["ID", "FATE", "CLUSTER", "WHY"], &rows)?;
     if leftovers > 0 {
-        output::line(format!(
-            "and {leftovers} objects from uploads that were abandoned over a day ago"
-        ))?;
+        let objects = output::counted(leftovers, "object");
+        output::line(format!("and {objects} from uploads that were abandoned over a day ago"))?;
     }
     Ok(())
 }
@@ -170,8 +148,9 @@ fn print_verdicts(
 fn print_summary(pruned: &Pruned, removed: usize) -> anyhow::Result<()> {
     let Pruned { deleted, later, failed } = pruned;
     output::remark(format!(
-        "deleted {} backups and {removed} leftovers; {} are locked by the store",
-        deleted.len(),
+        "deleted {} and {}; the store still locks {}",
+        output::counted(deleted.len(), "backup"),
+        output::counted(removed, "leftover"),
         later.len()
     ));
     match failed.first() {

@@ -1,9 +1,8 @@
 use std::time::Duration;
 
-use ::archive::layout::{ArchivePath, BackupId, ENCRYPTED_DATA};
+use ::archive::layout::{ArchivePath, BackupId};
 use ::archive::log::RunId;
 use ::archive::store::{Keyed, Store};
-use archive_reader::Reader;
 
 use super::world::{Act, GZIPPED, World, manifest, put};
 use crate::cluster_archive::ClusterArchive;
@@ -74,21 +73,6 @@ async fn retention_keeps_the_unread_backups_that_the_change_log_continues() {
     let mut deleted: Vec<_> = pruned.unwrap().deleted.iter().map(BackupId::revision).collect();
     deleted.sort_unstable();
     assert_eq!(deleted, [1, 4]);
-}
-
-/// Otherwise the pieces before it would expire, and with them the good backup that they continue.
-#[tokio::test(start_paused = true)]
-async fn a_change_log_does_not_start_from_an_unread_backup_that_is_marked_as_damaged() {
-    let world = World::new();
-    let (id, path, now) = (put_unread(&world, 1).await, &world.archive, world.clock.now());
-    let reader = Reader::of_archive(world.store.clone(), path);
-    for (key, is_sound) in
-        [(path.object(id, ENCRYPTED_DATA), true), (path.verification(id, now, false), false)]
-    {
-        world.store.put_if_absent(&key.unwrap(), "{}".into(), None).await.unwrap();
-        let bases = crate::retention::bases(&reader.catalog().await.unwrap(), now);
-        assert_eq!(bases[0].is_sound, is_sound);
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,7 +1,7 @@
 //! A store in memory with faults.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use ::archive::key::Key;
 use ::archive::store::{Entry, Put, Reading, Span, Store, Unfinished, Upload, objects::Objects};
@@ -23,6 +23,12 @@ pub(crate) struct Faults {
     pub(crate) endless_deletions: AtomicBool,
     /// Listed objects look two days older than they are.
     pub(crate) is_old: AtomicBool,
+    /// No small object can be written, not even an empty one.
+    pub(crate) is_full: AtomicBool,
+    /// Objects whose key contains one of these texts are in an archive tier.
+    pub(crate) archived: Mutex<Vec<String>>,
+    /// The number of listings, reads and heads so far.
+    pub(crate) reads: AtomicUsize,
 }
 
 const TWO_DAYS: SignedDuration = SignedDuration::from_hours(48);
@@ -52,6 +58,9 @@ impl Store for FailingStore {
         bytes: Bytes,
         lock_until: Option<Timestamp>,
     ) -> Result<Put> {
+        if self.faults.is_full.load(Ordering::SeqCst) {
+            return Err(Error::Full("no space left".into()));
+        }
         self.store.put_if_absent(key, bytes, lock_until).await
     }
 
@@ -64,14 +73,20 @@ impl Store for FailingStore {
     }
 
     async fn get(&self, key: &Key, span: Span) -> Result<Reading> {
+        self.faults.reads.fetch_add(1, Ordering::SeqCst);
+        if self.faults.archived.lock().unwrap().iter().any(|text| key.as_str().contains(text)) {
+            return Err(Error::archived(key, "InvalidObjectState"));
+        }
         self.store.get(key, span).await
     }
 
     async fn head(&self, key: &Key) -> Result<Entry> {
+        self.faults.reads.fetch_add(1, Ordering::SeqCst);
         self.store.head(key).await
     }
 
     fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
+        self.faults.reads.fetch_add(1, Ordering::SeqCst);
         match check(&self.faults.no_lists) {
             Ok(()) if self.faults.is_old.load(Ordering::SeqCst) => self
                 .store

@@ -66,7 +66,7 @@ fn status_of(reason: &str) -> StatusCode {
         "BadInput" => StatusCode::BAD_REQUEST,
         "Locked" => StatusCode::LOCKED,
         "NoBucket" | "Credentials" | "Denied" | "Throttled" | "Unavailable" | "Timeout"
-        | "WrongAddress" | "Untrusted" | "Full" => StatusCode::SERVICE_UNAVAILABLE,
+        | "WrongAddress" | "Untrusted" | "Full" | "Inaccessible" => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }
@@ -103,6 +103,7 @@ mod tests {
             (Error::BadInput("write another".into()), 400),
             (Error::Locked("the backup".into()), 423),
             (denied, 503),
+            (Error::archived("the manifest", "InvalidObjectState"), 503),
             (Error::Unavailable("refused".into()), 503),
             (Error::damaged("the backup", "it is no JSON"), 500),
         ] {

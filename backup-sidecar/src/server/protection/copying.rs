@@ -12,10 +12,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use crate::change_log::Locks;
-use crate::clock::{Clock, now};
+use crate::clock::Clock;
 use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
 use crate::copy::{Copier, Side, Summary};
-use crate::retention::{delete_discontinued_log, delete_unencrypted_log};
+use crate::retention::delete_discontinued_logs;
 use crate::scheduler::{Command, Open, SharedState};
 
 /// A round that takes longer shows up as a lag.
@@ -37,12 +37,14 @@ pub(super) struct Copying {
     settings: CopySettings,
     shared: SharedState,
     commands: mpsc::Sender<Command>,
+    clock: Clock,
     lag: Gauge<f64, AtomicU64>,
     copier: Option<Copier>,
     /// The start of the last complete round, or of this process.
     complete_until: Timestamp,
     next_cleanup: Instant,
-    skipped: Vec<String>,
+    /// What the last round has warned of.
+    warned: Vec<String>,
 }
 
 impl Copying {
@@ -51,22 +53,24 @@ impl Copying {
         shared: SharedState,
         commands: mpsc::Sender<Command>,
         registry: Option<&mut Registry>,
+        clock: Clock,
     ) -> Self {
         let lag = Gauge::default();
         if let Some(registry) = registry {
             let help = "For how long the copy has not been up to date; 0 while it is keeping up";
             registry.register_with_unit("copy_lag", help, Unit::Seconds, lag.clone());
         }
-        let (complete_until, next_cleanup) = (now(), Instant::now());
+        let (complete_until, next_cleanup) = (clock.now(), Instant::now());
         Self {
             settings,
             shared,
             commands,
+            clock,
             lag,
             copier: None,
             complete_until,
             next_cleanup,
-            skipped: Vec::new(),
+            warned: Vec::new(),
         }
     }
 
@@ -77,15 +81,16 @@ impl Copying {
             return Ok(opened.clone());
         }
         let store = Keyed::new(open().await?, first.store().keys());
-        let opened = ClusterArchive::new(store, first.path().clone(), url, Clock::system());
+        let opened = ClusterArchive::new(store, first.path().clone(), url, self.clock.clone());
         Ok(archive.archive.get_or_init(|| Arc::new(opened)).clone())
     }
 
     pub(super) async fn round(&mut self, first: &ClusterArchive) {
+        let clock = self.clock.clone();
         let (started, since, shared, lag) =
-            (now(), self.complete_until, self.shared.clone(), self.lag.clone());
+            (clock.now(), self.complete_until, self.shared.clone(), self.lag.clone());
         let behind = |problem: Option<String>| {
-            lag.set(now().duration_since(since).as_secs_f64());
+            lag.set(clock.now().duration_since(since).as_secs_f64());
             shared.status.update_protection(|report| {
                 let copy = report.copy.get_or_insert_default();
                 (copy.behind_since, copy.problem) = (Some(since), problem.or(copy.problem.take()));
@@ -128,10 +133,12 @@ impl Copying {
     async fn copy(&mut self, first: &ClusterArchive) -> Result<()> {
         let (copy, mut done) = (self.open(first).await?, Summary::default());
         let CopySettings { locks: [own_lock, lock], retention, keep_log, .. } = self.settings;
+        let clock = &self.clock;
         let side = |archive: &ClusterArchive, lock| Side {
             store: archive.keyed().clone(),
             reader: archive.reader_of(archive.path().uid()),
             lock,
+            clock: clock.clone(),
         };
         let copier = self.copier.get_or_insert_with(|| Copier {
             from: side(first, own_lock),
@@ -142,19 +149,20 @@ impl Copying {
             locks: Locks::default(),
         });
         let outcome = Box::pin(copier.round(&mut done)).await;
-        let Summary { backups, pieces, repaired, deleted, skipped, lacking, .. } = done;
+        let Summary { backups, pieces, repaired, deleted, skipped, warnings, lacking, .. } = done;
         if backups + repaired > 0 || deleted > 0 {
             tracing::info!(backups, pieces, repaired, deleted, "the copy was updated");
         }
-        let new = skipped
+        let warned = [skipped, warnings].concat();
+        let new = warned
             .iter()
-            .filter(|why| !self.skipped.contains(why))
+            .filter(|why| !self.warned.contains(why))
             .inspect(|why| tracing::warn!("{why}"));
         if new.count() > 0 || repaired > 0 {
             // The scheduler also lists the backups each hour.
             drop(self.commands.try_send(Command::BackupsChanged));
         }
-        self.skipped = skipped;
+        self.warned = warned;
         outcome?;
         if let Err(error) = self.clean_up(&copy).await {
             tracing::warn!(
@@ -170,11 +178,10 @@ impl Copying {
             return Ok(());
         }
         self.next_cleanup = Instant::now() + CLEANUP_INTERVAL;
-        let catalog = copy.catalog_of(None).await?;
-        if self.settings.keep_log.is_none() {
-            delete_discontinued_log(copy.keyed(), copy.path(), &catalog, now()).await?;
-        }
-        delete_unencrypted_log(copy.keyed(), copy.path(), &catalog, now()).await?;
-        copy.remove_abandoned(now()).await.map(drop)
+        let inventory = copy.inventory().await?;
+        let is_written = self.settings.keep_log.is_some();
+        let now = self.clock.now();
+        delete_discontinued_logs(copy.keyed(), copy.path(), &inventory, is_written, now).await?;
+        copy.remove_abandoned(now).await.map(drop)
     }
 }

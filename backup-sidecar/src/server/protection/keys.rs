@@ -6,11 +6,13 @@ use std::sync::Arc;
 use api::condition::reason;
 use api::sidecar::ApiError;
 use api::v1beta1::KeyStatus;
-use archive::{Error, Result, authenticity::NOT_AUTHENTIC, layout::BackupId, log::RunId};
+use archive::{
+    Error, Result, authenticity::NOT_AUTHENTIC, catalogue::Listed, layout::BackupId, log::RunId,
+};
 use archive_reader::{Catalog, Reader};
 use encryption::{KeyId, Keys};
 
-use crate::cluster_archive::{ClusterArchive, both::empty_if_gone};
+use crate::cluster_archive::{ClusterArchive, both::empty_if_gone, is_withheld};
 
 pub(super) struct KeySurvey {
     keys: Keys,
@@ -83,6 +85,11 @@ async fn survey(
     for one in &all.backups {
         if let Some(encryption) = &one.encryption {
             needs.entry(encryption.key).or_default().backups.insert(one.id);
+        } else if is_withheld(one) && one.listed.as_ref().is_some_and(Listed::is_encrypted) {
+            // It may need any of the keys, so none must look unused.
+            for key in archive.store().keys().ids() {
+                needs.entry(key).or_default().backups.insert(one.id);
+            }
         }
     }
     for run in archive.log(None).await? {

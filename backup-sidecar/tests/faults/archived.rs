@@ -1,0 +1,50 @@
+//! Objects that a bucket lists but does not return, as after a lifecycle rule has moved them to an archive tier.
+
+use testbed::s3::Server;
+
+use crate::{
+    harness::{Archive, Run},
+    proxy::{Deed, Proxy, is},
+};
+
+const OLDEST: &str = "manifest-0000000000000004";
+
+#[tokio::test]
+#[ignore = "needs SeaweedFS"]
+async fn one_object_that_the_store_withholds_stops_nothing_else() {
+    let (server, golden) = (Server::start().await, Archive::golden());
+    let bucket = Archive::on(&server, "plums").await;
+    let mut fill = golden.command(&["copy", "--to", bucket.url()]);
+    assert_eq!(Run::of(fill.envs(server.environment()).spawn().unwrap()).await.code, Some(0));
+    let ids = bucket.ids().await;
+
+    for (object, code, backups, pieces) in [
+        (OLDEST, "InvalidObjectState", 1, 5),
+        (OLDEST, "AccessDenied", 1, 5),
+        ("20261226t182128z/data.db.gz", "InvalidObjectState", 1, 5),
+        ("run.json", "InvalidObjectState", 2, 5),
+        ("0000000000000005-0000000000000006", "InvalidObjectState", 2, 4),
+    ] {
+        let withhold = move |head: &str| {
+            if is(head, "get", object) { Deed::Refuse(403, code) } else { Deed::Pass }
+        };
+        let store = Proxy::start(&server, withhold).url("plums");
+        let list = bucket.run(&["list", "--store", &store]).await;
+        assert!(list.code == Some(0) && list.stdout.contains(" to 10\n"), "{object}: {list:?}");
+        assert_eq!(list.stdout.contains("unreadable"), object == OLDEST, "{object}: {list:?}");
+
+        bucket.json(&["prune", "--keep-last=1", "--store", &store]).await;
+        assert_eq!(bucket.ids().await, ids, "{object}: the change log begins with the oldest");
+
+        let far = Archive::in_a_folder();
+        let copy = bucket.run(&["copy", "--json", "--from", &store, "--to", far.url()]).await;
+        assert_eq!(copy.fails(1), "1 backup or piece was not copied or repaired", "{object}");
+        let done: serde_json::Value = serde_json::from_str(&copy.stdout).unwrap();
+        assert!(done["backups"] == backups && done["pieces"] == pieces, "{object}: {done}");
+
+        // A good copy does not replace what is only withheld.
+        let again = bucket.json(&["copy", "--from", &store, "--to", golden.url()]).await;
+        assert_eq!(again["repaired"], 0, "{object}");
+    }
+    bucket.json(&["verify", "--all", "--change-log"]).await;
+}
