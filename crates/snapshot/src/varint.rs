@@ -1,5 +1,7 @@
 //! Protobuf's varints: seven bits in each byte, the lowest first.
 
+use prost::encoding::{decode_varint, encode_varint};
+
 /// Reads bytes in order, never beyond the end.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Cursor<'a> {
@@ -32,15 +34,7 @@ impl<'a> Cursor<'a> {
     }
 
     pub(crate) fn varint(&mut self) -> Option<u64> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = self.byte()?;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(value);
-            }
-        }
-        None
+        decode_varint(&mut self.rest).ok()
     }
 
     pub(crate) fn number<T: TryFrom<u64>>(&mut self) -> Option<T> {
@@ -55,12 +49,7 @@ impl<'a> Cursor<'a> {
 }
 
 pub(crate) fn put(into: &mut Vec<u8>, number: impl Into<u64>) {
-    let mut number = number.into();
-    while number >= 0x80 {
-        into.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    into.push(number.to_le_bytes()[0]);
+    encode_varint(number.into(), into);
 }
 
 pub(crate) fn put_size(into: &mut Vec<u8>, size: usize) {
