@@ -1,0 +1,126 @@
+//! One call of a program, and what it printed.
+
+use std::{
+    fmt::{self, Display},
+    process::Command,
+};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+/// The exit code after an abort at a fault point.
+pub const ABORTED: i32 = 134;
+
+/// How the lines start that the programs print on standard error when all is well.
+const USUAL: [&str; 2] = ["using revision ", "reading revision"];
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Call {
+    pub program: &'static str,
+    pub words: Vec<String>,
+    pub variables: Vec<(&'static str, String)>,
+    pub input: Vec<u8>,
+}
+
+impl Call {
+    pub fn sidecar(command: &str) -> Self {
+        Self::new("etcd-backup-sidecar", command)
+    }
+
+    pub fn restore_init(command: &str) -> Self {
+        Self::new("etcd-restore-init", command).flag("--json")
+    }
+
+    fn new(program: &'static str, command: &str) -> Self {
+        Self { program, words: vec![command.to_owned()], variables: Vec::new(), input: Vec::new() }
+    }
+
+    pub fn flag(mut self, flag: &str) -> Self {
+        self.words.push(flag.to_owned());
+        self
+    }
+
+    pub fn flag_if(self, condition: bool, flag: &str) -> Self {
+        if condition { self.flag(flag) } else { self }
+    }
+
+    pub fn with(self, flag: &str, value: impl Display) -> Self {
+        self.flag(&format!("{flag}={value}"))
+    }
+
+    pub fn with_some(self, flag: &str, value: Option<impl Display>) -> Self {
+        value.into_iter().fold(self, |call, value| call.with(flag, value))
+    }
+
+    pub fn variable(mut self, name: &'static str, value: Option<&str>) -> Self {
+        self.variables.extend(value.map(|value| (name, value.to_owned())));
+        self
+    }
+
+    pub fn kill_at(self, point: Option<&str>) -> Self {
+        self.variable("ETCD_FAULT_POINT", point)
+    }
+}
+
+impl Display for Call {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (name, value) in &self.variables {
+            write!(out, "{name}={value} ")?;
+        }
+        write!(out, "{} {}", self.program, self.words.join(" "))
+    }
+}
+
+pub struct Output {
+    pub command: String,
+    pub code: i32,
+    pub stdout: String,
+    pub stderr: String,
+    /// Null if the standard output is not JSON.
+    pub json: Value,
+}
+
+impl Output {
+    pub fn is_ok(&self) -> bool {
+        self.code == 0
+    }
+
+    /// Whether the program warned or remarked on anything. The wording is not judged.
+    pub fn has_warned(&self) -> bool {
+        let is_usual = |line: &str| USUAL.iter().any(|start| line.starts_with(start));
+        let is_set = |field: &&str| match &self.json[*field] {
+            Value::Null | Value::Bool(false) => false,
+            Value::Array(items) => !items.is_empty(),
+            _ => true,
+        };
+        !self.stderr.lines().all(is_usual)
+            || ["inexact", "logRefused", "remarks", "skipped"].iter().any(is_set)
+    }
+
+    /// Whether the program claims that all is well.
+    pub fn is_silent_success(&self) -> bool {
+        self.is_ok() && !self.has_warned()
+    }
+
+    pub fn text(&self, field: &str) -> &str {
+        self.json[field].as_str().unwrap_or_default()
+    }
+
+    pub fn items(&self) -> &[Value] {
+        self.json.as_array().map_or(&[], Vec::as_slice)
+    }
+}
+
+impl Display for Output {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let said = if self.stderr.is_empty() { self.text("message") } else { &self.stderr };
+        write!(out, "`{}` exited with {} and said {:?}", self.command, self.code, said.trim())
+    }
+}
+
+/// Runs a tool of the system, which must succeed, and returns its output.
+pub fn tool(command: &mut Command) -> Result<String> {
+    let output = command.output().with_context(|| format!("running {command:?}"))?;
+    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
+}

@@ -1,0 +1,277 @@
+//! Restores one member, starts etcd on it, and compares that with the ledger.
+
+use std::{fs, io::Write, path::Path, time::Duration};
+
+use anyhow::Result;
+use etcd_client::Client;
+use flate2::{Compression, write::GzEncoder};
+
+use super::{
+    etcd::{self, FIRST_TOKEN},
+    program::{ABORTED, Call, Output},
+    selection::{Selection, Target},
+    store::files,
+    world::{Extras, Snapshot, World},
+};
+use crate::{
+    ledger::{Origin, StateId},
+    plan::{Alarm, Feature, Form, Request, Scope, Source, Then, from_end},
+    rules::Rule,
+};
+
+const JUMP: i64 = 1_000_000_000;
+/// How long a client from before the restore may take, once etcd has answered a new one.
+const RECONNECT: Duration = Duration::from_secs(10);
+
+/// A source with its references resolved.
+enum Input {
+    Store(Selection),
+    Sidecar(Selection),
+    File(Snapshot, Form),
+}
+
+impl World {
+    pub async fn restore(
+        &mut self,
+        source: Source,
+        used_directory: bool,
+        then: Then,
+        kill_at: Option<&str>,
+    ) -> Result<bool> {
+        let Some((input, call)) = self.input(source)? else { return Ok(false) };
+        let used = self.used.clone().filter(|_| used_directory && then == Then::Inspect);
+        let folder = match &used {
+            Some((folder, _)) => folder.clone(),
+            None => self.new_folder()?,
+        };
+        let directory = folder.join(&self.site.live.name);
+        let (same_id, keep_revisions) = match then {
+            Then::Inspect => (false, false),
+            Then::Continue { same_id, keep_revisions } => (same_id, keep_revisions),
+        };
+        let call = call
+            .with("--data-dir", directory.display())
+            .with("--name", &self.site.live.name)
+            .with("--initial-advertise-peer-urls", &self.site.live.peer_url)
+            .with_some("--initial-cluster-token", same_id.then_some(FIRST_TOKEN))
+            .flag_if(keep_revisions, "--keep-revisions");
+
+        let before = fingerprint(&directory);
+        let mut output = self.call(&call.clone().kill_at(kill_at)).await?;
+        if output.code == ABORTED {
+            output = self.call(&call).await?;
+        }
+        if !output.is_ok() {
+            if fingerprint(&directory) != before && kill_at.is_none() {
+                self.violate(Rule::Unchanged, "run", format!("the directory changed: {output}"));
+            }
+            if used.is_none() {
+                self.judge_input(&input, &output, &[]).await?;
+            }
+            return Ok(true);
+        }
+
+        let states = if then == Then::Inspect {
+            let _process = self.site.start(&self.site.spare[0], &folder, FIRST_TOKEN);
+            let mut client =
+                self.site.connect(&self.site.spare[0], self.site.has_passwords).await?;
+            self.used = Some((folder, choice(&call)));
+            // The first inspection has cleared the alarms.
+            self.inspect(&mut client, &input, &output, used.is_none(), keep_revisions).await?
+        } else {
+            self.continue_on(&folder, &input, &output, keep_revisions).await?
+        };
+        // The manual promises that the same command changes nothing, although the store may have changed.
+        let is_repeated =
+            used.is_some_and(|it| it.1 == choice(&call)) && !matches!(input, Input::File(..));
+        if !is_repeated || states.is_empty() {
+            self.judge_input(&input, &output, &states).await?;
+        }
+        Ok(true)
+    }
+
+    fn input(&self, source: Source) -> Result<Option<(Input, Call)>> {
+        let run = Call::restore_init("run");
+        Ok(match source {
+            Source::Store(request) => self.select(request)?.map(|selection| {
+                let call = selection.restore_init(self, "run");
+                (Input::Store(selection), call)
+            }),
+            Source::Sidecar(_) if self.follower.is_none() || !self.config.has(Feature::Serve) => {
+                None
+            }
+            Source::Sidecar(at) => self.select(Request { at, ..Request::default() })?.map(|it| {
+                let call = run.with("--from", format!("https://{}", self.site.sidecar[0]));
+                let call = call.with("--tls-dir", self.site.certificates.folder.display());
+                let call = it.pass(self, call);
+                (Input::Sidecar(it), call)
+            }),
+            Source::File { index, form, pipe } => {
+                let Some(snapshot) = from_end(&self.snapshots, index) else { return Ok(None) };
+                let bytes = shape(snapshot.bytes.clone(), form)?;
+                let call = if pipe {
+                    Call { input: bytes, ..run.with("--from", "-") }
+                } else {
+                    fs::write(self.folder.join("snapshot.db"), bytes)?;
+                    run.with("--from", "snapshot.db")
+                };
+                Some((Input::File(snapshot.clone(), form), call))
+            }
+        })
+    }
+
+    /// Lets the restored etcd take the place of the running one.
+    async fn continue_on(
+        &mut self,
+        folder: &Path,
+        input: &Input,
+        output: &Output,
+        keep_revisions: bool,
+    ) -> Result<Vec<StateId>> {
+        let mut old_client = self.site.connect(&self.site.live, self.site.has_passwords).await?;
+        self.hand_over(folder.into()).await?;
+        self.start_live(FIRST_TOKEN, self.site.has_passwords).await?;
+        let mut client = self.live.client.clone();
+        let states = self.inspect(&mut client, input, output, true, keep_revisions).await?;
+        self.record(0, states.last().map_or(Origin::Empty, |it| Origin::Continued(*it))).await?;
+
+        let carry_on = async {
+            while etcd::read(&mut old_client, 0).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        // A restore that keeps the revisions may instead say that clients need a restart.
+        let is_excused = keep_revisions && output.has_warned();
+        if !is_excused && tokio::time::timeout(RECONNECT, carry_on).await.is_err() {
+            self.violate(Rule::Clients, "run", "a client from before the restore gets no answer");
+        }
+        Ok(states)
+    }
+
+    /// Checks a restored etcd, and returns the states that have its keys and the reported revision.
+    async fn inspect(
+        &mut self,
+        client: &mut Client,
+        input: &Input,
+        output: &Output,
+        is_fresh: bool,
+        keep_revisions: bool,
+    ) -> Result<Vec<StateId>> {
+        let alarms = etcd::disarm(client).await?;
+        let (revision, data) = etcd::read(client, 0).await?;
+        let mut states = self.states_with_revision(output);
+        states.retain(|it| self.ledger[*it].data == data);
+
+        let least = output.json["revision"].as_i64().unwrap_or_default();
+        let least = if keep_revisions { least } else { least + JUMP };
+        if revision < least {
+            self.violate(Rule::Exact, "jump", format!("etcd has revision {revision}: {output}"));
+        }
+        let leases = etcd::leases(client).await?;
+        if let Some((key, _)) =
+            data.iter().find(|it| it.1.lease != 0 && !leases.contains(&it.1.lease))
+        {
+            self.violate(Rule::Exact, "leases", format!("the lease of {key} is missing: {output}"));
+        }
+        if alarms.iter().any(|it| *it != Alarm::Corrupt) {
+            self.violate(Rule::Available, "alarm", format!("{alarms:?} was not cleared: {output}"));
+        }
+        let extras: Option<Extras> = match input {
+            Input::File(snapshot, _) => Some(snapshot.extras.clone()),
+            _ => self.taken.get(output.text("backup")).cloned(),
+        };
+        let Some(extras) = extras.filter(|_| is_fresh) else { return Ok(states) };
+        let is_cleared = extras.alarm == Some(Alarm::Corrupt) && !alarms.contains(&Alarm::Corrupt);
+        if is_cleared && !output.has_warned() {
+            self.violate(Rule::Whole, "alarm", format!("CORRUPT was cleared: {output}"));
+        }
+        // With passwords, the client has logged in, which fails if authentication is off.
+        let users = etcd::users(client).await?;
+        if users != extras.users {
+            self.violate(Rule::Access, "users", format!("{users:?} for {:?}", extras.users));
+        }
+        Ok(states)
+    }
+
+    async fn judge_input(&mut self, input: &Input, run: &Output, states: &[StateId]) -> Result<()> {
+        match input {
+            Input::Store(selection) => {
+                self.judge(selection, run, states);
+                self.compare_with_fetch(selection, run).await?;
+            }
+            // A sidecar reads its own UID with its own keys, from both stores.
+            Input::Sidecar(selection) => {
+                let is_specific =
+                    matches!(selection.target, Target::Revision(_) | Target::Backup(_));
+                if run.is_ok() && (is_specific || states.is_empty()) {
+                    self.judge(selection, run, states);
+                }
+            }
+            Input::File(snapshot, _) if run.is_ok() => {
+                if !states.contains(&snapshot.state) {
+                    let details = format!("got {states:?} for state {}: {run}", snapshot.state);
+                    self.violate(Rule::Exact, "file", details);
+                }
+            }
+            Input::File(snapshot, form) => {
+                let is_damaged = matches!(form, Form::Truncated | Form::Flipped);
+                if !is_damaged && snapshot.extras.alarm != Some(Alarm::Corrupt) {
+                    self.violate(Rule::Available, "file", run);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn compare_with_fetch(&mut self, selection: &Selection, run: &Output) -> Result<()> {
+        let fetch = self.fetch(selection).await?;
+        // A follower changes the store between the two commands, and moves the end of the log.
+        let is_moving = self.follower.is_some() && matches!(selection.target, Target::Time(_));
+        let files = &self.store(selection.request.store).contents.files;
+        let is_changed = is_moving || *files != selection.contents.files;
+        let is_same = if run.is_ok() {
+            fetch.is_ok() && fetch.json["revision"] == run.json["revision"]
+        } else {
+            // Only `run` looks at passwords, versions and alarms.
+            !fetch.is_ok() || !["backup", "store"].contains(&run.text("fault"))
+        };
+        let is_ignored = matches!(selection.request.scope, Scope::UidVariable(_));
+        let is_excused = is_changed || is_ignored && (run.has_warned() || !run.is_ok());
+        if !is_same && !is_excused {
+            let subject = if is_ignored { "variable" } else { "flags" };
+            self.violate(Rule::SameSelection, subject, format!("{run}, but {fetch}"));
+        }
+        Ok(())
+    }
+}
+
+/// The flags that choose the data and the member.
+fn choice(call: &Call) -> Vec<String> {
+    let chooses = |word: &&String| !word.starts_with("--key-file") && *word != "--allow-inexact";
+    call.words.iter().filter(chooses).cloned().collect()
+}
+
+fn shape(mut bytes: Vec<u8>, form: Form) -> Result<Vec<u8>> {
+    let middle = bytes.len() / 2;
+    match form {
+        Form::Plain => {}
+        Form::Gzip => {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+            encoder.write_all(&bytes)?;
+            bytes = encoder.finish()?;
+        }
+        Form::WithoutChecksum => bytes.truncate(bytes.len() - 32),
+        Form::Truncated => bytes.truncate(middle / 4096 * 4096),
+        Form::Flipped => bytes[middle] ^= 1,
+    }
+    Ok(bytes)
+}
+
+/// The names, sizes and times of the files in a folder.
+fn fingerprint(folder: &Path) -> Vec<String> {
+    let describe = |name: String| {
+        let metadata = folder.join(&name).metadata().map(|it| (it.len(), it.modified().ok()));
+        format!("{name} {metadata:?}")
+    };
+    files(folder).into_iter().map(describe).collect()
+}

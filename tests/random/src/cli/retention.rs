@@ -1,0 +1,95 @@
+//! Checks after every operation that the stores have lost nothing that was promised.
+
+use std::collections::BTreeSet;
+
+use super::{contents::Contents, follower::KEEP_HOURS, world::World};
+use crate::{
+    ledger::StateId,
+    plan::{Feature, Operation, Which},
+    rules::Rule,
+};
+
+/// The stores before an operation.
+pub struct Before {
+    pub contents: [Contents; 2],
+    had_follower: bool,
+}
+
+/// What may be deleted during an operation.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Licence {
+    Nothing,
+    Backups,
+    BackupsAndLog,
+}
+
+impl World {
+    pub fn before(&self) -> Before {
+        let contents = self.stores.each_ref().map(|it| it.contents.clone());
+        Before { contents, had_follower: self.follower.is_some() }
+    }
+
+    pub fn check_retention(&mut self, operation: &Operation, before: &Before) {
+        use Operation::{Damage, Empty, SwapStores};
+        if matches!(operation, Damage { .. } | Empty { .. } | SwapStores) {
+            return;
+        }
+        self.check_encryption(&before.contents[0].files);
+        let has_follower = before.had_follower || matches!(operation, Operation::Follow { .. });
+        for which in [Which::First, Which::Second] {
+            let is_tended = which == Which::First || self.config.has(Feature::Serve);
+            let own = match *operation {
+                Operation::Prune { store, .. } if store == which => Licence::Backups,
+                Operation::Copy { expire_log: true, .. } if which == Which::Second => {
+                    Licence::BackupsAndLog
+                }
+                Operation::Copy { last: Some(_), .. } if which == Which::Second => Licence::Backups,
+                _ => Licence::Nothing,
+            };
+            let licence = if has_follower && is_tended { Licence::BackupsAndLog } else { own };
+            let is_follower = own == Licence::Nothing && licence != own;
+            let subject = if is_follower { "follower".into() } else { operation.name() };
+            if let Some(loss) = self.loss(which, &before.contents[which as usize], licence) {
+                let rule =
+                    if licence == Licence::Nothing { Rule::Unchanged } else { Rule::Retained };
+                self.violate(rule, &subject, format!("the {which:?} store lost {loss}"));
+            }
+        }
+    }
+
+    fn loss(&self, which: Which, before: &Contents, licence: Licence) -> Option<String> {
+        let store = self.store(which);
+        let had = before.full_reach(&self.ledger, &self.keyring.all());
+        let has = store.contents.full_reach(&self.ledger, &self.keyring.all());
+        let mut lost = had.all.difference(&has.all).copied();
+        let name =
+            |state: StateId| format!("state {state}, revision {}", self.ledger[state].revision);
+        if licence == Licence::Nothing {
+            return lost.next().map(name);
+        }
+        let is_kept = |path: &String| self.kept.contains(&(store.path.clone(), path.clone()));
+        let mut gone = before.objects.iter().filter(|it| !store.contents.files.contains(&it.path));
+        if let Some(kept) = gone.find(|it| it.is_intact && is_kept(&it.path)) {
+            return Some(format!("the kept backup {}", kept.path));
+        }
+        // Retention may rely on a backup that it does not know to be damaged.
+        if store.is_unverified {
+            return None;
+        }
+        let restorable = |contents: &Contents, all: &BTreeSet<StateId>| {
+            let states = contents.objects.iter().map(|it| it.state);
+            states.filter(|it| all.contains(&self.ledger.original(*it))).max()
+        };
+        let newest = restorable(before, &had.all)?;
+        let is_replaced = restorable(&store.contents, &has.all) > Some(newest);
+        if !has.all.contains(&self.ledger.original(newest)) && !is_replaced {
+            return Some(format!("its newest {}", name(newest)));
+        }
+        let border = self.clock.now().right - KEEP_HOURS * 3_600_000;
+        let is_promised = |state: &StateId| {
+            let is_recent = self.clock.can_tell_age() && self.ledger[*state].since.right > border;
+            had.logged.contains(state) && (licence == Licence::Backups || is_recent)
+        };
+        lost.find(is_promised).map(|state| format!("{} of the change log", name(state)))
+    }
+}

@@ -1,0 +1,245 @@
+//! Everything that exists during a run. The other modules add the operations.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Display,
+    fs,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    time::Instant,
+};
+
+use anyhow::{Context, Result};
+use etcd_client::Client;
+use testbed::{TIMEOUT, member::Process};
+use tokio::io::AsyncWriteExt;
+
+use super::{
+    clock::Clock,
+    contents::Catalog,
+    etcd::{FIRST_TOKEN, Site},
+    keyring::{Held, Keyring},
+    program::{ABORTED, Call, Output, tool},
+    store::{Store, files, mount_memory},
+};
+use crate::{
+    ledger::{Ledger, StateId},
+    plan::{Alarm, Config, Feature, Which},
+    rules::{Rule, Violation},
+};
+
+/// The etcd that clients use.
+pub struct Live {
+    pub process: Process,
+    pub client: Client,
+    pub folder: PathBuf,
+}
+
+/// What a snapshot holds besides keys.
+#[derive(Clone)]
+pub struct Extras {
+    pub users: BTreeSet<String>,
+    pub alarm: Option<Alarm>,
+}
+
+#[derive(Clone)]
+pub struct Snapshot {
+    pub bytes: Vec<u8>,
+    pub state: StateId,
+    pub extras: Extras,
+}
+
+/// A running `follow` or `serve`.
+pub struct Follower {
+    pub child: tokio::process::Child,
+    pub log: PathBuf,
+    pub keys: Held,
+    /// The files that the first store had when it started.
+    pub earlier_files: Vec<String>,
+    /// All damage had been verified when it started.
+    pub knows_damage: bool,
+}
+
+pub struct World {
+    pub config: Config,
+    binaries: PathBuf,
+    pub folder: PathBuf,
+    pub clock: Clock,
+    pub site: Site,
+    pub keyring: Keyring,
+    pub stores: [Store; 2],
+    pub catalog: Catalog,
+    pub ledger: Ledger,
+    pub live: Live,
+    /// The folder and the last state of the etcd that ran before.
+    pub previous: Option<(PathBuf, StateId)>,
+    pub follower: Option<Follower>,
+    pub uid: Option<String>,
+    pub snapshots: Vec<Snapshot>,
+    /// The backups that `once` has taken, by ID.
+    pub taken: BTreeMap<String, Extras>,
+    /// The folders of the stores and the paths of the backups that a user keeps there.
+    pub kept: BTreeSet<(PathBuf, String)>,
+    /// The folder of the last restore that was only looked at, and the flags that chose its data.
+    pub used: Option<(PathBuf, Vec<String>)>,
+    pub step: usize,
+    pub violations: Vec<Violation>,
+    names: usize,
+}
+
+impl World {
+    pub async fn new(config: Config, binaries: &Path, folder: &Path) -> Result<Self> {
+        mount_memory(folder, "4g")?;
+        let first = folder.join("etcd-0");
+        fs::create_dir(&first)?;
+        fs::create_dir(folder.join("tmp"))?;
+        let site = Site::new(&config, folder)?;
+        let process = site.start(&site.live, &first, FIRST_TOKEN);
+        let mut keyring = Keyring::new(folder);
+        if config.has(Feature::Encryption) {
+            keyring.add()?;
+        }
+        let mut world = Self {
+            binaries: binaries.into(),
+            folder: folder.into(),
+            clock: Clock::new(folder, config.has(Feature::StoreClock))?,
+            keyring,
+            stores: [Store::new(&folder.join("a"))?, Store::new(&folder.join("b"))?],
+            catalog: Catalog::default(),
+            ledger: Ledger::default(),
+            live: Live { process, client: site.connect(&site.live, false).await?, folder: first },
+            previous: None,
+            follower: None,
+            uid: None,
+            snapshots: Vec::new(),
+            taken: BTreeMap::new(),
+            kept: BTreeSet::new(),
+            used: None,
+            step: 0,
+            violations: Vec::new(),
+            names: 0,
+            config,
+            site,
+        };
+        world.set_up_etcd().await?;
+        Ok(world)
+    }
+
+    pub fn store(&self, which: Which) -> &Store {
+        &self.stores[which as usize]
+    }
+
+    pub fn store_mut(&mut self, which: Which) -> &mut Store {
+        &mut self.stores[which as usize]
+    }
+
+    /// A name that was not used before in this run.
+    pub fn name(&mut self, start: &str) -> String {
+        self.names += 1;
+        format!("{start}-{}", self.names)
+    }
+
+    pub fn new_folder(&mut self) -> Result<PathBuf> {
+        let name = self.name("etcd");
+        let folder = self.folder.join(name);
+        fs::create_dir(&folder)?;
+        Ok(folder)
+    }
+
+    pub fn scan(&mut self) -> Result<()> {
+        for store in &mut self.stores {
+            store.contents = self.catalog.scan(&store.cluster(), &self.ledger, self.clock.now())?;
+        }
+        Ok(())
+    }
+
+    pub fn violate(&mut self, rule: Rule, subject: &str, details: impl Display) {
+        let details = details.to_string();
+        let violation = Violation { rule, subject: subject.into(), step: self.step, details };
+        println!("VIOLATION {}: {}", violation.kind(), violation.details);
+        self.violations.push(violation);
+    }
+
+    /// Records that a command has refused or left out what a store has.
+    pub fn unavailable(&mut self, command: &str, which: Which, details: impl Display) {
+        let subject = format!("{command}{}", self.store(which).circumstance());
+        self.violate(Rule::Available, &subject, details);
+    }
+
+    /// A command of the sidecar on the cluster in a store.
+    pub fn on_store(&self, command: &str, which: Which) -> Call {
+        let store = self.store(which).path.display();
+        Call::sidecar(command).with("--store", store).with("--cluster", "kv")
+    }
+
+    pub fn command(&self, call: &Call) -> tokio::process::Command {
+        println!("$ {call}");
+        let mut command = self.clock.command(&self.binaries.join(call.program));
+        command
+            .args(&call.words)
+            .current_dir(&self.folder)
+            .env_clear()
+            .env("PATH", self.site.version().program("etcd").with_file_name(""))
+            .env("TMPDIR", self.folder.join("tmp"))
+            .env("AWS_EC2_METADATA_DISABLED", "true")
+            .envs(call.variables.iter().cloned())
+            .kill_on_drop(true);
+        command
+    }
+
+    /// Runs a program to its end, checks what holds for every command, and scans the stores.
+    pub async fn call(&mut self, call: &Call) -> Result<Output> {
+        let output = self.call_unscanned(call).await?;
+        self.scan()?;
+        Ok(output)
+    }
+
+    pub async fn call_unscanned(&mut self, call: &Call) -> Result<Output> {
+        let start = Instant::now();
+        let mut command = self.command(call);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn()?;
+        let mut stdin = child.stdin.take().context("no standard input")?;
+        // A program may exit without reading its input.
+        let feed = async move { stdin.write_all(&call.input).await.ok() };
+        let both = async { tokio::join!(feed, child.wait_with_output()).1 };
+        let ended = tokio::time::timeout(TIMEOUT * 2, both).await;
+        let ended = ended.with_context(|| format!("{call} does not exit"))??;
+        let output = Output {
+            command: call.words[0].clone(),
+            code: ended.status.code().unwrap_or(-1),
+            json: serde_json::from_slice(&ended.stdout).unwrap_or_default(),
+            stdout: String::from_utf8_lossy(&ended.stdout).into_owned(),
+            stderr: String::from_utf8_lossy(&ended.stderr).into_owned(),
+        };
+        let json = output.json.to_string() + "\n";
+        let shown = if output.json.is_null() { &output.stdout } else { &json };
+        println!("{shown}{}exit code {} after {:.1?}", output.stderr, output.code, start.elapsed());
+
+        let may_abort = call.variables.iter().any(|it| it.0 == "ETCD_FAULT_POINT");
+        let is_explained = match output.code {
+            0 => true,
+            1 | 3 => output.has_warned() || !output.text("message").is_empty(),
+            2 => output.text("reason") == "BadInput",
+            code => code == ABORTED && may_abort,
+        };
+        if !is_explained {
+            self.violate(Rule::Explained, &output.command, &output);
+        }
+        Ok(output)
+    }
+
+    /// Copies the ledger, the stores, the keys and the logs out of the file systems that end with this process.
+    pub fn save(&mut self, to: &Path) -> Result<()> {
+        self.follower = None;
+        fs::write(to.join("ledger.json"), serde_json::to_vec_pretty(&self.ledger)?)?;
+        for (store, name) in self.stores.iter().zip(["first-store", "second-store"]) {
+            tool(Command::new("cp").arg("-a").arg(&store.path).arg(to.join(name)))?;
+        }
+        let is_log = |path: &str| Path::new(path).extension().is_some_and(|it| it == "log");
+        for path in files(&self.folder).iter().filter(|it| is_log(it) || it.starts_with("key-")) {
+            fs::copy(self.folder.join(path), to.join(path.replace('/', "-")))?;
+        }
+        Ok(())
+    }
+}

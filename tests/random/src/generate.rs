@@ -1,0 +1,316 @@
+//! Turns a seed into a plan. The generator knows nothing about what the product does with it.
+
+use fastrand::Rng;
+
+use crate::plan::{
+    Alarm, Between, Condition, Config, Feature, Form, Harm, Keys, Moment, Operation, Part, Plan,
+    Reader, Reason, Request, Scope, Share, Source, Then, Which,
+};
+
+const LENGTH: usize = 30;
+
+const BACKUP_POINTS: [&str; 4] = ["after-attempt", "before-data", "after-data", "after-manifest"];
+const LOG_POINTS: [&str; 3] = ["after-piece", "after-data", "mid-merge"];
+const COPY_POINTS: [&str; 5] = [
+    "copy-after-data",
+    "copy-after-manifest",
+    "copy-before-read-back",
+    "copy-after-piece",
+    "mid-repair",
+];
+const RESTORE_POINTS: [&str; 5] = ["workspace", "restoring", "restored", "marked", "renamed"];
+
+/// How often an operation is chosen, and how it is made.
+type Kind = (u32, fn(&mut Generator) -> Operation);
+
+const ALWAYS: [Kind; 4] =
+    [(8, Generator::write), (4, Generator::back_up), (3, Generator::read), (3, Generator::restore)];
+
+/// Each seed enables about a third of these groups, so that rare operations meet often.
+const GROUPS: [&[Kind]; 14] = [
+    &[(3, |_| Operation::Compact), (1, |_| Operation::AddUser), (1, |_| Operation::Upgrade)],
+    &[(2, |it| Operation::Replace { same_id: it.one_in(3) }), (3, |_| Operation::Resume)],
+    &[(5, Generator::save_snapshot), (4, Generator::restore), (1, |_| Operation::Import)],
+    &[(4, Generator::restore_again)],
+    &[(3, |it| Operation::SetUid { uid: it.pick(&[None, Some(1), Some(2)]) })],
+    &[(4, |_| Operation::AddKey)],
+    &[(5, Generator::prune), (1, |it| Operation::Keep { backup: it.back() }), (2, Generator::wait)],
+    &[(3, Generator::verify), (3, |it| Operation::Audit { store: it.store() })],
+    &[(3, Generator::restore_members)],
+    &[(4, Generator::wait)],
+    &[(6, |it| Operation::SetClock { seconds: it.pick(&[0, 0, -600, 600, -180_000, 180_000]) })],
+    &[(6, Generator::damage), (3, Generator::verify)],
+    &[(4, Generator::set_store)],
+    &[(2, |it| Operation::Empty { store: it.store() })],
+];
+
+const WITH_LOG: [Kind; 2] =
+    [(3, Generator::follow), (2, |it| Operation::StopFollowing { kill: it.one_in(3) })];
+
+const WITH_COPY: [Kind; 3] =
+    [(4, Generator::copy), (2, Generator::copy_partly), (1, |_| Operation::SwapStores)];
+
+pub fn plan(seed: u64) -> Plan {
+    let mut rng = Rng::with_seed(seed);
+    let config = config(&mut rng);
+    let has_log = config.has(Feature::Serve) || rng.u8(..4) > 0;
+    let mut kinds = ALWAYS.to_vec();
+    kinds.extend(GROUPS.iter().filter(|_| rng.u8(..3) == 0).flat_map(|group| group.iter()));
+    kinds.extend(WITH_LOG.iter().filter(|_| has_log));
+    kinds.extend(WITH_COPY.iter().filter(|_| config.has(Feature::Copy)));
+    let weighted = kinds.iter().flat_map(|&(weight, make)| (0..weight).map(move |_| make));
+    let makers: Vec<_> = weighted.collect();
+
+    let mut generator = Generator { rng, config: config.clone(), operations: Vec::new() };
+    let first = if has_log { generator.follow() } else { generator.back_up() };
+    generator.operations = vec![generator.write(), first];
+    let ending = ending(&config);
+    while generator.operations.len() + ending.len() < LENGTH {
+        let make = generator.pick(&makers);
+        let operation = make(&mut generator);
+        generator.operations.push(operation);
+    }
+    Plan { config, operations: [generator.operations, ending].concat() }
+}
+
+fn config(rng: &mut Rng) -> Config {
+    use Feature::{Copy, Encryption, Passwords, Serve, StoreClock, Tls};
+    let mut features: std::collections::BTreeSet<_> =
+        [Tls, Passwords, Encryption, Copy, StoreClock].into_iter().filter(|_| rng.bool()).collect();
+    // `serve` reads etcd's certificates only from a fixed path in /etc.
+    if !features.contains(&Tls) && rng.bool() {
+        features.insert(Serve);
+    }
+    Config { minor: rng.u8(5..=7), features }
+}
+
+/// Looks at what the run has left, ends all faults, and checks that a backup and a restore work again.
+fn ending(config: &Config) -> Vec<Operation> {
+    let store = if config.has(Feature::Copy) { Which::Second } else { Which::First };
+    vec![
+        Operation::Verify { store, keys: Keys::All, rebuild: false },
+        Operation::Heal,
+        Operation::Audit { store: Which::First },
+        Operation::Write { count: 1, salt: 0 },
+        Operation::BackUp { keys: Keys::All, reason: Reason::OnDemand, alarm: None, kill_at: None },
+        Operation::Restore {
+            source: Source::Store(Request::default()),
+            used_directory: false,
+            then: Then::Inspect,
+            kill_at: None,
+        },
+    ]
+}
+
+struct Generator {
+    rng: Rng,
+    config: Config,
+    operations: Vec<Operation>,
+}
+
+impl Generator {
+    fn one_in(&mut self, number: u8) -> bool {
+        self.rng.u8(..number) == 0
+    }
+
+    fn pick<T: Copy>(&mut self, items: &[T]) -> T {
+        items[self.rng.usize(..items.len())]
+    }
+
+    /// Recent things are chosen more often.
+    fn back(&mut self) -> u8 {
+        self.rng.u8(..10).min(self.rng.u8(..10))
+    }
+
+    fn store(&mut self) -> Which {
+        if self.config.has(Feature::Copy) && self.one_in(3) { Which::Second } else { Which::First }
+    }
+
+    fn keys(&mut self) -> Keys {
+        let can_differ =
+            self.config.has(Feature::Encryption) || self.operations.contains(&Operation::AddKey);
+        if !can_differ || !self.one_in(3) {
+            return Keys::All;
+        }
+        self.pick(&[Keys::Newest, Keys::Oldest, Keys::Wrong, Keys::Missing, Keys::Declined])
+    }
+
+    fn alarm(&mut self, one_in: u8) -> Option<Alarm> {
+        self.one_in(one_in).then(|| self.pick(&[Alarm::NoSpace, Alarm::Corrupt, Alarm::Freeze]))
+    }
+
+    fn kill_at(&mut self, points: &[&str]) -> Option<String> {
+        self.one_in(8).then(|| self.pick(points).to_owned())
+    }
+
+    fn moment(&mut self) -> Moment {
+        let back = self.back();
+        let moments = [Moment::Revision(back), Moment::Time(back), Moment::Backup(back)];
+        if self.rng.bool() { Moment::Latest } else { self.pick(&moments) }
+    }
+
+    fn request(&mut self) -> Request {
+        let back = self.back();
+        let scopes = [Scope::Uid(back), Scope::UidVariable(back), Scope::Backup(back)];
+        Request {
+            store: self.store(),
+            at: self.moment(),
+            scope: if self.one_in(3) { self.pick(&scopes) } else { Scope::Name },
+            keys: self.keys(),
+            allow_inexact: self.one_in(5),
+        }
+    }
+
+    fn write(&mut self) -> Operation {
+        Operation::Write { count: self.rng.u8(1..=3), salt: self.rng.u16(..) }
+    }
+
+    fn back_up(&mut self) -> Operation {
+        Operation::BackUp {
+            keys: self.keys(),
+            reason: self.pick(&[Reason::OnDemand, Reason::OnDemand, Reason::Scheduled]),
+            alarm: self.alarm(5),
+            kill_at: self.kill_at(&BACKUP_POINTS),
+        }
+    }
+
+    fn follow(&mut self) -> Operation {
+        Operation::Follow { keys: self.keys(), kill_at: self.kill_at(&LOG_POINTS) }
+    }
+
+    fn read(&mut self) -> Operation {
+        use Reader::{Drill, Fetch, History, Keys, PutBack};
+        let command = self.pick(&[Keys, Keys, History, Fetch, Fetch, Drill, PutBack]);
+        Operation::Read { command, request: self.request() }
+    }
+
+    fn source(&mut self) -> Source {
+        let is_saved = |it: &Operation| matches!(it, Operation::SaveSnapshot { .. });
+        if self.operations.iter().any(is_saved) && !self.one_in(3) {
+            let odd =
+                self.pick(&[Form::Gzip, Form::WithoutChecksum, Form::Truncated, Form::Flipped]);
+            let form = self.pick(&[Form::Plain, odd]);
+            Source::File { index: self.back(), form, pipe: self.rng.bool() }
+        } else if self.config.has(Feature::Serve) && self.one_in(3) {
+            Source::Sidecar(self.moment())
+        } else {
+            Source::Store(self.request())
+        }
+    }
+
+    fn restore(&mut self) -> Operation {
+        let used_directory = self.one_in(6);
+        let then = if used_directory || self.rng.bool() {
+            Then::Inspect
+        } else {
+            Then::Continue { same_id: self.one_in(3), keep_revisions: self.one_in(4) }
+        };
+        let source = self.source();
+        Operation::Restore { source, used_directory, then, kill_at: self.kill_at(&RESTORE_POINTS) }
+    }
+
+    /// Repeats the command of the last restore that was only looked at.
+    fn restore_again(&mut self) -> Operation {
+        let earlier = self.operations.iter().rev().find_map(|it| match it {
+            Operation::Restore { source, then: Then::Inspect, .. } => Some(*source),
+            _ => None,
+        });
+        let source = match earlier.filter(|_| !self.one_in(4)) {
+            // The command stays the same whichever snapshot is in the file.
+            Some(Source::File { form, pipe, .. }) => {
+                Source::File { index: self.back(), form, pipe }
+            }
+            Some(source) => source,
+            None => self.source(),
+        };
+        let used_directory = !self.one_in(4);
+        Operation::Restore { source, used_directory, then: Then::Inspect, kill_at: None }
+    }
+
+    fn save_snapshot(&mut self) -> Operation {
+        Operation::SaveSnapshot { alarm: self.alarm(2) }
+    }
+
+    fn wait(&mut self) -> Operation {
+        Operation::Wait { seconds: self.pick(&[660, 4000, 11_000, 90_000, 260_000]) }
+    }
+
+    fn restore_members(&mut self) -> Operation {
+        let between = self.pick(&[Between::Nothing, Between::Write, Between::AddUser]);
+        Operation::RestoreMembers { request: self.request(), between }
+    }
+
+    fn prune(&mut self) -> Operation {
+        Operation::Prune { store: self.store(), keys: self.keys(), last: self.pick(&[1, 1, 2]) }
+    }
+
+    fn verify(&mut self) -> Operation {
+        Operation::Verify { store: self.store(), keys: self.keys(), rebuild: self.one_in(3) }
+    }
+
+    fn copy(&mut self) -> Operation {
+        Operation::Copy {
+            keys: self.keys(),
+            last: self.pick(&[None, None, None, Some(1), Some(2)]),
+            expire_log: self.one_in(4),
+            kill_at: self.kill_at(&COPY_POINTS),
+        }
+    }
+
+    fn copy_partly(&mut self) -> Operation {
+        let first = Share::First(self.rng.u8(20..=100));
+        let random = Share::Random(self.rng.u16(..));
+        Operation::CopyPartly { share: self.pick(&[Share::Backups, Share::Log, first, random]) }
+    }
+
+    fn damage(&mut self) -> Operation {
+        use Part::{Data, Manifest, Note, Piece, Run};
+        Operation::Damage {
+            store: self.store(),
+            part: self.pick(&[Data, Data, Manifest, Piece, Piece, Run, Note]),
+            index: self.back(),
+            harm: self.pick(&[Harm::Flip, Harm::Truncate, Harm::Delete, Harm::Forbid]),
+        }
+    }
+
+    fn set_store(&mut self) -> Operation {
+        let condition = self.pick(&[Condition::Writable, Condition::ReadOnly, Condition::Full]);
+        Operation::SetStore { store: self.store(), condition }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_seed_always_gives_the_same_plan() {
+        for seed in 0..50 {
+            assert_eq!(plan(seed), plan(seed));
+            assert_ne!(plan(seed), plan(seed + 1));
+            assert_eq!(plan(seed).operations.len(), LENGTH);
+        }
+    }
+
+    #[test]
+    fn a_plan_survives_its_file() {
+        for plan in (0..50).map(plan) {
+            assert_eq!(serde_json::from_str::<Plan>(&plan.to_json().unwrap()).unwrap(), plan);
+        }
+    }
+
+    #[test]
+    fn fifty_seeds_cover_every_possible_pair_of_features() {
+        let configs: Vec<_> = (0..50).map(|seed| plan(seed).config).collect();
+        let features: BTreeSet<_> = configs.iter().flat_map(|it| it.features.clone()).collect();
+        assert_eq!(features.len(), 6);
+        for &one in &features {
+            for &other in features.range(one..) {
+                let is_covered = configs.iter().any(|it| it.has(one) && it.has(other));
+                assert_eq!(is_covered, (one, other) != (Feature::Tls, Feature::Serve));
+            }
+        }
+    }
+}

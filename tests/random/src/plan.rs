@@ -1,0 +1,342 @@
+//! What a run does: a configuration and a list of operations.
+//!
+//! Operations never name an ID or a time. They count back from the newest state, backup or file, and wrap around, so
+//! any part of a list can run. An operation that has nothing to work on is skipped.
+
+use std::{collections::BTreeSet, path::Path};
+
+use anyhow::{Context, Result};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Plan {
+    pub config: Config,
+    pub operations: Vec<Operation>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Config {
+    /// etcd's minor version at the start.
+    pub minor: u8,
+    pub features: BTreeSet<Feature>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Feature {
+    Tls,
+    Passwords,
+    /// There is a key from the start.
+    Encryption,
+    /// There is a second store.
+    Copy,
+    /// `serve` writes the change log instead of `follow`.
+    Serve,
+    /// The stores' clock stays right when that of the programs is wrong, as with a file server.
+    StoreClock,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "do")]
+pub enum Operation {
+    /// Each write is one revision. The salt chooses between puts, deletes and leases.
+    Write {
+        count: u8,
+        salt: u16,
+    },
+    Compact,
+    AddUser,
+    Upgrade,
+    /// An empty etcd takes the place of the running one.
+    Replace {
+        same_id: bool,
+    },
+    /// The etcd that ran before takes the place of the running one.
+    Resume,
+    SaveSnapshot {
+        alarm: Option<Alarm>,
+    },
+    Import,
+    BackUp {
+        keys: Keys,
+        reason: Reason,
+        alarm: Option<Alarm>,
+        kill_at: Option<String>,
+    },
+    Follow {
+        keys: Keys,
+        kill_at: Option<String>,
+    },
+    StopFollowing {
+        kill: bool,
+    },
+    /// Chooses the `--uid` of later backups.
+    SetUid {
+        uid: Option<u8>,
+    },
+    /// Turns encryption on, or rotates the key.
+    AddKey,
+    Keep {
+        backup: u8,
+    },
+    Prune {
+        store: Which,
+        keys: Keys,
+        last: u8,
+    },
+    Copy {
+        keys: Keys,
+        last: Option<u8>,
+        expire_log: bool,
+        kill_at: Option<String>,
+    },
+    Verify {
+        store: Which,
+        keys: Keys,
+        rebuild: bool,
+    },
+    /// Compares what `list` advertises with what can be read.
+    Audit {
+        store: Which,
+    },
+    Read {
+        command: Reader,
+        request: Request,
+    },
+    Restore {
+        source: Source,
+        used_directory: bool,
+        then: Then,
+        kill_at: Option<String>,
+    },
+    /// Restores two members with the same flags, one after the other.
+    RestoreMembers {
+        request: Request,
+        between: Between,
+    },
+    /// Time passes on all clocks.
+    Wait {
+        seconds: i64,
+    },
+    /// The programs' clock is this far ahead from now on.
+    SetClock {
+        seconds: i64,
+    },
+    Damage {
+        store: Which,
+        part: Part,
+        index: u8,
+        harm: Harm,
+    },
+    SetStore {
+        store: Which,
+        condition: Condition,
+    },
+    Empty {
+        store: Which,
+    },
+    /// Another tool copies some files of the first store to the second.
+    CopyPartly {
+        share: Share,
+    },
+    SwapStores,
+    /// The clock is right again, and the stores accept writes.
+    Heal,
+}
+
+/// The flags that select data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Request {
+    #[serde(skip_serializing_if = "is_default")]
+    pub store: Which,
+    #[serde(skip_serializing_if = "is_default")]
+    pub at: Moment,
+    #[serde(skip_serializing_if = "is_default")]
+    pub scope: Scope,
+    #[serde(skip_serializing_if = "is_default")]
+    pub keys: Keys,
+    #[serde(skip_serializing_if = "is_default")]
+    pub allow_inexact: bool,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub enum Moment {
+    #[default]
+    Latest,
+    /// The revision of a state.
+    Revision(u8),
+    /// A time at which etcd had a state.
+    Time(u8),
+    /// One backup without the log.
+    Backup(u8),
+}
+
+/// Limits a request to the UID of a backup, or to the backup and the log after it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub enum Scope {
+    #[default]
+    Name,
+    Uid(u8),
+    UidVariable(u8),
+    Backup(u8),
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub enum Which {
+    #[default]
+    First,
+    Second,
+}
+
+/// The keys that a command gets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub enum Keys {
+    #[default]
+    All,
+    Newest,
+    Oldest,
+    /// A key that has never encrypted anything.
+    Wrong,
+    Missing,
+    /// No key, and `--no-encryption` for a command that writes.
+    Declined,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Reason {
+    OnDemand,
+    Scheduled,
+}
+
+/// An alarm that is raised while a snapshot is taken.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Alarm {
+    NoSpace,
+    Corrupt,
+    /// `CORRUPT` for an ID that is no member.
+    Freeze,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Reader {
+    Keys,
+    History,
+    Fetch,
+    Drill,
+    PutBack,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Source {
+    Store(Request),
+    /// The running `serve`.
+    Sidecar(Moment),
+    File {
+        index: u8,
+        form: Form,
+        pipe: bool,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Form {
+    Plain,
+    Gzip,
+    /// Like a copy of `member/snap/db`.
+    WithoutChecksum,
+    Truncated,
+    Flipped,
+}
+
+/// What happens to a restored data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Then {
+    Inspect,
+    /// It takes the place of the running etcd.
+    Continue {
+        same_id: bool,
+        keep_revisions: bool,
+    },
+}
+
+/// What is changed and backed up between the restores of two members.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Between {
+    Nothing,
+    Write,
+    AddUser,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Part {
+    Data,
+    Manifest,
+    Piece,
+    Run,
+    /// Any other file.
+    Note,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Harm {
+    Flip,
+    Truncate,
+    Delete,
+    /// Takes away the permission to read.
+    Forbid,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Condition {
+    Writable,
+    ReadOnly,
+    Full,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Share {
+    Backups,
+    Log,
+    /// This percentage of the files, in the order of their names.
+    First(u8),
+    /// Each file with a chance of three in four.
+    Random(u16),
+}
+
+impl Config {
+    pub fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+}
+
+impl Operation {
+    pub fn name(&self) -> String {
+        format!("{self:?}").chars().take_while(char::is_ascii_alphabetic).collect()
+    }
+}
+
+impl Plan {
+    pub fn read(path: &Path) -> Result<Self> {
+        let what = || format!("reading {}", path.display());
+        serde_json::from_slice(&std::fs::read(path).with_context(what)?).with_context(what)
+    }
+
+    /// JSON with one operation on each line.
+    pub fn to_json(&self) -> Result<String> {
+        let config = serde_json::to_string(&self.config)?;
+        let lines: Result<Vec<_>, _> = self.operations.iter().map(serde_json::to_string).collect();
+        let lines = lines?.join(",\n  ");
+        Ok(format!("{{\"config\": {config}, \"operations\": [\n  {lines}\n]}}\n"))
+    }
+}
+
+/// The item that is `back` places before the last one, wrapping around.
+pub fn from_end<T>(items: &[T], back: u8) -> Option<&T> {
+    items.iter().rev().cycle().nth(back.into())
+}

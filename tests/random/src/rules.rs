@@ -1,0 +1,44 @@
+//! What must hold, and the result of a run.
+
+use serde::{Deserialize, Serialize};
+
+/// docs/random-tester.md states each rule.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Rule {
+    Exact,
+    LaterData,
+    Advertised,
+    Available,
+    Retained,
+    Unchanged,
+    Whole,
+    Access,
+    SameSelection,
+    EqualMembers,
+    Clients,
+    Explained,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Violation {
+    pub rule: Rule,
+    /// The command or the aspect that broke the rule. It has no IDs or times, so a replay gives the same.
+    pub subject: String,
+    /// The index of the operation.
+    pub step: usize,
+    pub details: String,
+}
+
+impl Violation {
+    /// What shrinking preserves.
+    pub fn kind(&self) -> String {
+        format!("{:?}/{}", self.rule, self.subject)
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Outcome {
+    /// The names of the operations that were not skipped.
+    pub ran: Vec<String>,
+    pub violations: Vec<Violation>,
+}
