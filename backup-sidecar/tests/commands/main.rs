@@ -17,16 +17,20 @@ mod encrypted;
 mod errors;
 mod exact;
 mod faults;
+mod file_alarms;
 mod files;
 mod followed;
 mod harness;
+mod histories;
 mod interrupted;
+mod known_damage;
 mod kubeadm;
 mod lagging;
 mod log_kills;
 mod log_refusals;
 mod logged;
 mod moments;
+mod newest;
 mod objects;
 mod pruning;
 mod put_back;
@@ -37,6 +41,7 @@ mod taking;
 mod tls;
 mod typing;
 mod ui;
+mod verifying;
 
 #[path = "../../../crates/snapshot/tests/support/restored.rs"]
 #[allow(dead_code, reason = "some of it is only for the other tests")]

@@ -68,6 +68,7 @@ async fn serve(args: UiArgs) -> anyhow::Result<()> {
     let OpenStore { reader, location, .. } = OpenStore::new(&store, &args.scope).await?;
     // A wrong store or an ambiguous cluster is reported where the flags can be corrected.
     let outline = reader.outline().await?;
+    reader.later_notes().await.iter().for_each(output::warn);
     let undo = match args.plugin_command {
         Some(command) => Undo::Plugin(command),
         None => Undo::direct(&location.to_string(), &args.key, &args.scope)?,
