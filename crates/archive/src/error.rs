@@ -6,9 +6,10 @@
 /// The result of a call to a store.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-// Errors about keys are kinds of `Error::Other`, because new variants would break programs that match on all.
+// These errors are kinds of `Error::Other`, because new variants would break programs that match on all.
 const DECRYPTING: &str = "decrypting ";
 const AUTHENTICATING: &str = "authenticating ";
+const RETRIEVING: &str = "retrieving ";
 
 /// Why a call to a store has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -131,6 +132,7 @@ impl Error {
             Self::Unsupported(_) => "Unsupported",
             Self::Other { what, .. } if what.starts_with(DECRYPTING) => "KeyMissing",
             Self::Other { what, .. } if what.starts_with(AUTHENTICATING) => "NotEncrypted",
+            Self::Other { what, .. } if what.starts_with(RETRIEVING) => "Inaccessible",
             Self::Disk { .. } | Self::Other { .. } => "Other",
         }
     }
@@ -162,10 +164,36 @@ impl Error {
         Self::Other { what: format!("{AUTHENTICATING}{what}"), detail }
     }
 
-    /// Whether the object may be intact, and could be read with other keys or by a later version. Such an object must
-    /// not be marked as damaged, and no older one may take its place.
+    /// The object is in an archive tier. `answer` is the store's message. Its [reason](Self::reason) is
+    /// `Inaccessible`.
+    pub fn archived(what: impl std::fmt::Display, answer: &str) -> Self {
+        let detail = format!(
+            "it is in an archive tier ({answer}); restore it in the store, and exclude the backups from lifecycle \
+             rules that archive objects"
+        );
+        Self::Other { what: format!("{RETRIEVING}{what}"), detail }
+    }
+
+    /// The store has encrypted the object with a KMS key that it cannot use now. Its [reason](Self::reason) is
+    /// `Inaccessible`.
+    pub(crate) fn kms_key_unusable(what: &str, answer: &str) -> Self {
+        let detail = format!(
+            "the store has encrypted it with a KMS key that is disabled or deleted ({answer}); enable that key"
+        );
+        Self::Other { what: format!("{RETRIEVING}{what}"), detail }
+    }
+
+    /// Whether the store lists the object but does not return it, because it is in an archive tier or its KMS key is
+    /// disabled. This says nothing about other objects, and a retry does not help.
+    pub fn is_inaccessible(&self) -> bool {
+        self.reason() == "Inaccessible"
+    }
+
+    /// Whether the object may be intact, and could be read with other keys, by a later version, or once the store
+    /// [returns it](Self::is_inaccessible). Such an object must not be marked as damaged, and no older one may take
+    /// its place.
     pub fn is_unread(&self) -> bool {
-        matches!(self.reason(), "UnknownFormat" | "KeyMissing" | "NotEncrypted")
+        matches!(self.reason(), "UnknownFormat" | "KeyMissing" | "NotEncrypted" | "Inaccessible")
     }
 
     /// Shorthand for [`Error::Damaged`].

@@ -173,7 +173,12 @@ fn without_password(text: &str, error: Error) -> Error {
 }
 
 fn unknown(text: &str) -> Error {
-    Error::BadInput(format!("invalid store {text:?}; use {FORMS}"))
+    if text.is_empty() || text.contains(':') {
+        return Error::BadInput(format!("invalid store {text:?}; use {FORMS}"));
+    }
+    Error::BadInput(format!(
+        "{text:?} is neither an existing folder nor a URL; create the folder, correct its name, or use {FORMS}"
+    ))
 }
 
 fn host(text: &str, url: &Url) -> Result<String> {

@@ -38,6 +38,7 @@ pub mod s3;
 
 pub(crate) use environment::Environment;
 pub use keyed::Keyed;
+pub(crate) use keyed::RunObject;
 pub(crate) use limits::retry;
 pub use moved::Moved;
 pub use parts::Parts;
@@ -179,6 +180,12 @@ pub trait Store: fmt::Debug + Send + Sync {
     /// Lists all objects below a folder, in any order. Leaves out unfinished uploads and objects whose names are no
     /// [`Key`].
     fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>>;
+
+    /// Like [`Store::list`], but with the names under which the objects are stored, and without hiding any, see
+    /// [`Keyed`].
+    fn list_stored(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
+        self.list(folder)
+    }
 
     /// Deletes an object. Succeeds if the object does not exist. The deletion is durable when this returns.
     async fn delete(&self, key: &Key) -> Result<()>;

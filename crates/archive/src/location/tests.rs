@@ -43,6 +43,7 @@ fn what_cannot_be_used_is_refused_with_a_sentence_that_says_what_to_write() {
     for (text, hint) in [
         ("", "s3://BUCKET/PREFIX"),
         ("backups", "s3://BUCKET/PREFIX"),
+        ("bakups/kv", "neither an existing folder nor a URL"),
         ("ftp://b", "s3://BUCKET/PREFIX"),
         ("s3://", "s3://BUCKET/PREFIX"),
         ("s3:///prefix", "s3://BUCKET/PREFIX"),

@@ -24,7 +24,7 @@ const CONCURRENT_READS: usize = 16;
 pub struct Run {
     /// Its name.
     pub id: RunId,
-    /// The run's `run.json`. `None` if that object is missing, damaged or from a later version.
+    /// The run's `run.json`. `None` if that object is missing, damaged, inaccessible or from a later version.
     pub info: Option<RunInfo>,
     /// Its pieces, by their first revision.
     pub pieces: Vec<Listed>,
@@ -82,6 +82,7 @@ async fn read(
     let info = match RunInfo::read(store, archive, id).await {
         Ok(info) => Some(info),
         Err(Error::NotFound(_) | Error::Damaged { .. } | Error::UnknownFormat { .. }) => None,
+        Err(error) if error.is_inaccessible() => None,
         Err(error) => return Err(error),
     };
     Ok(Run { id, info, pieces })

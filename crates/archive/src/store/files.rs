@@ -3,7 +3,7 @@
 //! Files are written by `LocalFileSystem` of `object_store` with fsync: the content is durable before the name
 //! appears, and the name and new folders are durable before the call returns. Names appear by hard links, which
 //! only one of several processes can create. Files are deleted here, because that crate does not make deletions
-//! durable.
+//! durable. They are listed here too ([`walk`]), because that crate fails at the first name that it cannot represent.
 //!
 //! Only the owner can read the files ([`access`]).
 //!
@@ -32,8 +32,10 @@ use crate::{
 
 mod access;
 mod disk;
+mod walk;
 
 use access::Access;
+use walk::Walk;
 
 const PIECE: usize = 1 << 20;
 
@@ -82,6 +84,18 @@ impl Files {
         let (root, called) = (self.root.clone(), what.clone());
         let done = blocking(move || work(&root).map_err(|error| disk::error(&called, error)));
         with_timeout(self.objects.timeouts.call, || what, done).await
+    }
+
+    /// Walks in batches, each with a timeout.
+    fn entries(self, walk: Walk, what: String) -> BoxStream<'static, Result<Entry>> {
+        let batches = stream::try_unfold(walk, move |mut walk| {
+            let (this, what) = (self.clone(), what.clone());
+            async move {
+                let next = move |_: &Path| Ok(walk.next_batch()?.map(|batch| (batch, walk)));
+                this.on_disk(what, next).await
+            }
+        });
+        batches.map_ok(|batch| stream::iter(batch).map(Ok)).try_flatten().boxed()
     }
 
     /// Removes the permissions of other users from a new file.
@@ -168,8 +182,12 @@ impl Store for Files {
 
     fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
         let (this, folder) = (self.clone(), folder.clone());
-        let found = async move { this.check_root().await.map(|()| this.objects.list(&folder)) };
-        stream::once(found).try_flatten().boxed()
+        let walk = async move {
+            this.check_root().await?;
+            let walk = Walk::new(&this.root, &folder);
+            Ok::<_, Error>(this.entries(walk, format!("listing {folder}")))
+        };
+        stream::once(walk).try_flatten().boxed()
     }
 
     async fn delete(&self, key: &Key) -> Result<()> {

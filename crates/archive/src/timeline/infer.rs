@@ -30,6 +30,7 @@ async fn info(
     let step = Step { piece: first.name, run: run.id };
     let bytes = match retry(|| source::whole(source, &step)).await {
         Err(Error::NotFound(_) | Error::Damaged { .. }) => return Ok(None),
+        Err(error) if error.is_inaccessible() => return Ok(None),
         bytes => bytes?,
     };
     let Ok(piece) = PieceReader::open(run.id, step.piece, &bytes[..]) else { return Ok(None) };

@@ -20,6 +20,9 @@ pub(in crate::store) fn translate(store: &str, what: &str, error: Foreign) -> Er
     if let Some(error) = ca_bundle::refused("the store", &detail()) {
         return error;
     }
+    if let Some(error) = inaccessible(what, &detail()) {
+        return error;
+    }
     match &error {
         _ if io_error(&error).is_some_and(|io| io.kind() != io::ErrorKind::NotFound) => {
             from_io(what, &error)
@@ -39,6 +42,22 @@ pub(in crate::store) fn translate(store: &str, what: &str, error: Foreign) -> Er
             Error::Unsupported(detail())
         }
         _ => from_text(store, what, detail()),
+    }
+}
+
+/// The store lists the object but does not return it. Azure's status for an archived blob is 409, which
+/// `object_store` reports as "already exists".
+fn inaccessible(what: &str, detail: &str) -> Option<Error> {
+    let key = what.strip_prefix("reading ")?;
+    let says = |hits: &[&str]| hits.iter().any(|hit| detail.contains(hit));
+    // Leaves out the words of `object_store`, which name the wrong cause.
+    let answer = detail.split_once("status code: ").map_or(detail, |(_, answer)| answer);
+    if says(&["BlobArchived", "BlobBeingRehydrated"]) {
+        Some(Error::archived(key, answer))
+    } else if says(&["KeyVaultEncryptionKeyNotFound", "Cloud KMS key is disabled"]) {
+        Some(Error::kms_key_unusable(key, answer))
+    } else {
+        None
     }
 }
 
@@ -195,6 +214,23 @@ mod tests {
         let words =
             "403 Forbidden: AuthenticationFailed: Server failed to authenticate the request.)";
         assert!(error.to_string().contains(words), "{error}");
+    }
+
+    #[test]
+    fn an_archived_blob_is_not_blamed_on_a_second_writer() {
+        let body = "<Error><Code>BlobArchived</Code><Message>This operation is not permitted on an archived \
+                    blob.</Message></Error>";
+        let source = Box::new(answered("409 Conflict", body));
+        let error = Foreign::AlreadyExists { path: "x".into(), source };
+        let error = translate("the container b", "reading x", error);
+        assert!(error.is_inaccessible() && error.is_unread(), "{error}");
+        let words =
+            "retrieving x failed: it is in an archive tier (409 Conflict: BlobArchived: This";
+        assert!(error.to_string().starts_with(words), "{error}");
+
+        let body =
+            "<Error><Code>KeyVaultEncryptionKeyNotFound</Code><Message>No key.</Message></Error>";
+        assert_eq!(reason(answered("403 Forbidden", body)), "Inaccessible");
     }
 
     #[test]

@@ -2,6 +2,9 @@
 
 use crate::error::Error;
 
+/// The permissions for reading an object or its metadata.
+const READING: &str = "s3:GetObject and s3:ListBucket";
+
 /// A kind of call, for error messages.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call {
@@ -16,8 +19,8 @@ pub(super) struct Call {
 }
 
 impl Call {
-    pub(super) const HEAD: Self = Self::new("looking at", "s3:GetObject and s3:ListBucket");
-    pub(super) const READ: Self = Self::new("reading", "s3:GetObject and s3:ListBucket");
+    pub(super) const HEAD: Self = Self::new("looking at", READING);
+    pub(super) const READ: Self = Self::new("reading", READING);
     pub(super) const DELETE: Self = Self::deletion("s3:DeleteObject");
     pub(super) const DELETE_VERSION: Self = Self::deletion("s3:DeleteObjectVersion");
     pub(super) const UNDELETE: Self = Self::new("undeleting", "s3:DeleteObjectVersion");
@@ -46,6 +49,10 @@ impl Call {
 
     const fn list(doing: &'static str, rights: &'static str) -> Self {
         Self { may_miss: false, is_list: true, ..Self::new(doing, rights) }
+    }
+
+    pub(super) fn is_read(self) -> bool {
+        self.rights == READING
     }
 
     pub(super) fn is_write(self) -> bool {

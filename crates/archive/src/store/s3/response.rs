@@ -47,9 +47,11 @@ impl<'a> Response<'a> {
             | "XAmzContentSHA256Mismatch"
             | "XAmzContentChecksumMismatch"
             | "InvalidAccessKeyId"
+            | "InvalidObjectState"
             | "ExpiredToken"
             | "RequestTimeout"
             | "RequestTimeTooSkewed" => false,
+            code if is_about_kms_key(code) => false,
             _ => match self.status {
                 404 | 408 | 409 | 412 | 413 | 416 | 429 => false,
                 400..=501 => true,
@@ -123,6 +125,10 @@ impl<'a> Response<'a> {
             | "AuthorizationHeaderMalformed"
             | "InvalidSecurity"
             | "RequestTimeTooSkewed" => Error::Credentials(self.words()),
+            "InvalidObjectState" if call.is_read() => Error::archived(key, &self.words()),
+            code if call.is_read() && is_about_kms_key(code) => {
+                Error::kms_key_unusable(key, &self.words())
+            }
             "ObjectLocked" => Error::Locked(key.to_owned()),
             // AWS sends 403 `AccessDenied`, and MinIO 400 `InvalidRequest`.
             _ if call.is_deletion && is_about_lock(self.message) => Error::Locked(key.to_owned()),
@@ -206,6 +212,14 @@ fn is_about_lock(message: &str) -> bool {
     ["object lock", "worm protected", " retention", "legal hold"]
         .iter()
         .any(|hit| message.contains(hit))
+}
+
+/// The key is disabled, scheduled for deletion, or deleted. S3 passes on the name of KMS's exception.
+fn is_about_kms_key(code: &str) -> bool {
+    matches!(
+        code,
+        "KMS.DisabledException" | "KMS.KMSInvalidStateException" | "KMS.NotFoundException"
+    )
 }
 
 fn says_full(message: &str) -> bool {

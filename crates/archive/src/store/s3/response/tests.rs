@@ -36,6 +36,22 @@ fn codes_decide_before_the_status() {
 }
 
 #[test]
+fn an_archived_object_or_a_disabled_kms_key_is_not_blamed_on_permissions() {
+    for (status, code, advice) in [
+        (403, "InvalidObjectState", "restore it in the store"),
+        (400, "KMS.DisabledException", "enable that key"),
+        (400, "KMS.KMSInvalidStateException", "enable that key"),
+    ] {
+        let said = Response { status, code, ..Response::default() };
+        let error = to_error(&said, Call::READ);
+        assert!(error.is_inaccessible() && error.is_unread(), "{error}");
+        assert!(error.to_string().contains(advice), "{error}");
+        assert!(!said.may_lack_feature(), "{code}");
+        assert!(!to_error(&said, Call::WRITE).is_unread(), "a write has no object to read: {code}");
+    }
+}
+
+#[test]
 fn answers_without_a_code_are_read_by_their_status() {
     for (status, expected) in [
         (401, "Credentials"),
