@@ -28,7 +28,8 @@
 //! - Revisions are dense, because every revision of etcd has a change. A large revision has several `Change`s in a row;
 //!   all but the last have `more`. A revision is never cut between two pieces.
 //! - A `value` is the exact value from etcd's database. For a deletion, the value is a `KeyValue` with only the key.
-//! - A mark comes after the changes up to its revision.
+//! - A mark comes after the changes up to its revision. After the clock has jumped ahead, the first mark's `asked_ms`
+//!   is still by the earlier clock. After it has gone back, a new piece begins, unless the run is from an earlier release.
 //! - `chain(r) = SHA-256(chain(r-1), r, rows of r)`, where `r` has 8 bytes. Each row is a byte (1 for a deletion), the
 //!   length of the value in 8 bytes, and the value. Numbers are big-endian. The chain starts with the SHA-256 of the
 //!   run's name, or with the chain at the place that the run continues from. `Head` has the chain before the first
@@ -66,8 +67,10 @@ pub use piece::PieceReader;
 pub(crate) use piece::{not_authentic, read_again};
 pub use places::{Conflict, conflict, place};
 pub use reader::{Opened, Reader};
+#[expect(deprecated, reason = "released names stay")]
+pub use retention::staying;
 pub use retention::{
-    Base, Expired, Hole, LONGEST, Reach, discontinued, expired, first, holes, needed, staying,
+    Base, Expired, Hole, LONGEST, Reach, discontinued, expired, first, holes, needed,
 };
 pub(crate) use run::OTHER_HISTORY;
 pub use run::{Place, RunInfo};
@@ -78,6 +81,12 @@ pub use writer::{Piece, Writer, compress};
 
 /// The only format that this version reads and writes.
 pub const FORMAT: u64 = 1;
+
+/// The most stored bytes of a piece. A piece is closed at 16 MiB, and its last revision has at most 32 MiB.
+pub const MAX_PIECE_SIZE: u64 = 64 << 20;
+
+/// A clock that jumps by more than this was wrong, either before or after the jump.
+pub const CLOCK_TOLERANCE: jiff::SignedDuration = jiff::SignedDuration::from_secs(2);
 
 #[cfg(test)]
 mod tests;

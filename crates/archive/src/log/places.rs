@@ -1,14 +1,10 @@
 //! Reads the chain of a stored log at a revision: for the manifest of a backup, and to compare two writers.
 
-use super::{Listed, PieceReader, Place, Position, Result, Run, RunId, list, origin};
-use crate::{
-    layout::ArchivePath,
-    manifest::EtcdId,
-    store::{Span, Store},
+use super::{
+    Listed, PieceReader, Place, Position, Result, Run, RunId, Step, list, origin, read_piece,
 };
+use crate::{layout::ArchivePath, manifest::EtcdId, store::Store};
 
-/// The largest piece that is read.
-const LARGEST: u64 = 64 << 20;
 /// How many of the newest runs are compared.
 const COMPARED: usize = 4;
 
@@ -86,7 +82,7 @@ async fn position(
     revision: u64,
 ) -> Result<Option<Position>> {
     let Some(Listed { name, .. }) = piece(run, revision) else { return Ok(None) };
-    let bytes = store.get(&run.id.piece(archive, name)?, Span::ALL).await?.bytes(LARGEST).await?;
+    let bytes = read_piece(store, archive, &Step { piece: *name, run: run.id }).await?;
     let (mut reader, mut found) = (PieceReader::open(run.id, *name, &bytes[..])?, None);
     while reader.next()?.is_some() {
         found = found.or(Some(reader.position()).filter(|at| at.revision == revision));

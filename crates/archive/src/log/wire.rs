@@ -1,14 +1,16 @@
 //! Protobuf, written and read field by field.
 
 use bytes::{Buf, Bytes};
+use prost::encoding::{decode_varint, encode_varint};
 
 /// What is wrong with the bytes, for a sentence that begins with "it is damaged:".
 pub(super) type Problem = &'static str;
 
 const ENDS: Problem = "it is truncated";
 const NO_PROTOBUF: Problem = "it is not valid protobuf";
-/// A tag and a length have at most ten bytes each.
-pub(super) const LONGEST_HEADER: usize = 20;
+const LONGEST_VARINT: usize = 10;
+/// A tag and a length.
+pub(super) const LONGEST_HEADER: usize = 2 * LONGEST_VARINT;
 
 const VARINT: u64 = 0;
 const FIXED64: u64 = 1;
@@ -82,42 +84,26 @@ pub(super) fn next(message: &mut Bytes) -> Result<Option<(u64, Value)>, Problem>
 }
 
 fn varint(bytes: &mut &[u8]) -> Result<u64, Problem> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let (&byte, rest) = bytes.split_first().ok_or(ENDS)?;
-        *bytes = rest;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Ok(value);
-        }
-    }
-    Err(NO_PROTOBUF)
-}
-
-fn put_varint(into: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        into.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    into.push(number.to_le_bytes()[0]);
+    let problem = if bytes.len() < LONGEST_VARINT { ENDS } else { NO_PROTOBUF };
+    decode_varint(bytes).map_err(|_| problem)
 }
 
 /// Zero is left out, as protobuf does.
 pub(super) fn put_number(into: &mut Vec<u8>, field: u64, number: u64) {
     if number > 0 {
-        put_varint(into, field << 3 | VARINT);
-        put_varint(into, number);
+        encode_varint(field << 3 | VARINT, into);
+        encode_varint(number, into);
     }
 }
 
 pub(super) fn put_fixed(into: &mut Vec<u8>, field: u64, number: u64) {
-    put_varint(into, field << 3 | FIXED64);
+    encode_varint(field << 3 | FIXED64, into);
     into.extend_from_slice(&number.to_le_bytes());
 }
 
 pub(super) fn put_bytes(into: &mut Vec<u8>, field: u64, bytes: &[u8]) {
-    put_varint(into, field << 3 | LENGTH);
-    put_varint(into, u64::try_from(bytes.len()).unwrap_or(u64::MAX));
+    encode_varint(field << 3 | LENGTH, into);
+    encode_varint(u64::try_from(bytes.len()).unwrap_or(u64::MAX), into);
     into.extend_from_slice(bytes);
 }
 
