@@ -13,6 +13,7 @@ mod backups;
 mod begin;
 mod destination;
 mod follow;
+mod jump;
 mod leases;
 mod maintenance;
 pub(crate) mod members;
@@ -48,6 +49,7 @@ use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
 
 use follow::Output;
+use jump::Jumps;
 use leases::Leases;
 use maintenance::Maintenance;
 use pack::{Event, Packer};
@@ -188,7 +190,7 @@ impl Work {
             owner: self.owner,
             archive,
             store,
-            output: Output { events, leases, state: state.clone() },
+            output: Output { events, leases, state: state.clone(), jumps: Jumps::default() },
             queue,
             snapshots,
             watched,

@@ -1,6 +1,8 @@
 //! Chooses the archive for a new run when there is no operator. etcd may have been restored since the last run.
 
-use archive::{catalogue, layout::ArchivePath, manifest::Manifest, store::Store};
+use std::sync::Arc;
+
+use archive::{layout::ArchivePath, manifest::Manifest, store::Store};
 use etcd::ClusterId;
 
 use super::begin::Present;
@@ -62,10 +64,10 @@ impl Destination {
 /// the user's choice, the other archives belong to other clusters.
 pub(super) async fn is_superseded(
     owner: Option<&Owner>,
-    store: &dyn Store,
+    store: &Arc<dyn Store>,
     archive: &ArchivePath,
 ) -> Result<bool, BackupError> {
     let Some(Owner::ByEtcd { .. }) = owner else { return Ok(false) };
-    let backups = catalogue::list_of_name(store, archive.namespace(), archive.cluster()).await?;
-    Ok(catalogue::newest(&backups).is_some_and(|newest| newest.archive != *archive))
+    let newest = compare::newest_of_name(store, archive).await?;
+    Ok(newest.is_some_and(|newest| newest.archive != *archive))
 }

@@ -12,6 +12,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout};
 
 use super::{
     begin::{RestartReason, Written},
+    jump::Jumps,
     leases::Leases,
     pack::Event,
     state::{Stage, State},
@@ -172,7 +173,7 @@ impl Follower {
                     self.asking = None;
                     let mark = answer.map_err(End::Unreachable)?;
                     self.answered = Instant::now();
-                    self.marks.push_back((mark, self.answered));
+                    self.marks.push_back((output.jumps.check(mark), self.answered));
                 }
             }
             self.forward_marks(output, late).await?;
@@ -238,6 +239,7 @@ pub(super) struct Output {
     pub(super) events: mpsc::Sender<Event>,
     pub(super) leases: Leases,
     pub(super) state: State,
+    pub(super) jumps: Jumps,
 }
 
 /// Waits for the pending request. Never returns if there is none.

@@ -7,7 +7,10 @@
 use archive::{
     Error,
     layout::ArchivePath,
-    log::{self, Listed, PieceName, PieceReader, Position, Run, RunId, Step, Writer, compress},
+    log::{
+        self, CLOCK_TOLERANCE, Listed, PieceName, PieceReader, Position, Run, RunId, Step, Writer,
+        compress,
+    },
     store::{Put, Store},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -33,13 +36,15 @@ pub(super) fn plan(run: &Run) -> Vec<Vec<Listed>> {
             first.name.first > last.name.last
                 && last.name.time.duration_since(first.name.time) >= IDLE_TIME
         });
-        if !is_small || !follows || was_idle {
+        // The merged piece would be named after the time before the jump, and hide it.
+        let went_back = !listed.name.is_empty() && span < -CLOCK_TOLERANCE;
+        if !is_small || !follows || was_idle || went_back {
             groups.push(std::mem::take(&mut group));
         }
         if is_small {
             group.push(*listed);
         }
-        time = listed.name.time.max(time);
+        time = if went_back { listed.name.time } else { listed.name.time.max(time) };
     }
     groups.push(group);
     groups.retain(|group| group.len() > 1);

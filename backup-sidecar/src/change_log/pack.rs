@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use archive::log::{Auth, Change, Entry, Lease, Mark, Position, Writer, compress};
+use archive::log::{Auth, CLOCK_TOLERANCE, Change, Entry, Lease, Mark, Position, Writer, compress};
 use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
@@ -13,6 +13,7 @@ use super::{
     queue::{Queue, QueuedPiece},
     run::Run,
 };
+use crate::clock::now;
 
 /// A piece is closed at this uncompressed size.
 const LARGEST: usize = 8 << 20;
@@ -152,7 +153,8 @@ impl Packer {
             Event::Begin { run, at } => {
                 self.close(open).await?;
                 self.queue.begin(run.clone());
-                let start = run.info.run.start();
+                // The ID is later than the clock if an earlier run has a later one.
+                let start = run.info.run.start().min(now());
                 *open = Some(Open::new(run, at, start, IDLE.min(self.pace)));
                 return Ok(());
             }
@@ -162,11 +164,30 @@ impl Packer {
                 return Ok(());
             }
             Event::Changes(changes) => return self.changes(open, changes).await,
-            Event::Mark(mark) => Entry::Mark(mark),
+            Event::Mark(mark) => {
+                self.follow_clock(open, mark.answered).await?;
+                Entry::Mark(mark)
+            }
             Event::Lease(lease) => Entry::Lease(lease),
             Event::Auth(auth) => Entry::Auth(auth),
         };
         open.as_mut().map_or(Ok(()), |open| open.add(&entry))
+    }
+
+    /// Begins a new piece if the clock has gone back. A piece is named after its latest mark, which would hide that.
+    async fn follow_clock(
+        &self,
+        open: &mut Option<Open>,
+        time: Timestamp,
+    ) -> archive::log::Result<()> {
+        if open.as_ref().is_none_or(|open| open.time.duration_since(time) <= CLOCK_TOLERANCE) {
+            return Ok(());
+        }
+        self.close(open).await?;
+        if let Some(next) = open {
+            *next = Open::new(next.run.clone(), next.writer.last(), time, IDLE.min(self.pace));
+        }
+        Ok(())
     }
 
     async fn changes(

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
 use super::{
+    jump::Jumps,
     pack::IDLE,
     state::{Stage, State},
 };
@@ -20,10 +21,13 @@ const TOLERANCE: Duration = Duration::from_secs(15);
 /// Never returns.
 pub(super) async fn run(state: State, max_loss: Duration, clock: Clock) {
     let (mut working_since, mut warned) = (clock.now(), None::<Instant>);
+    let mut jumps = Jumps::default();
+    jumps.see(working_since);
     loop {
         sleep(CHECK_INTERVAL).await;
         let (now, until) = (clock.now(), state.status().until);
-        if state.is_failing(Stage::Watch) || state.is_failing(Stage::Store) {
+        let has_jumped = jumps.see(now).is_some();
+        if has_jumped || state.is_failing(Stage::Watch) || state.is_failing(Stage::Store) {
             working_since = now;
         }
         // Even an idle log stores a piece with the time.
@@ -73,5 +77,17 @@ mod tests {
         assert_eq!(problem_after(600).await.unwrap(), "no leader");
         state.works(Stage::Watch);
         assert_eq!(problem_after(60).await, None, "the next piece is not due yet");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_clock_that_jumps_ahead_is_not_blamed_on_the_cpu() {
+        let (state, start) = (State::default(), Instant::now());
+        let clock = Clock::new(move || {
+            let hours = if start.elapsed() > Duration::from_secs(7) { 2 } else { 0 };
+            Timestamp::UNIX_EPOCH + start.elapsed() + Duration::from_hours(hours)
+        });
+        drop(tokio::spawn(run(state.clone(), Duration::from_secs(2), clock)));
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(state.status().problem, None);
     }
 }

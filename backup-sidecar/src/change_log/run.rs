@@ -34,7 +34,8 @@ pub(super) struct Run {
 }
 
 impl Run {
-    pub(super) fn new(info: RunInfo) -> Self {
+    pub(super) fn new(mut info: RunInfo) -> Self {
+        info.set_clock_checked();
         Self { info, begun: Instant::now(), seen: Mutex::default() }
     }
 
@@ -42,7 +43,7 @@ impl Run {
     pub(super) fn successor(&self, end: &Position) -> Option<Self> {
         (self.begun.elapsed() >= LONGEST_LOCKED).then(|| {
             Self::new(RunInfo {
-                run: new_id(now()),
+                run: new_id(now(), Some(self.info.run)),
                 after: Some(end.revision),
                 continues: Some(Place::new(self.info.run, end)),
                 // Only the first run of another history has that mark.
@@ -95,9 +96,13 @@ pub(super) fn lock_until(lock: Option<SignedDuration>) -> Option<Timestamp> {
 }
 
 /// Creates a run ID. IDs must sort by age, but their time has whole seconds, so the suffix starts with the millisecond.
-pub(super) fn new_id(start: Timestamp) -> RunId {
+/// It sorts after `newest` even if one of the two clocks is wrong, because that order tells histories apart.
+pub(super) fn new_id(start: Timestamp, newest: Option<RunId>) -> RunId {
     let millisecond = start.subsec_millisecond().unsigned_abs();
-    RunId::new(start, millisecond << RANDOM_BITS | fastrand::u32(..1 << RANDOM_BITS))
+    let digits = millisecond << RANDOM_BITS | fastrand::u32(..1 << RANDOM_BITS);
+    let id = RunId::new(start, digits);
+    let Some(newest) = newest.filter(|newest| *newest >= id) else { return id };
+    RunId::new(newest.start().checked_add(SignedDuration::from_secs(1)).unwrap_or(start), digits)
 }
 
 #[cfg(test)]
@@ -106,8 +111,17 @@ mod tests {
 
     #[test]
     fn runs_of_one_second_are_listed_in_their_order() {
-        let at =
-            |millisecond: i64| new_id(Timestamp::from_millisecond(5000 + millisecond).unwrap());
+        let at = |millisecond: i64| {
+            new_id(Timestamp::from_millisecond(5000 + millisecond).unwrap(), None)
+        };
         assert!((0..=1000).map(at).is_sorted());
+    }
+
+    #[test]
+    fn a_run_sorts_after_one_whose_clock_was_ahead() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let ahead = new_id(at(7200), None);
+        assert!(new_id(at(10), Some(ahead)) > ahead);
+        assert_eq!(new_id(at(9000), Some(ahead)).start(), at(9000));
     }
 }

@@ -82,6 +82,8 @@ pub(crate) struct State {
     problems: Arc<Mutex<BTreeMap<Stage, String>>>,
     /// Signals a new run that does not continue an earlier run.
     restart: Arc<Notify>,
+    /// Signals that a backup that the log has ordered is stored.
+    backup: Arc<Notify>,
     metrics: LogMetrics,
 }
 
@@ -127,7 +129,16 @@ impl State {
 
     pub(super) fn set_clock_ahead(&self, ahead: SignedDuration) {
         let seconds = ahead.as_secs();
-        self.lock().clock_ahead = Some(seconds).filter(|by| by.unsigned_abs() > TOLERABLE);
+        let is_wrong = seconds.unsigned_abs() > TOLERABLE;
+        let before = std::mem::replace(&mut self.lock().clock_ahead, is_wrong.then_some(seconds));
+        if is_wrong && before.is_none() {
+            let direction = if seconds > 0 { "ahead of" } else { "behind" };
+            tracing::warn!(
+                "this machine's clock is {} s {direction} the store's; if it is wrong, so are the times in the change \
+                 log, and a restore by time gets the data of another moment",
+                seconds.unsigned_abs()
+            );
+        }
     }
 
     /// Signals that a new run has started and waits for its backup.
@@ -137,6 +148,14 @@ impl State {
 
     pub(super) async fn restarted(&self) {
         self.restart.notified().await;
+    }
+
+    pub(crate) fn backup_stored(&self) {
+        self.backup.notify_one();
+    }
+
+    pub(super) async fn next_backup(&self) {
+        self.backup.notified().await;
     }
 
     /// Counts an interruption: a run could not continue, or the watch had to be reopened.

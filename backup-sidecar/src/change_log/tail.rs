@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use archive::{
     layout::ArchivePath,
-    log::{self, PieceReader, Position, RunId, Step},
+    log::{self, PieceReader, Position, Run, RunId, Step},
     store::Store,
 };
 
@@ -21,24 +21,38 @@ pub(super) struct Tail {
     pub(super) positions: Vec<Position>,
 }
 
-/// Returns `None` if there is no log, or if its last piece is damaged or needs another key.
-pub(super) async fn read(store: &dyn Store, archive: &ArchivePath) -> log::Result<Option<Tail>> {
-    match read_last_piece(store, archive).await {
+/// Returns the newest run and the end. There is no end if there is no log, or if its last piece is damaged or needs
+/// another key.
+pub(super) async fn read(
+    store: &dyn Store,
+    archive: &ArchivePath,
+) -> log::Result<(Option<RunId>, Option<Tail>)> {
+    let mut newest = None;
+    let reading = async {
+        let runs = log::list(store, archive).await?;
+        newest = runs.last().map(|run| run.id);
+        read_last_piece(store, archive, &runs).await
+    };
+    let tail = match reading.await {
         Err(log::Error::Damaged { piece, problem }) => {
             tracing::warn!("the change log restarts, because {piece} is damaged: {problem}");
-            Ok(None)
+            None
         }
         Err(log::Error::Store(error)) if error.is_unread() => {
             tracing::warn!("the change log restarts, because its end cannot be read: {error}");
-            Ok(None)
+            None
         }
-        tail => tail,
-    }
+        tail => tail?,
+    };
+    Ok((newest, tail))
 }
 
-async fn read_last_piece(store: &dyn Store, archive: &ArchivePath) -> log::Result<Option<Tail>> {
-    let runs = log::list(store, archive).await?;
-    let Some(Step { run, piece }) = log::tip(&runs) else { return Ok(None) };
+async fn read_last_piece(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    runs: &[Run],
+) -> log::Result<Option<Tail>> {
+    let Some(Step { run, piece }) = log::tip(runs) else { return Ok(None) };
     let bytes = log::read_piece(store, archive, &Step { piece, run }).await?;
     let mut reader = PieceReader::open(run, piece, &bytes[..])?;
     let mut last: VecDeque<Position> = [reader.position()].into();

@@ -1,5 +1,6 @@
 //! Tests the stages after the watch with handmade changes.
 
+mod clock;
 mod fuzz_seeds;
 mod locks;
 

@@ -65,6 +65,8 @@ pub(super) struct Memory {
     end: Option<(RunId, Written)>,
     /// The last positions of the log that an earlier process wrote.
     positions: Vec<Position>,
+    /// The newest run that was in the store when this process began to write.
+    newest_stored: Option<RunId>,
     /// The run of this process, once it has one.
     run: Option<RunId>,
     /// Why the last watch has ended, if another watch from the same position would end likewise.
@@ -182,11 +184,13 @@ impl Watcher {
     }
 
     async fn watch(&mut self) -> Result<Infallible, Interruption> {
-        if self.memory.end.is_none()
-            && let Some(tail) = tail::read(&*self.store, &self.archive).await?
-        {
-            self.memory.end = Some((tail.run, tail.written));
-            self.memory.positions = tail.positions;
+        if self.memory.end.is_none() {
+            let (newest, tail) = tail::read(&*self.store, &self.archive).await?;
+            self.memory.newest_stored = newest;
+            if let Some(tail) = tail {
+                self.memory.end = Some((tail.run, tail.written));
+                self.memory.positions = tail.positions;
+            }
         }
         let members = find(&self.members, &self.cluster_info).await?;
         let chosen = choice::choose(&members, Purpose::Regular, None);
@@ -281,8 +285,8 @@ impl Watcher {
         let earlier = self.memory.end.as_ref().map(|(run, _)| *run);
         if let (None, Some(earlier)) = (self.memory.run, earlier) {
             let needs_backup =
-                is_superseded(self.owner.as_ref(), &*self.store, &self.archive).await?;
-            let (run, continues) = (new_id(now()), Some(Place::new(earlier, &written.end)));
+                is_superseded(self.owner.as_ref(), &self.store, &self.archive).await?;
+            let (run, continues) = (self.new_id(), Some(Place::new(earlier, &written.end)));
             self.begin_run(RunInfo { continues, ..self.run_info(run, &written) }, written.end)
                 .await?;
             if needs_backup {
@@ -303,7 +307,7 @@ impl Watcher {
         if let Some(pause) = self.memory.overloads.pause().filter(|_| why.is_overload()) {
             return Err(Interruption::Overload(why, pause));
         }
-        let run = new_id(now());
+        let run = self.new_id();
         let at = Position::begin(run, present.revision);
         let written = begin_at(at, present.cluster, present.raft_index);
         let follower = Follower::begin(client.clone(), written).await?;
@@ -348,6 +352,10 @@ impl Watcher {
             Err(problem) if problem.is_final => Err(Interruption::End(Ending::Failed(problem))),
             Err(problem) => Err(problem.into()),
         }
+    }
+
+    fn new_id(&self) -> RunId {
+        new_id(now(), self.memory.run.max(self.memory.newest_stored))
     }
 
     fn run_info(&self, id: RunId, written: &Written) -> RunInfo {

@@ -13,6 +13,7 @@
 //! Revisions are comparable only within one *history*. A restore starts another history: usually with another etcd
 //! cluster ID, and otherwise with a run that says so.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
@@ -34,7 +35,7 @@ mod refusal;
 mod source;
 mod users;
 
-pub use marks::time_of;
+pub use marks::{check_piece, time_of};
 pub use moment::Moment;
 pub use pieces::Pieces;
 pub use read::read;
@@ -91,6 +92,31 @@ pub struct Log {
     pub mark: Option<(EtcdId, Mark)>,
 }
 
+impl Log {
+    /// How far the writer's clock went back, if that leaves the time of [`Self::mark`] in doubt.
+    pub fn clock_error(&self) -> Option<SignedDuration> {
+        let (_, mark) = self.mark?;
+        Some(mark.asked.duration_since(mark.answered)).filter(|by| *by > log::CLOCK_TOLERANCE)
+    }
+
+    /// The run with this mark: of the pieces that have its revision, the first to reach its time.
+    fn run_of(&self, cluster: EtcdId, mark: &Mark) -> Option<RunId> {
+        let is_of_cluster = |run: &&Run| {
+            run.info.as_ref().is_some_and(|info| info.cluster.etcd_cluster_id == cluster)
+        };
+        let steps = self.runs.iter().filter(is_of_cluster).flat_map(steps);
+        let having = steps.filter(|Step { piece, .. }| {
+            (piece.first.saturating_sub(1)..=piece.last).contains(&mark.revision)
+                && piece.time.as_second() >= mark.answered.as_second()
+        });
+        having.min_by_key(|step| (step.piece.time, Reverse(step.run))).map(|step| step.run)
+    }
+}
+
+fn steps(run: &Run) -> impl Iterator<Item = Step> {
+    run.pieces.iter().map(|listed| Step { piece: listed.name, run: run.id })
+}
+
 /// The backup and the pieces that restore a moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Choice<'a> {
@@ -145,10 +171,30 @@ impl Timeline {
     /// after a hole.
     pub fn since(&self, snapshot: &Snapshot) -> Vec<Step> {
         let runs = snapshot.going_on(&self.runs(snapshot));
-        let steps = runs.iter().flat_map(|run| {
-            run.pieces.iter().map(|listed| Step { piece: listed.name, run: run.id })
-        });
-        steps.filter(|step| step.piece.time >= snapshot.id.start()).collect()
+        let origin = snapshot.run.map(|run| log::origin(&runs, run));
+        // The clocks of the backup and the log may differ.
+        let has_later_changes = |step: &Step| {
+            origin.is_some_and(|origin| step.run >= origin)
+                && step.piece.last > snapshot.id.revision()
+        };
+        let is_later =
+            |step: &Step| step.piece.time >= snapshot.id.start() || has_later_changes(step);
+        runs.iter().flat_map(steps).filter(is_later).collect()
+    }
+
+    /// The ways to the last revision of this backup that were stored before it, oldest first: the backup before that
+    /// revision with the log, and the earlier backups of the same revision.
+    pub fn earlier_ways(&self, to: &Snapshot) -> Vec<Choice<'_>> {
+        let revision = to.id.revision();
+        let own = self.history_of(to);
+        let history = self.histories().into_iter().find(|(id, _)| *id == own);
+        let Some((_, history)) = history else { return Vec::new() };
+        let before = history.before(revision.saturating_sub(1));
+        let mut ways = Vec::from_iter(before.and_then(|before| history.follow(before, revision)));
+        let same = history.snapshots.iter().filter(|one| one.id.revision() == revision);
+        ways.extend(same.filter(|one| one.id < to.id).map(|one| one.alone()));
+        ways.sort_by_key(|way| way.snapshot.id);
+        ways
     }
 
     /// Splits the timeline into one for each history that has a sound backup. Each has one log, without a mark.
@@ -160,16 +206,15 @@ impl Timeline {
         self.histories().into_iter().map(one).collect()
     }
 
-    /// The history at a time. A run's time has whole seconds, so `own` decides within the second in which one starts.
+    /// The history of a run. Without one, the history at a time, which depends on clocks.
     fn history<'a>(
         &self,
         uid: &'a str,
         cluster: Option<EtcdId>,
-        (time, own): (Timestamp, Option<RunId>),
+        own: Option<RunId>,
+        time: Timestamp,
     ) -> HistoryId<'a> {
-        let has_started = |run: &RunId| {
-            run.start() < time || (run.start() == time && own.is_none_or(|own| *run <= own))
-        };
+        let has_started = |run: &RunId| own.map_or(run.start() <= time, |own| *run <= own);
         let runs = self.logs.iter().filter(|log| log.uid == uid).flat_map(|log| &log.runs);
         let infos = runs.filter_map(|run| run.info.as_ref());
         let starts = infos.filter(|info| {
@@ -179,7 +224,7 @@ impl Timeline {
     }
 
     fn history_of<'a>(&self, snapshot: &'a Snapshot) -> HistoryId<'a> {
-        self.history(&snapshot.uid, snapshot.etcd_cluster, (snapshot.id.start(), snapshot.run))
+        self.history(&snapshot.uid, snapshot.etcd_cluster, snapshot.run, snapshot.id.start())
     }
 
     fn sound(&self) -> impl Iterator<Item = &Snapshot> {
@@ -207,7 +252,8 @@ impl Timeline {
         }) else {
             return Ok(None);
         };
-        let of = self.history(&snapshot.uid, Some(cluster), (mark.answered, None));
+        let run = log.and_then(|log| log.run_of(cluster, &mark));
+        let of = self.history(&snapshot.uid, Some(cluster), run, mark.answered);
         match self.histories().into_iter().find(|(history, _)| *history == of) {
             Some((_, history)) if is_marked(&mark) => history
                 .lead(mark.revision)
@@ -244,7 +290,7 @@ impl Timeline {
         let runs = self.logs.iter().filter(|log| log.uid == of.uid).flat_map(|log| &log.runs);
         let id = |run: &Run| run.info.as_ref().map(|info| info.cluster.etcd_cluster_id);
         let own = self.history_of(of);
-        let history = |run: &Run| self.history(&of.uid, id(run), (run.id.start(), Some(run.id)));
+        let history = |run: &Run| self.history(&of.uid, id(run), Some(run.id), run.id.start());
         runs.filter(|run| history(run) == own).cloned().collect()
     }
 }
@@ -278,20 +324,23 @@ impl<'a> History<'a> {
         before.copied().max_by_key(|one| one.id)
     }
 
+    /// This backup with the log up to the revision.
+    fn follow(&self, snapshot: &'a Snapshot, revision: u64) -> Option<Choice<'a>> {
+        // After a restore that kept revisions, runs of another history may have the same ones.
+        let origin = |run| log::origin(&self.runs, run);
+        let of_backup = snapshot.run.map(origin);
+        let own = self.runs.iter().filter(|run| Some(origin(run.id)) == of_backup);
+        let path = |runs: &[Run]| log::path(runs, snapshot.id.revision(), revision).ok();
+        // Each origin has a chain of its own.
+        let (pieces, joint) = match path(&own.cloned().collect::<Vec<_>>()) {
+            Some(pieces) => (pieces, snapshot.position),
+            None => (path(&snapshot.going_on(&self.runs))?, None),
+        };
+        Some(Choice { snapshot, pieces, joint, revision })
+    }
+
     fn lead(&self, revision: u64) -> Option<Choice<'a>> {
-        let followed = self.before(revision).and_then(|snapshot| {
-            // After a restore that kept revisions, runs of another history may have the same ones.
-            let origin = |run| log::origin(&self.runs, run);
-            let of_backup = snapshot.run.map(origin);
-            let own = self.runs.iter().filter(|run| Some(origin(run.id)) == of_backup);
-            let path = |runs: &[Run]| log::path(runs, snapshot.id.revision(), revision).ok();
-            // Each origin has a chain of its own.
-            let (pieces, joint) = match path(&own.cloned().collect::<Vec<_>>()) {
-                Some(pieces) => (pieces, snapshot.position),
-                None => (path(&snapshot.going_on(&self.runs))?, None),
-            };
-            Some(Choice { snapshot, pieces, joint, revision })
-        });
+        let followed = self.before(revision).and_then(|snapshot| self.follow(snapshot, revision));
         let later = || {
             // Prefer the earliest later backup, because it lacks the fewest expired leases.
             let after = self.snapshots.iter().copied();

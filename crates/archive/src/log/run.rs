@@ -19,6 +19,8 @@ const MAX_SIZE: u64 = 1 << 20;
 
 /// The field of a run that starts another history. It lives in [`RunInfo::unknown`], so that the struct keeps its fields.
 pub(crate) const OTHER_HISTORY: &str = "otherHistory";
+/// The field of a run whose writer records the jumps of its clock.
+const CLOCK_CHECKED: &str = "clockChecked";
 
 /// A place in a change log. The chain covers all changes of the run up to the revision. A backup's manifest stores a
 /// place in the field `log`.
@@ -105,6 +107,16 @@ impl RunInfo {
     /// See [`Self::set_other_history`].
     pub fn is_other_history(&self) -> bool {
         self.unknown.get(OTHER_HISTORY) == Some(&Value::Bool(true))
+    }
+
+    /// Records that the writer starts a new piece when its clock goes back, so that the names of the pieces show it.
+    pub fn set_clock_checked(&mut self) {
+        self.unknown.insert(CLOCK_CHECKED.to_owned(), Value::Bool(true));
+    }
+
+    /// See [`Self::set_clock_checked`].
+    pub fn is_clock_checked(&self) -> bool {
+        self.unknown.get(CLOCK_CHECKED) == Some(&Value::Bool(true))
     }
 
     /// Writes `run.json`. Fails if another writer has created this run.

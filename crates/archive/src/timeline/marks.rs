@@ -1,4 +1,7 @@
 //! Finds the revision that belongs to a time.
+//!
+//! Marks have the time of the writer's clock, which may have jumped. So the marks that answer the question are compared
+//! with others: a higher revision never has an earlier time unless a clock was wrong.
 
 use std::cmp::Reverse;
 
@@ -8,36 +11,114 @@ use super::source::{self, Source};
 use crate::{
     download::retry,
     error::{Error, Result},
-    log::{self, Entry, Mark, PieceReader, Run, Step},
+    log::{self, Entry, Listed, Mark, PieceReader, Run, RunId, RunInfo, Step},
     manifest::EtcdId,
 };
 
+mod sample;
+mod stretch;
+
+use sample::{Found, Sample};
+use stretch::Stretch;
+
+/// The most pieces, and their stored bytes, that are searched for a jump of the clock that their names hide. A day of
+/// merged pieces fits unless etcd is busy.
+const SEARCHED_PIECES: usize = 200;
+const SEARCHED_BYTES: u64 = 32 << 20;
+
 /// The last mark that was answered by `time`. If the next mark has the same revision, nothing changed in between, and
-/// the result is dated `time`.
+/// the result is dated `time`. If another mark contradicts it, it is asked later than it is answered, see
+/// [`Log::clock_error`](super::Log::clock_error).
 pub(super) async fn last(
     source: &dyn Source,
     runs: &[Run],
     time: Timestamp,
 ) -> Result<Option<(EtcdId, Mark)>> {
-    // Runs may overlap. The first run that starts after `time` may have the next mark.
-    let begun = runs.partition_point(|run| run.id.start() <= time);
-    let (mut last, mut next) = (None::<(EtcdId, Mark)>, None);
-    let order = |(_, mark): &(EtcdId, Mark)| (mark.answered, mark.revision);
-    for run in runs.iter().take(begun + 1).rev() {
-        let end = run.pieces.iter().map(|listed| listed.name.time.as_second()).max();
-        if end < last.map(|(_, mark)| mark.answered.as_second()) {
+    let mut stretches = stretch::all(runs);
+    // Stretches may overlap. The first one that begins after `time` may have the next mark.
+    stretches.truncate(stretches.partition_point(|it| it.begin <= time) + 1);
+    let mut sample = Sample::new(source, runs, time);
+    for stretch in stretches.iter().rev() {
+        let end = stretch.pieces.last().map(|listed| listed.name.time.as_second());
+        if end >= sample.last().map(|last| last.mark.answered.as_second()) {
+            read_around(&mut sample, stretch, time).await?;
+        }
+    }
+    for (run, listed) in unchecked(&stretches, time) {
+        sample.add_if_readable(run, listed).await?;
+    }
+    let Some(last) = sample.last() else { return Ok(None) };
+    let next = sample.next().filter(|next| is_idle(&last, next, time));
+    let mut mark = last.mark;
+    if let Some(by) = sample.contradiction(&last).await? {
+        mark.asked = mark.answered.checked_add(by).unwrap_or(Timestamp::MAX);
+    } else if let Some(next) = next
+        && sample.contradiction(&next).await?.is_none()
+    {
+        mark.answered = time;
+    }
+    Ok(Some((last.cluster, mark)))
+}
+
+/// Whether these marks show that nothing changed from the first one until `time`.
+fn is_idle(last: &Found, next: &Found, time: Timestamp) -> bool {
+    // A new process, or one of an earlier release, does not record a jump ahead. Only the store's clock shows it.
+    let has_jumped = next.is_postdated() && !last.is_postdated();
+    (next.cluster, next.mark.revision) == (last.cluster, last.mark.revision)
+        && next.mark.asked >= time
+        && !has_jumped
+}
+
+/// Reads marks of a stretch on both sides of this time. Names have whole seconds, and a piece may have no mark.
+async fn read_around(
+    sample: &mut Sample<'_>,
+    stretch: &Stretch<'_>,
+    time: Timestamp,
+) -> Result<()> {
+    let (earlier, later) = stretch.pieces.split_at(first_reaching(stretch, time));
+    let mut has_earlier = false;
+    for listed in later {
+        let marks = sample.add(stretch.run.id, listed).await?;
+        has_earlier |= marks.iter().any(|it| it.mark.answered <= time);
+        if marks.iter().any(|it| it.mark.answered > time) {
+            break;
+        }
+    }
+    for listed in earlier.iter().rev() {
+        if has_earlier {
+            break;
+        }
+        has_earlier = !sample.add(stretch.run.id, listed).await?.is_empty();
+    }
+    Ok(())
+}
+
+fn first_reaching(stretch: &Stretch<'_>, time: Timestamp) -> usize {
+    stretch.pieces.partition_point(|listed| listed.name.time.as_second() < time.as_second())
+}
+
+/// The later pieces in which the clock may have gone back to `time`. After such a jump, earlier releases repeat the
+/// highest time in the names until the clock has reached it again. So the end of a run and repeated times come first.
+fn unchecked<'a>(stretches: &[Stretch<'a>], time: Timestamp) -> Vec<(RunId, &'a Listed)> {
+    let mut ranked = Vec::new();
+    for stretch in stretches {
+        if stretch.run.info.as_ref().is_some_and(RunInfo::is_clock_checked) {
             continue;
         }
-        let marks = around(source, run, time).await?.into_iter();
-        let (before, after): (Vec<_>, Vec<_>) = marks.partition(|(_, mark)| mark.answered <= time);
-        last = before.into_iter().chain(last).max_by_key(order);
-        next = after.into_iter().chain(next).min_by_key(order);
+        let (_, later) = stretch.pieces.split_at(first_reaching(stretch, time));
+        let mut groups = later.chunk_by(|one, next| one.name.time == next.name.time).peekable();
+        while let Some(group) = groups.next() {
+            let rank = if groups.peek().is_some() { group.len() } else { usize::MAX };
+            ranked.extend(group.iter().map(|listed| (rank, stretch.run.id, *listed)));
+        }
     }
-    Ok(last.map(|(cluster, mark)| {
-        let is_idle =
-            next.is_some_and(|(of, next)| of == cluster && next.revision == mark.revision);
-        (cluster, if is_idle { Mark { answered: time, ..mark } } else { mark })
-    }))
+    ranked.sort_by_key(|(rank, ..)| Reverse(*rank));
+    let mut bytes = 0_u64;
+    let affordable = ranked.into_iter().take(SEARCHED_PIECES).take_while(|(.., listed)| {
+        bytes = bytes.saturating_add(listed.size);
+        bytes <= SEARCHED_BYTES
+    });
+    affordable.map(|(_, run, listed)| (run, listed)).collect()
 }
 
 /// When etcd was first seen at `revision` or later, according to the piece that has this revision. The time of the
@@ -47,30 +128,9 @@ pub async fn time_of(source: &dyn Source, step: Step, revision: u64) -> Result<T
     Ok(marks.find(|mark| mark.revision >= revision).map_or(step.piece.time, |mark| mark.answered))
 }
 
-/// Marks of a run on both sides of this time. Names have whole seconds, and a piece may have no mark.
-async fn around(source: &dyn Source, run: &Run, time: Timestamp) -> Result<Vec<(EtcdId, Mark)>> {
-    let mut names: Vec<_> = run.pieces.iter().map(|listed| listed.name).collect();
-    names.sort_unstable_by_key(|name| (Reverse((name.time, name.last)), name.first));
-    // A killed writer may have deleted only some of the pieces that it merged into one.
-    let mut first = u64::MAX;
-    names.retain(|name| {
-        let is_part = first <= name.first.min(name.last);
-        first = first.min(name.first);
-        !is_part
-    });
-    let steps = names.into_iter().map(|piece| Step { piece, run: run.id });
-    let (earlier, later): (Vec<_>, Vec<_>) =
-        steps.partition(|step| step.piece.time.as_second() < time.as_second());
-    let mut marks = Vec::new();
-    for (steps, is_after) in [(later.into_iter().rev().collect(), true), (earlier, false)] {
-        for step in steps {
-            if marks.iter().any(|(_, mark): &(EtcdId, Mark)| (mark.answered > time) == is_after) {
-                break;
-            }
-            marks.extend(read(source, step).await?);
-        }
-    }
-    Ok(marks)
+/// Reads a piece to its end, and fails if it is damaged.
+pub async fn check_piece(source: &dyn Source, step: Step) -> Result<()> {
+    read(source, step).await.map(drop)
 }
 
 async fn read(source: &dyn Source, step: Step) -> Result<Vec<(EtcdId, Mark)>> {

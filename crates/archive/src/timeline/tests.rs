@@ -2,6 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
+mod clock;
 mod log;
 
 /// Begun in this minute, of a cluster with this ID.

@@ -29,7 +29,7 @@ pub enum OtherUsers {
 /// The last authentication state in these pieces. Damaged pieces are skipped.
 pub async fn last_auth(source: &dyn Source, mut steps: Vec<Step>) -> Result<Option<Auth>> {
     steps
-        .sort_unstable_by_key(|step| Reverse((step.piece.time, step.piece.last, step.piece.first)));
+        .sort_unstable_by_key(|step| Reverse((step.piece.last, step.piece.time, step.piece.first)));
     for step in steps.into_iter().take(SEARCHED_PIECES) {
         let bytes = match retry(|| source::whole(source, &step)).await {
             Err(Error::Damaged { .. }) => continue,

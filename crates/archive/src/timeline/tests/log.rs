@@ -105,6 +105,41 @@ fn a_backup_leads_to_a_marked_time_before_it() {
 }
 
 #[test]
+fn the_earlier_ways_to_a_revision_do_not_depend_on_later_backups() {
+    for (pieces, first) in [(&[(390, 700, "10:20:00")][..], (400, 1)), (&[], (700, 0))] {
+        let mut timeline = timeline(vec![run(1, pieces)], None);
+        for time in ["10:40:00", "10:50:00"] {
+            timeline.snapshots.insert(0, backup(time, 600, 700));
+            let way = timeline.earlier_ways(&timeline.snapshots[0]).remove(0);
+            assert_eq!((way.snapshot.id.revision(), way.pieces.len()), first);
+            assert!(way.snapshot.id.start() <= at("10:30:00") && way.revision == 700);
+        }
+    }
+}
+
+#[test]
+fn a_backup_belongs_to_the_history_of_its_run_whatever_the_clocks_say() {
+    let mut restored = Run { id: RunId::new(at("10:30:00"), 2), ..run(2, &[(5, 6, "09:00:00")]) };
+    restored.info = Some(info(restored.id));
+    restored.info.as_mut().unwrap().set_other_history();
+    let undone = run(1, &[(4, 9, "10:20:00")]);
+    let of =
+        |run: &Run, time, revision| Snapshot { run: Some(run.id), ..backup(time, 0, revision) };
+    let snapshots = vec![of(&restored, "08:59:00", 4), of(&undone, "12:00:00", 3)];
+    let timeline = Timeline { snapshots, ..timeline(vec![undone, restored], None) };
+    assert_eq!(found(&timeline, Moment::Latest), Ok((4, 1, 6)));
+    assert!(found(&timeline, Moment::Revision(5)).unwrap_err().contains("written twice"));
+}
+
+#[test]
+fn a_hole_is_noticed_in_a_log_whose_clock_is_behind_that_of_the_backup() {
+    let behind = run(1, &[(701, 710, "08:31:00"), (721, 730, "08:33:00")]);
+    let mut timeline = timeline(vec![behind.clone()], None);
+    timeline.snapshots[0].run = Some(behind.id);
+    assert_eq!(timeline.behind_hole(&timeline.choose(Moment::Latest).unwrap()), Some(730));
+}
+
+#[test]
 fn a_log_of_another_etcd_cluster_leads_nowhere() {
     let mut other = run(1, &[(390, 600, "10:10:00")]);
     other.info.as_mut().unwrap().cluster.etcd_cluster_id = EtcdId(7);
