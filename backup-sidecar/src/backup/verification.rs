@@ -4,6 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 
 use archive::{
+    digest::Digest,
     layout::{ArchivePath, BackupId},
     store::Store,
     verification::{Depth, Verification},
@@ -12,8 +13,8 @@ use archive_reader::{Finding, OnProgress, Reader};
 
 use crate::clock::now;
 
-/// With `spool`, the hash of `etcdutl snapshot status` is computed too. A good backup whose result cannot be stored
-/// counts as [`Finding::Unknown`].
+/// Like [`check`], for callers that rely on the stored result: without it, a good backup counts as
+/// [`Finding::Unknown`].
 pub(crate) async fn run(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
@@ -21,14 +22,33 @@ pub(crate) async fn run(
     spool: Option<File>,
     on_progress: OnProgress<'_>,
 ) -> Finding {
+    match check(store, archive, id, spool, on_progress).await {
+        (finding, None) => finding,
+        (Finding::Good { .. }, Some(error)) => Finding::Unknown(error),
+        (finding, Some(error)) => {
+            tracing::warn!(%error, "cannot store the result of the verification");
+            finding
+        }
+    }
+}
+
+/// Also returns why the result was not stored. With `spool`, the hash of `etcdutl snapshot status` is computed too.
+pub(crate) async fn check(
+    store: &Arc<dyn Store>,
+    archive: &ArchivePath,
+    id: BackupId,
+    spool: Option<File>,
+    on_progress: OnProgress<'_>,
+) -> (Finding, Option<archive::Error>) {
     let (started, reader) = (now(), Reader::of_archive(store.clone(), archive));
     let (finding, digest) = reader.verify(archive, id, spool, on_progress).await;
-    // Every list shows a damaged manifest anyway.
-    let (digest, problem, hash) = match (digest, &finding) {
-        (Some(digest), Finding::Good { hash }) => (digest, None, *hash),
-        (Some(digest), Finding::Damaged(problem)) => (digest, Some(problem.clone()), None),
-        _ => return finding,
+    let (problem, hash) = match &finding {
+        Finding::Good { hash } => (None, *hash),
+        Finding::Damaged(problem) => (Some(problem.clone()), None),
+        _ => return (finding, None),
     };
+    // A damaged manifest has no digest, but gets its record: without the key, nobody sees that it was altered.
+    let digest = digest.unwrap_or_else(|| Digest::of(b""));
     let (finished, is_good) = (now(), problem.is_none());
     let record = async {
         let found = Verification::new(id, digest, Depth::Structure, [started, finished], problem);
@@ -37,14 +57,7 @@ pub(crate) async fn run(
         // Another process may have verified the backup in the same second.
         store.put_if_absent(&key, found.to_bytes()?, None).await
     };
-    match record.await {
-        Ok(_) => finding,
-        Err(error) if is_good => Finding::Unknown(error),
-        Err(error) => {
-            tracing::warn!(%error, "cannot store the result of the verification");
-            finding
-        }
-    }
+    (finding, record.await.err())
 }
 
 #[cfg(test)]
@@ -52,7 +65,25 @@ mod tests {
     use archive::{catalogue, store::objects::Objects};
 
     use super::*;
+    use crate::scheduler::tests::failing_store::{FailingStore, Faults};
     use crate::scheduler::tests::world::{manifest, put};
+
+    #[tokio::test]
+    async fn one_in_an_archive_tier_is_not_marked_as_damaged() {
+        for object in ["manifest-", "data.db"] {
+            let faults = Faults { archived: vec![object.to_owned()].into(), ..Faults::default() };
+            let store = FailingStore { store: Objects::memory().into(), faults: faults.into() };
+            let store: Arc<dyn Store> = Arc::new(store);
+            let archive = ArchivePath::new("shop", "kv", "u-1").unwrap();
+            let time = "2026-11-24T03:00:00Z".parse().unwrap();
+            let one = manifest(&archive, 7, time, time);
+            put(&*store, &archive, &one, "plums".into()).await;
+
+            let found = run(&store, &archive, one.id, None, &|_, _| {}).await;
+            assert!(matches!(&found, Finding::Unknown(it) if it.is_inaccessible()), "{found:?}");
+            assert_eq!(catalogue::list(&*store, &archive).await.unwrap()[0].damaged, None);
+        }
+    }
 
     /// Retention can delete a backup while `verify --all` reads for hours.
     #[tokio::test]

@@ -8,6 +8,7 @@ use archive::{
     log::{self, Step},
     timeline::{Choice, Moment, Pieces, Snapshot, Timeline},
 };
+use jiff::Timestamp;
 use snapshot::Database;
 
 use crate::backup::Backup;
@@ -27,6 +28,8 @@ pub struct LogFinding {
     pub until: u64,
     /// Whether the reading stopped at the next backup, and not at the end of the log.
     pub ends_at_backup: bool,
+    /// When etcd was last seen at that revision, if the backup is the newest of its archive.
+    pub ends_at: Option<Timestamp>,
     /// Why a restore would lack changes that were stored.
     pub problem: Option<String>,
     /// The pieces that were read to their end.
@@ -54,17 +57,19 @@ impl Reader {
         let histories = timeline.by_history();
         let own = histories.iter().find(|history| history.snapshots.contains(&snapshot));
         let later = own.iter().flat_map(|own| &own.snapshots).filter(|it| it.id > snapshot.id);
-        let next = later.map(|it| it.id).min();
+        let next = later.min_by_key(|it| it.id);
         let is_newest = timeline.snapshots.iter().find(|it| it.is_sound) == Some(&snapshot);
         let alone = Timeline { snapshots: vec![snapshot], logs: timeline.logs.clone() };
         let Ok(choice) = alone.choose(Moment::Latest) else { return Ok(None) };
-        let end = next.filter(|_| up_to_next);
+        let end = next.map(|it| it.id).filter(|_| up_to_next);
         let until = end.map_or(choice.revision, |next| next.revision().min(choice.revision));
         let since = alone.since(choice.snapshot);
-        let lost = if is_newest {
-            inexact::latest(&alone, &choice, inexact::end_time(&choice, &since))
-        } else {
-            lost(&alone, &choice, &since).filter(|_| end.is_none_or(|it| it.revision() > until))
+        let ends_at = is_newest.then(|| inexact::end_time(&choice, &since));
+        let lost = match ends_at {
+            Some(time) => inexact::latest(&alone, &choice, time, None),
+            None => lost(&alone, &choice, &since)
+                .or_else(|| lost_at_end(&alone, &choice, next?))
+                .filter(|_| end.is_none_or(|it| it.revision() > until)),
         };
         let path: Vec<_> =
             choice.pieces.iter().filter(|it| it.piece.first <= until).copied().collect();
@@ -84,7 +89,7 @@ impl Reader {
         let (pieces, first) = (pieces.through(choice.joint), backup.id.revision());
         let found = blocking(move || read(&pieces, path, marks, first, until)).await?;
         let ends_at_backup = end.is_some_and(|next| next.revision() == until);
-        Ok(Some(LogFinding { problem: found.problem.or(lost), ends_at_backup, ..found }))
+        Ok(Some(LogFinding { problem: found.problem.or(lost), ends_at_backup, ends_at, ..found }))
     }
 
     /// Reads the backup and the pieces of a plan, without writing its database. `folder` is an empty folder for the
@@ -191,6 +196,20 @@ fn lost(timeline: &Timeline, choice: &Choice<'_>, since: &[Step]) -> Option<Stri
     let behind = since.iter().filter(|step| step.piece.last > choice.revision);
     let behind = behind.filter(|step| log::origin(&runs, step.run) == origin);
     let last = behind.map(|step| step.piece.first.saturating_sub(1)).min()?;
+    missing(choice, last)
+}
+
+/// The next backup's manifest says how far the log was stored then. Pieces expire from the beginning, so those up to
+/// there are lost if the same chain still has a piece before them.
+fn lost_at_end(timeline: &Timeline, choice: &Choice<'_>, next: &Snapshot) -> Option<String> {
+    let runs = timeline.runs(choice.snapshot);
+    let origin = log::origin(&runs, next.run?);
+    let chain = runs.iter().filter(|run| log::origin(&runs, run.id) == origin);
+    chain.flat_map(|run| &run.pieces).find(|listed| listed.name.last == choice.revision)?;
+    missing(choice, next.position?.revision)
+}
+
+fn missing(choice: &Choice<'_>, last: u64) -> Option<String> {
     let first = choice.revision.saturating_add(1);
     (first <= last).then(|| format!("the pieces with the revisions {first} to {last} are missing"))
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::ensure;
 use archive_reader::{Change, Event, Target, input, parse_key};
+use jiff::{SignedDuration, Timestamp};
 use tokio::sync::mpsc;
 
 use super::moment::{ChoiceArgs, announce, blocking};
@@ -14,9 +15,12 @@ use super::selection::SelectionArgs;
 use super::selection::objects::{Unmatched, hint};
 use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
+use crate::clock::now;
 
 /// Events that wait for the output. A key may have megabytes.
 const WAITING: usize = 16;
+/// An active log gets a piece at least once a minute, even while no client writes to etcd.
+const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct HistoryArgs {
@@ -72,13 +76,20 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
     let bounds = [from.as_ref(), to.as_ref()];
     let read = opened.reader.history(&selection, bounds, folder.path(), &on_progress, events).await;
     // A failed output stops the reading, so it is the cause.
-    let ((changes, damaged), unmatched) = printing.await??;
+    let (Counts { changes, damaged, inaccessible }, unmatched) = printing.await??;
     bar.clear();
     read?;
     ensure!(
         damaged == 0,
         "the history is incomplete, because the change log is damaged; see `verify`"
     );
+    ensure!(
+        inaccessible == 0,
+        "the history is incomplete, because the store does not return some objects"
+    );
+    if to.is_none() {
+        report_end(&opened, args.choice.lenient(Target::default())?).await;
+    }
     unmatched.warn("among the changes in those revisions");
     if changes == 0 && unmatched.0.is_empty() {
         let hint = selected.keys.first().map_or("", |key| hint(key));
@@ -89,16 +100,45 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the number of changes, and that of damaged pieces. `file` is the name of the file that is read in place
-/// of a store.
+/// Says where the stored history ends, because etcd may have later changes.
+async fn report_end(opened: &Opened, latest: Target) {
+    let plan = match opened.plan(latest).await {
+        Ok(plan) => plan,
+        Err(error) => return output::warn(format!("the latest changes may be missing: {error:#}")),
+    };
+    plan.warnings.iter().chain(&plan.inexact).for_each(output::warn);
+    let Some(time) = plan.time else { return };
+    let end =
+        format!("the history ends at revision {} as of {}", plan.revision, output::time(time));
+    if is_stale(time) {
+        output::warn(format!("{end}; later changes are not stored"));
+    } else {
+        output::note(end);
+    }
+}
+
+/// Whether a change log that is being written would have stored a later time by now.
+pub(super) fn is_stale(time: Timestamp) -> bool {
+    now().duration_since(time) > LONGEST_PAUSE
+}
+
+/// How many events of each kind were printed.
+struct Counts {
+    changes: u64,
+    damaged: u64,
+    inaccessible: u64,
+}
+
+/// `file` is the name of the file that is read in place of a store.
 fn print(
     mut events: mpsc::Receiver<Event>,
     bar: &Bar,
     is_json: bool,
     file: Option<&str>,
     unmatched: &mut Unmatched,
-) -> anyhow::Result<(u64, u64)> {
+) -> anyhow::Result<Counts> {
     let (mut count, mut damaged, is_terminal) = (0, 0, std::io::stdout().is_terminal());
+    let mut inaccessible = 0;
     let changes = std::iter::from_fn(|| events.blocking_recv()).filter_map(|event| {
         let note = match event {
             Event::Change(change) => {
@@ -123,6 +163,10 @@ fn print(
             Event::Damaged(problem) => {
                 damaged += 1;
                 format!("warning: {problem}")
+            }
+            Event::Inaccessible(problem) => {
+                inaccessible += 1;
+                format!("warning: changes of these revisions are missing: {problem}")
             }
             Event::Restored => {
                 "etcd was restored or replaced here, which may have undone the changes above".to_owned()
@@ -149,5 +193,5 @@ fn print(
             if is_terminal { bar.around(|| output::line(text))? } else { output::line(text)? }
         }
     }
-    Ok((count, damaged))
+    Ok(Counts { changes: count, damaged, inaccessible })
 }

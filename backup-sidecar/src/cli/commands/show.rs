@@ -106,6 +106,7 @@ async fn changes(opened: &Opened, target: Target, args: &ShowArgs) -> anyhow::Re
     let moment = |around: &[Around]| serde_json::json!({"revision": plan.revision, "time": plan.time, "inexact": plan.inexact, "around": around});
     if args.around == 0 {
         if args.store.json {
+            plan.warnings.iter().for_each(output::warn);
             return output::json(&moment(&[]));
         }
         announce("using", &plan);

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, bail, ensure};
 use archive::{layout::ArchivePath, log::damage, timeline::Timeline};
-use archive_reader::{Backup, Catalog, Error, Finding, LogFinding, Target};
+use archive_reader::{Backup, Catalog, Error, FileSource, Finding, LogFinding, Target};
 use serde::Serialize;
 use serde_json::json;
 
+use super::history::is_stale;
 use super::opened::{OpenStore, Opened, temporary_folder};
 use crate::backup::verification;
 use crate::cli::args::{ScopeArgs, SourceArgs};
@@ -83,6 +84,7 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         bad += usize::from(!(is_good || args.all && matches!(finding, Finding::Removed)));
         let (mut line, mut result) = describe(backup, &finding);
         if is_good {
+            warn_of_file(&opened, backup).await;
             if let Err(error) = check_escrow(&opened, backup).await {
                 bad += 1;
                 line = format!("{line}, but not with an escrow key: {error}");
@@ -106,6 +108,9 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     }
     if args.store.json {
         output::json(&results)?;
+    }
+    if args.all {
+        opened.for_reading().warn_of_later_data().await;
     }
     let count = results.len();
     ensure!(
@@ -131,7 +136,31 @@ async fn verify(opened: &OpenStore, backup: &Backup, args: &VerifyArgs) -> anyho
     let spool = spool(args)?;
     let bar = Bar::new(&backup.id.to_string(), opened.is_quiet);
     let on_progress = |received, total| bar.bytes(received, total);
-    Ok(verification::run(&opened.store, &backup.archive, backup.id, spool, &on_progress).await)
+    let (finding, unrecorded) =
+        verification::check(&opened.store, &backup.archive, backup.id, spool, &on_progress).await;
+    if let Some(error) = unrecorded {
+        bar.clear();
+        output::warn(format!(
+            "cannot store the result for {}, so `list` will not show it: {error}",
+            backup.id
+        ));
+    }
+    Ok(finding)
+}
+
+/// The bytes of an imported file can be intact although its data is doubtful.
+async fn warn_of_file(opened: &OpenStore, backup: &Backup) {
+    if !backup.archive.uid().starts_with(FileSource::UID_PREFIX) {
+        return;
+    }
+    match opened.reader.source().manifest(&backup.archive, backup.id).await {
+        Ok(committed) => {
+            committed.manifest.file().and_then(|file| file.caveat()).iter().for_each(output::warn);
+        }
+        Err(error) => {
+            output::warn(format!("cannot read the manifest of {} again: {error}", backup.id));
+        }
+    }
 }
 
 /// A failure does not mark the backup, because the cluster's key still restores it.
@@ -262,6 +291,13 @@ async fn after(
                 bar.bytes(done, all);
             })
             .await?;
+    }
+    if let Some(time) = found.ends_at.filter(|time| is_stale(*time)) {
+        output::warn(format!(
+            "the change log of {} ends at {}; unless it was stopped then, its last pieces are lost or late",
+            backup.archive,
+            output::time(time)
+        ));
     }
     let message = format!("the change log after it is good up to revision {until}");
     Ok(Some(LogResult { found: LogState::Good, message }))

@@ -21,6 +21,9 @@ use crate::plan::{RestorePlan, Target};
 use crate::reader::Reader;
 use crate::source::{OnProgress, Row};
 
+/// Revisions that are this much higher than all of another history come from the jump of a restore, 10⁹ by default.
+const JUMPED: u64 = 500_000_000;
+
 /// What [`Reader::history`] reports, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -39,6 +42,8 @@ pub enum Event {
     Compacted(RangeInclusive<u64>),
     /// Stored changes cannot be read.
     Damaged(String),
+    /// The store does not return some of the revisions that were being read. They may be intact.
+    Inaccessible(String),
     /// etcd was restored or replaced, so the next changes do not continue the earlier ones.
     Restored,
 }
@@ -65,12 +70,9 @@ impl Reader {
         let rows = self.rows().await?;
         one_cluster(rows.iter().map(Row::archive))?;
         let catalog = self.describe_all(rows).await?;
-        let mut histories = self.histories(&catalog).await?.by_history();
-        histories.sort_by_key(|history| history.snapshots.iter().map(|it| it.id.start()).min());
+        let histories = in_order(&self.histories(&catalog).await?, to);
         let place = |plan: &RestorePlan| {
-            let is_own =
-                |it: &Snapshot| (it.id, &*it.uid) == (plan.manifest.id, plan.archive.uid());
-            let index = histories.iter().position(|history| history.snapshots.iter().any(is_own));
+            let index = histories.iter().position(|history| has_backup(history, plan));
             let damaged =
                 || format!("backup {} is damaged; run `list` for details", plan.manifest.id);
             index.map(|index| (index, plan.revision)).ok_or_else(|| Error::NoBackup(damaged()))
@@ -90,9 +92,10 @@ impl Reader {
         let newest = end.map_or(usize::MAX, |(index, _)| index);
         // If `to` is before every log, backups answer.
         let oldest = oldest.filter(|oldest| *oldest <= newest).unwrap_or(0);
-        for (index, history) in
-            histories.iter().enumerate().filter(|(it, _)| (oldest..=newest).contains(it))
-        {
+        let shown =
+            || histories.iter().enumerate().filter(|(it, _)| (oldest..=newest).contains(it));
+        let ends: Vec<_> = shown().map(|(_, history)| last_revision(history)).collect();
+        for (index, history) in shown() {
             let revision =
                 |place: Option<(usize, u64)>| place.filter(|it| it.0 == index).map(|it| it.1);
             let Some(first) = history.snapshots.first() else { continue };
@@ -101,10 +104,22 @@ impl Reader {
             if index > oldest {
                 events.send(Event::Restored).await.map_err(|_| closed())?;
             }
-            for part in parts(history, revision(start), revision(end).unwrap_or(u64::MAX)) {
+            let inherited = inherited(history, &ends);
+            for mut part in parts(history, revision(start), revision(end).unwrap_or(u64::MAX)) {
+                if let Part::Backup(_, revisions) = &mut part {
+                    *revisions = (inherited + 1).max(*revisions.start())..=*revisions.end();
+                }
                 let folder = tempfile::tempdir_in(scratch).map_err(Error::temporary)?;
                 let to = Destination::new(folder.path(), true, on_progress);
-                Box::pin(self.read_part(archive, history, part, selection, &to, &events)).await?;
+                match Box::pin(self.read_part(archive, history, part, selection, &to, &events))
+                    .await
+                {
+                    Err(Error::Store(error)) if error.is_inaccessible() => {
+                        let event = Event::Inaccessible(error.to_string());
+                        events.send(event).await.map_err(|_| closed())?;
+                    }
+                    read => read?,
+                }
             }
         }
         Ok(())
@@ -164,6 +179,35 @@ impl Reader {
             }
         }
     }
+}
+
+/// The histories, oldest first. If a restore was abandoned, an older one is the current one. It comes last, unless the
+/// reading ends in another.
+fn in_order(timeline: &Timeline, to: Option<&RestorePlan>) -> Vec<Timeline> {
+    let newest = timeline.snapshots.iter().find(|it| it.is_sound);
+    let mut histories = timeline.by_history();
+    histories.sort_by_key(|history| {
+        let is_current = newest.is_some_and(|newest| history.snapshots.contains(newest));
+        let is_last = is_current && to.is_none_or(|plan| has_backup(history, plan));
+        (is_last, history.snapshots.iter().map(|it| it.id.start()).min())
+    });
+    histories
+}
+
+fn has_backup(history: &Timeline, plan: &RestorePlan) -> bool {
+    history.snapshots.iter().any(|it| it.id == plan.manifest.id && it.uid == plan.archive.uid())
+}
+
+fn last_revision(history: &Timeline) -> u64 {
+    let logged = runs(history).iter().flat_map(|run| &run.pieces).map(|listed| listed.name.last);
+    history.snapshots.iter().map(|it| it.id.revision()).chain(logged).max().unwrap_or(0)
+}
+
+/// A restored etcd keeps the revisions of its keys, so its backups repeat changes of the history that it came from.
+/// Returns the revision up to which they do. `ends` are the last revisions of the histories that are shown.
+fn inherited(history: &Timeline, ends: &[u64]) -> u64 {
+    let restored = history.snapshots.iter().map(|it| it.compact_revision).min().unwrap_or(0);
+    ends.iter().copied().filter(|end| restored.saturating_sub(*end) > JUMPED).max().unwrap_or(0)
 }
 
 fn closed() -> Error {
