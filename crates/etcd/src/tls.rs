@@ -3,7 +3,13 @@
 //! All certificates are checked when they are read, so that an error names the file. After a rotation the caller
 //! must read the files again and open a new connection.
 
-use std::{fmt, fs, io, path::Path, sync::Arc};
+use std::{
+    fmt,
+    fs::File,
+    io::{self, Read},
+    path::Path,
+    sync::Arc,
+};
 
 use rustls::{
     ClientConfig, RootCertStore,
@@ -13,6 +19,9 @@ use rustls::{
 };
 use tonic::transport::{ClientTlsConfig, Identity};
 use trust::Bundle;
+
+/// The bundle of all public CAs has about 200 KiB.
+const MAX_PEM_SIZE: u64 = 16 << 20;
 
 /// The certificates for connections to members.
 #[derive(Clone)]
@@ -147,8 +156,18 @@ impl TlsError {
 impl Pem {
     fn read(path: &Path) -> Result<Self, TlsError> {
         let what = path.display().to_string();
-        match fs::read(path) {
-            Ok(text) => Ok(Self { what, text }),
+        let mut text = Vec::new();
+        let read =
+            File::open(path).and_then(|file| file.take(MAX_PEM_SIZE + 1).read_to_end(&mut text));
+        match read {
+            Ok(size) if u64::try_from(size).is_ok_and(|size| size <= MAX_PEM_SIZE) => {
+                Ok(Self { what, text })
+            }
+            Ok(_) => {
+                let detail =
+                    format!("it has more than {} MiB, too much for a PEM file", MAX_PEM_SIZE >> 20);
+                Err(TlsError::Damaged { what, detail })
+            }
             Err(source) => Err(TlsError::Read { what, source }),
         }
     }

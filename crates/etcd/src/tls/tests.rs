@@ -1,3 +1,4 @@
+use std::fs;
 use std::path::PathBuf;
 
 use rcgen::{CertificateParams, KeyPair};
@@ -41,6 +42,12 @@ fn one_bad_authority_among_good_ones_is_refused() {
     let bundle = pair().certificate + bad;
     let error = Tls::from_pem(bundle.as_bytes(), None).unwrap_err();
     assert_eq!(error.reason(), "CertificateDamaged");
+}
+
+#[test]
+fn an_oversized_file_is_not_read_to_its_end() {
+    let error = Tls::from_files(Path::new("/dev/zero"), None).unwrap_err();
+    assert!(error.to_string().contains("more than 16 MiB"), "{error}");
 }
 
 #[test]
