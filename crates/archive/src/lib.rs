@@ -30,6 +30,7 @@ pub mod encoding;
 pub mod error;
 pub mod gzip;
 pub mod hidden;
+pub mod inventory;
 pub mod keep;
 pub mod key;
 pub mod layout;

@@ -157,6 +157,7 @@ async fn a_backup_that_a_reader_has_opened_since_the_list_is_kept() {
 
 /// The time of a file can be changed, so this test uses the store's real clock. The local one is years ahead.
 #[tokio::test]
+#[expect(deprecated, reason = "the released function keeps working")]
 async fn a_recent_read_is_judged_by_the_clock_of_the_store_and_not_by_that_of_the_sidecar() {
     let folder = tempfile::tempdir().unwrap();
     let timeouts = crate::store::Timeouts::default();
