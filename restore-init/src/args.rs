@@ -1,6 +1,6 @@
 //! The commands.
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::guard::args::{GUARD_EXIT_CODES, GuardArgs};
 
@@ -19,6 +19,19 @@ use crate::restore::args::RunArgs;
 pub(crate) struct Args {
     #[command(subcommand)]
     pub command: Command,
+}
+
+impl Args {
+    /// Like `Parser::parse`, but an empty variable counts as unset: templates and env files leave them so.
+    pub(crate) fn of_process() -> Self {
+        let unless_empty = |arg: clap::Arg| {
+            let value = arg.get_env().and_then(std::env::var_os);
+            if value.is_some_and(|value| value.is_empty()) { arg.env(None) } else { arg }
+        };
+        let mut command = Self::command().mut_subcommands(|command| command.mut_args(unless_empty));
+        Self::from_arg_matches(&command.get_matches_mut())
+            .unwrap_or_else(|error| error.format(&mut command).exit())
+    }
 }
 
 #[derive(Debug, Subcommand)]

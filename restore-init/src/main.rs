@@ -23,7 +23,7 @@ mod termination;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::CommandFactory;
 use rustix::{fs::Mode, process::umask};
 use tokio::runtime::{self, Runtime};
 
@@ -39,7 +39,7 @@ use crate::restore::args::RunArgs;
 
 fn main() -> ExitCode {
     static_glibc::disable_nss_modules();
-    match Args::parse().command {
+    match Args::of_process().command {
         Command::Guard(args) => guard(*args),
         Command::Run(args) => restore(*args),
         Command::Drill(args) => drill(*args),
