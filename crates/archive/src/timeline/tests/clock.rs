@@ -69,7 +69,7 @@ async fn a_clock_that_was_briefly_ahead_proves_no_idle_time() {
     assert_eq!(found(&log, 5).await, (2, true));
     assert_eq!(found(&log, 15).await, (2, false));
     assert_eq!(found(&log, 21).await, (4, false));
-    assert_eq!(found(&log, OFF + 14).await, (3, false));
+    assert_eq!(found(&log, OFF + 13).await, (3, false));
 }
 
 #[tokio::test]
