@@ -1,9 +1,12 @@
 //! Steps of a hibernation.
 
+use api::v1beta1::Cluster;
+use kube::{Api, ResourceExt};
 use planner::Hibernation;
 
 use crate::apply::step::{StepRunner, in_place};
 use crate::error::Error;
+use crate::k8s::with_timeout;
 use crate::record::hibernation;
 use crate::status::outcome::StepOutcome;
 
@@ -37,7 +40,23 @@ impl StepRunner<'_> {
     pub(crate) async fn set_frozen(&self, is_frozen: bool) -> Result<StepOutcome, Error> {
         let what = if is_frozen { "freezing etcd" } else { "ending the freeze of etcd" };
         let etcd = self.reader(what)?;
+        if !is_frozen {
+            self.confirm_unchanged(what).await?;
+        }
         let changed = if is_frozen { etcd.freeze().await } else { etcd.unfreeze().await };
         changed.map(|()| StepOutcome::Done).map_err(|source| Error::Etcd { what, source })
+    }
+
+    /// Fails if the Cluster has changed since it was read. The status is read before etcd, so an operator that was
+    /// suspended in between may have seen a freeze that its successor needs. etcd's call has no precondition.
+    async fn confirm_unchanged(&self, what: &'static str) -> Result<(), Error> {
+        let name = &self.current.name;
+        let api: Api<Cluster> = Api::namespaced(self.client.clone(), &name.namespace);
+        let latest = with_timeout(what, api.get(&name.name)).await?;
+        if latest.resource_version() == self.object.resource_version() {
+            Ok(())
+        } else {
+            Err(Error::Conflict { what })
+        }
     }
 }
