@@ -15,6 +15,15 @@ impl World {
         left < planner::quorum(etcd.voters().count())
     }
 
+    /// Whether this member's data may still exist, and the operator can know that. A member that joined and vanished
+    /// from an unreachable node before the status named it has left no trace.
+    fn is_known_and_left(&self, number: u32) -> bool {
+        let is_seen = !is_unmanaged(number) && self.pods.contains_key(&number);
+        let is_recorded = self.status.members.contains_key(&number)
+            || self.status.unmanaged.contains_key(&number);
+        (is_seen || is_recorded) && self.is_left(number)
+    }
+
     /// Checks that a recovery that needs an approval has one for exactly these lost members.
     pub(crate) fn check_decision(&mut self, view: &View, plan: &Plan) {
         if plan.phase == Phase::Unrecoverable {
@@ -53,15 +62,7 @@ impl World {
             self.history.breach(Breach::OlderRestored);
         }
         let members = home.and_then(|seed| self.etcd.get(&seed)).map(Etcd::numbers);
-        // A member that joined and vanished from an unreachable node before the status named it has left no trace.
-        let is_known = |number: &u32| {
-            let is_seen = !is_unmanaged(*number) && self.pods.contains_key(number);
-            is_seen
-                || self.status.members.contains_key(number)
-                || self.status.unmanaged.contains_key(number)
-        };
-        let mut known = members.into_iter().flatten().filter(is_known);
-        if known.any(|number| self.is_left(number)) {
+        if members.into_iter().flatten().any(|number| self.is_known_and_left(number)) {
             self.history.breach(Breach::CreatedTooEarly);
         }
         let in_place = self.status.in_place.as_ref().filter(|it| it.failure.is_none());
@@ -96,13 +97,15 @@ impl World {
             .any(|other| !is_refused(other.number) && !self.is_undone(*other))
     }
 
-    /// Checks the deletion of a pod. The operator is not to blame for a backup that vanished after it read the archive.
+    /// Checks the deletion of a pod. The operator is not to blame for a backup or a quorum that vanished after it read.
     pub(crate) fn check_deletion(&mut self, number: u32, faults: u8) {
         let Some(seed) = self.status.served else { return };
         let Some(home) = self.etcd.get(&seed) else { return };
         let Some(member) = home.member(number) else { return };
         let is_whole = home.is_frozen && self.archive.stored(seed) >= Some(home.committed);
-        if !self.is_lost(home) && !is_whole || !self.spec.has_backups {
+        let left = home.voters().filter(|voter| self.is_known_and_left(voter.number)).count();
+        let has_quorum = left >= planner::quorum(home.voters().count());
+        if has_quorum && !is_whole || !self.spec.has_backups {
             if !member.learner {
                 self.history.breach(Breach::DataDeleted);
             }

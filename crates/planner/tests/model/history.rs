@@ -10,6 +10,10 @@ pub(crate) struct History {
     pub(crate) events: u16,
     /// The backups that turned out to be damaged in a restore, as bits.
     pub(crate) refused: u64,
+    /// The members that were promoted after another operator had let their pods end, as bits.
+    pub(crate) promoted_late: u64,
+    /// How many faults could still happen when an operator last read Kubernetes and then let a pod end.
+    pub(crate) faults_when_let_go: u8,
     /// The etcd cluster of the survivors that the operator deleted, and their highest revision.
     pub(crate) deleted_data: Option<(u32, u8)>,
 }

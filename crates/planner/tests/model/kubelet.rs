@@ -113,11 +113,12 @@ impl World {
     }
 
     /// A pod that shuts down ends with its data. If the operator did not keep it running, that counts as a deletion.
+    /// A learner may be let go. If a promotion was already on its way, the effect is that of a lost pod.
     pub(crate) fn expire(&mut self, number: u32) {
         if self.pods.get(&number).is_some_and(|pod| pod.shutting_down == Some(true)) {
             self.budget.expiries -= 1;
-        } else {
-            self.check_deletion(number, self.budget.faults());
+        } else if self.history.promoted_late & (1 << number) == 0 {
+            self.check_deletion(number, self.history.faults_when_let_go);
         }
         self.pods.remove(&number);
     }

@@ -41,6 +41,8 @@ mod waiting;
 #[cfg(test)]
 mod world;
 
+use std::sync::Arc;
+
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use crate::action::Action;
@@ -48,11 +50,15 @@ use crate::convergence::Converged;
 use crate::scenario::Scenario;
 use crate::world::World;
 
-/// The scenarios, the events that must happen in them, and the known outcomes of states.
+/// The search of a scenario ends after this many steps. Most thorough scenarios have more, so only their shorter paths
+/// are checked: without a limit they need more than 8 GB.
+const MOST_STEPS: usize = 1_500_000;
+
+/// A scenario, the events that must happen in it or in another, and the known outcomes of states.
 struct Clusters {
-    scenarios: Vec<Scenario>,
+    scenario: Scenario,
     reached: fn() -> Vec<Property<Self>>,
-    converged: Converged,
+    converged: Arc<Converged>,
 }
 
 impl Model for Clusters {
@@ -60,7 +66,7 @@ impl Model for Clusters {
     type Action = Action;
 
     fn init_states(&self) -> Vec<World> {
-        self.scenarios.iter().map(Scenario::start).collect()
+        vec![self.scenario.start()]
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
@@ -78,15 +84,32 @@ impl Model for Clusters {
     }
 }
 
-/// A minimum of states is required, since a model without actions would break no rule.
+/// Checks one scenario at a time, so that only its states are in memory. A minimum of states is required, since a
+/// model without actions would break no rule.
 fn check(scenarios: Vec<Scenario>, reached: fn() -> Vec<Property<Clusters>>, fewest: usize) {
-    let model = Clusters { scenarios, reached, converged: Converged::default() };
-    let checker =
-        model.checker().threads(2).finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
-    let states = checker.unique_state_count();
-    println!("{states} states, {} deep", checker.max_depth());
-    checker.assert_properties();
-    assert!(states >= fewest, "only {states} states were reached");
+    let converged = Arc::new(Converged::default());
+    let mut unseen: Vec<&str> = reached().iter().map(|event| event.name).collect();
+    let mut all_states = 0;
+    for (index, scenario) in scenarios.into_iter().enumerate() {
+        let model = Clusters { scenario, reached, converged: Arc::clone(&converged) };
+        let checker = model.checker().threads(2).finish_when(HasDiscoveries::AnyFailures);
+        let checker = checker.target_state_count(MOST_STEPS).spawn_bfs().join();
+        let states = checker.unique_state_count();
+        let is_cut_off = checker.state_count() >= MOST_STEPS;
+        let extent = if is_cut_off { "the first" } else { "all" };
+        println!("scenario {index}: {extent} {states} states, {} deep", checker.max_depth());
+        assert!(!is_cut_off || scenario::is_thorough(), "scenario {index} is too large for CI");
+        for rule in rules::safety() {
+            if let Some(path) = checker.discovery(rule.name) {
+                let last = path.last_state().clone();
+                panic!("scenario {index} breaks {:?}: {path}Last state: {last:?}", rule.name);
+            }
+        }
+        unseen.retain(|event| checker.discovery(event).is_none());
+        all_states += states;
+    }
+    assert!(unseen.is_empty(), "these events never happen: {unseen:?}");
+    assert!(all_states >= fewest, "only {all_states} states were reached");
 }
 
 #[test]

@@ -33,6 +33,8 @@ pub(crate) enum Operator {
         role: PodRole,
         report: Report,
     },
+    /// It has confirmed that the status is unchanged, and is about to end the freeze.
+    Confirmed(Arc<Intent>),
     /// It has made its change and is about to write the status.
     Done(Report),
 }
@@ -75,7 +77,7 @@ impl World {
                 }
                 actions.push(Action::Crash(index));
             }
-            Operator::Decided(_) | Operator::Done(_) => {
+            Operator::Decided(_) | Operator::Confirmed(_) | Operator::Done(_) => {
                 actions.extend([Action::Act(index), Action::Crash(index)]);
             }
             Operator::Reserved { .. } => {
@@ -155,6 +157,9 @@ impl World {
             &view,
             &planner::must_keep_running(&in_place.desired(&desired), &observed, now()),
         );
+        if self.pods.values().any(|pod| pod.shutting_down == Some(false)) {
+            self.history.faults_when_let_go = faults;
+        }
         let report = Report {
             members: members(&observed),
             reached_size: (plan.phase == Phase::Running).then_some(view.spec.size),
@@ -162,9 +167,9 @@ impl World {
         };
         let Some(step) = plan.step else { return self.report(report) };
         let pod = match &step {
-            Step::DeletePod { number } | Step::MarkHasData { number } => {
-                view.pods.get(number).cloned()
-            }
+            Step::DeletePod { number }
+            | Step::MarkHasData { number }
+            | Step::PromoteLearner { number, .. } => view.pods.get(number).cloned(),
             _ => None,
         };
         let intent = Intent { step, from, pod, report, faults };
@@ -205,7 +210,12 @@ impl World {
 
     pub(crate) fn act(&mut self, index: usize) {
         match std::mem::replace(&mut self.operators[index], Operator::Idle) {
-            Operator::Decided(intent) => {
+            Operator::Decided(intent) if intent.step == Step::SetFrozen(false) => {
+                if self.status == intent.report.seen {
+                    self.operators[index] = Operator::Confirmed(intent);
+                }
+            }
+            Operator::Decided(intent) | Operator::Confirmed(intent) => {
                 self.operators[index] = self.step(Arc::unwrap_or_clone(intent));
             }
             Operator::Reserved { number, role, report } => {

@@ -27,7 +27,7 @@ pub(crate) struct Scenario {
 
 /// Scenarios in which members join and leave.
 pub(crate) fn chosen() -> Vec<Scenario> {
-    if is_thorough() { thorough() } else { usual() }
+    if is_thorough() { [usual(), thorough()].concat() } else { usual() }
 }
 
 /// Whether `PLANNER_MODEL=thorough` asks for the scenarios that take minutes.

@@ -40,11 +40,17 @@ impl World {
                 return Operator::Idle;
             }
             Step::OrderBackup { id, member: Some(number) } => self.archive.order(id, number),
-            Step::DeletePod { number } => self.delete(number, pod.as_ref(), faults),
+            Step::DeletePod { number } => self.delete(number, pod.as_ref(), &report.seen, faults),
             Step::AddLearner { number } => {
                 self.ask(from, faults, |etcd, pods| etcd.add_learner(number, rules, pods));
             }
-            Step::PromoteLearner { id, .. } => {
+            Step::PromoteLearner { id, number } => {
+                let was_staying = pod.is_some_and(|seen| seen.shutting_down.is_none());
+                let is_let_go =
+                    self.pods.get(&number).is_some_and(|it| it.shutting_down == Some(false));
+                if was_staying && is_let_go {
+                    self.history.promoted_late |= 1 << number;
+                }
                 self.ask(from, faults, |etcd, pods| etcd.promote(id, rules, pods));
             }
             Step::RemoveMember { id, .. } => {
@@ -180,10 +186,14 @@ impl World {
         self.pods.entry(number).or_insert(new);
     }
 
-    fn delete(&mut self, number: u32, seen: Option<&Pod>, faults: u8) {
+    /// A deletion may arrive after another operator has called off the stop of all members. That has the effect of a
+    /// lost pod, as `docs/architecture.md` says.
+    fn delete(&mut self, number: u32, seen: Option<&Pod>, seen_status: &Status, faults: u8) {
+        let stops_all = |status: &Status| status.hibernation.as_ref().is_some_and(|it| it.ending);
+        let is_late = stops_all(seen_status) && !stops_all(&self.status);
         let before = self.pods.get(&number).is_some_and(|pod| pod.terminating);
         self.change(number, seen, |pod| (pod.terminating, pod.shutting_down) = (true, None));
-        if !before && self.pods.get(&number).is_some_and(|pod| pod.terminating) {
+        if !before && !is_late && self.pods.get(&number).is_some_and(|pod| pod.terminating) {
             self.check_deletion(number, faults);
         }
     }

@@ -145,14 +145,15 @@ impl View {
         }
     }
 
-    /// The revision of the etcd cluster with this first member, and who has applied a freeze.
+    /// The revision of the etcd cluster with this first member, and who has applied a freeze. Members report both
+    /// without a quorum, too.
     fn databases(
         &self,
         world: &World,
         from: Option<u32>,
         unanswered: Option<Unanswered>,
     ) -> DatabaseState {
-        let Some(etcd) = from.and_then(|seed| world.etcd.get(&seed)) else {
+        let Some(etcd) = from.or(self.status.served).and_then(|seed| world.etcd.get(&seed)) else {
             return DatabaseState::default();
         };
         let answering = || {
@@ -165,7 +166,7 @@ impl View {
         DatabaseState {
             revision: answering().map(|member| member.revision.into()).max().unwrap_or_default(),
             frozen: answering().filter(has_applied).map(|member| member.number).collect(),
-            auth_revision: Some(1),
+            auth_revision: from.map(|_| 1),
             ..DatabaseState::default()
         }
     }
@@ -229,7 +230,8 @@ impl View {
         self.spec.adopts().then(|| etcd.map(|_| running).ok_or_else(|| "it does not answer".into()))
     }
 
-    /// The revisions of the members that answer and see no leader.
+    /// The revisions of the members that answer and see no leader. etcd serves no client before it has published its
+    /// name (`ReadyNotify` in `server/embed/serve.go`), so a joiner without data never answers.
     fn leaderless(
         &self,
         world: &World,
@@ -239,7 +241,7 @@ impl View {
         let lost = world.etcd.iter().filter(|(seed, etcd)| is_ours(seed) && etcd.leader.is_none());
         let members = lost.flat_map(|(_, etcd)| &etcd.members);
         members
-            .filter(|member| self.answers(world, member.number, unanswered))
+            .filter(|member| member.started && self.answers(world, member.number, unanswered))
             .map(|member| {
                 (member.number, DataPosition { revision: member.revision.into(), applied: 0 })
             })

@@ -46,10 +46,10 @@ fn status_has_other_voters(world: &World) -> bool {
 
 /// Whether a member that may hold data does not report its revision. Only a person can declare it lost.
 fn a_survivor_does_not_report(world: &World) -> bool {
-    let numbers = world.home().map(Etcd::numbers).unwrap_or_default();
     let first = world.status.restore.as_ref().map_or(u32::MAX, |restore| restore.first);
     world.pods.range(..first).any(|(number, pod)| {
-        let reports = numbers.contains(number) && is_alive(&world.pods, *number);
+        let member = world.home().and_then(|home| home.member(*number));
+        let reports = member.is_some_and(|member| member.started) && is_alive(&world.pods, *number);
         let may_hold = matches!(pod.stage, Stage::Running | Stage::Crashing);
         may_hold && !reports
     })
