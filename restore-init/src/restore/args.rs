@@ -4,6 +4,9 @@ use std::path::PathBuf;
 
 use crate::data_dir::member::MemberArgs;
 
+// The compatibility check reads the default of `--bump-revision` from the source, so it is a literal there.
+const _: () = assert!(api::restore::REVISION_JUMP == 1_000_000_000);
+
 /// The text below the options in `--help`.
 pub(crate) const AFTER_HELP: &str = "\
 Exit codes:
@@ -66,7 +69,7 @@ pub(crate) struct RunArgs {
 
     /// Add this to the backup's last revision, and mark all older revisions as compacted. A client that saw later
     /// revisions then gets an error and reads again, instead of missing changes
-    #[arg(long, value_name = "N", default_value_t = api::restore::REVISION_JUMP)]
+    #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
     pub bump_revision: u64,
 
     /// Continue with the revision after the backup's last. Only safe if no client remembers a revision
