@@ -100,10 +100,7 @@ fn check(scenarios: Vec<Scenario>, reached: fn() -> Vec<Property<Clusters>>, few
         println!("scenario {index}: {extent} {states} states, {} deep", checker.max_depth());
         assert!(!is_cut_off || scenario::is_thorough(), "scenario {index} is too large for CI");
         for rule in rules::safety() {
-            if let Some(path) = checker.discovery(rule.name) {
-                let last = path.last_state().clone();
-                panic!("scenario {index} breaks {:?}: {path}Last state: {last:?}", rule.name);
-            }
+            checker.assert_no_discovery(rule.name);
         }
         unseen.retain(|event| checker.discovery(event).is_none());
         all_states += states;
