@@ -84,7 +84,8 @@ static void hide_vdso(pid_t child) {
     close(file);
     // Field 28 is the start of the stack, and field 2 ends with the last parenthesis.
     char *field = strrchr(stat, ')');
-    for (int number = 2; number < 28; number++) field = strchr(field + 1, ' ');
+    for (int number = 2; field && number < 28; number++) field = strchr(field + 1, ' ');
+    require(field != NULL, path);
     long *word = (long *)strtoul(field, NULL, 10);
     word += ptrace(PTRACE_PEEKDATA, child, word, NULL) + 2;
     while (ptrace(PTRACE_PEEKDATA, child, word++, NULL) != 0) {}

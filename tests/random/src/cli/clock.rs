@@ -12,6 +12,8 @@ use anyhow::Result;
 use super::program::tool;
 use crate::ledger::Time;
 
+const LINTS: [&str; 3] = ["-Wall", "-Wextra", "-Werror"];
+
 pub struct Clock {
     folder: PathBuf,
     /// Seconds by which the right time is ahead of this machine's.
@@ -26,7 +28,7 @@ impl Clock {
     pub fn new(folder: &Path, is_store_right: bool) -> Result<Self> {
         let source = folder.join("clock.c");
         fs::write(&source, include_str!("clock.c"))?;
-        tool(Command::new("cc").arg("-o").arg(folder.join("clock")).arg(source))?;
+        tool(Command::new("cc").args(LINTS).arg("-o").arg(folder.join("clock")).arg(source))?;
         let clock =
             Self { folder: folder.into(), passed: 0, error: 0, is_store_right, was_wrong: false };
         clock.publish()?;
@@ -77,5 +79,18 @@ impl Clock {
         let next = self.folder.join("offsets.next");
         fs::write(&next, format!("{programs} {files}\n"))?;
         Ok(fs::rename(next, self.folder.join("offsets"))?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs gcc"]
+    fn the_static_analyzer_finds_nothing_in_the_launcher() {
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/cli/clock.c");
+        let flags = ["-O2", "-fanalyzer", "-S", "-o", "-", source];
+        tool(Command::new("gcc").args(LINTS).args(flags)).unwrap();
     }
 }

@@ -27,6 +27,8 @@ pub struct Object {
     pub seen: Time,
     /// Whether its files, and the file that describes a piece's run, are as they were written.
     pub is_intact: bool,
+    /// Whether it cannot be used. A piece may be usable without the file of its run.
+    pub is_broken: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -195,14 +197,24 @@ impl Catalog {
                 merged.map(|it| it.state).or(ledger.find(|it| it.revision == revision).pop());
             let state = state.with_context(|| format!("etcd never had the revision of {path}"))?;
             let uid = path.split('/').next().unwrap_or_default().to_owned();
-            let object =
-                Object { path: path.into(), uid, kind, state, key, seen: now, is_intact: true };
+            let object = Object {
+                path: path.into(),
+                uid,
+                kind,
+                state,
+                key,
+                seen: now,
+                is_intact: true,
+                is_broken: false,
+            };
             self.objects.insert(path.into(), object);
         }
         let mut object = self.objects[path].clone();
         let companion = beside(if object.id().is_some() { "data." } else { "run" });
         object.is_intact = self.is_intact(cluster, path)
             && companion.is_some_and(|it| self.is_intact(cluster, it));
+        object.is_broken =
+            if object.id().is_some() { !object.is_intact } else { !self.is_intact(cluster, path) };
         Ok(Some(object))
     }
 

@@ -115,7 +115,7 @@ impl World {
         let uids: Vec<_> = new.filter_map(|it| Some(it.split_once("/log/")?.0)).collect();
         let is_hidden = !follower.knows_damage || self.store(Which::First).is_unverified;
         let is_own = |it: &Object| {
-            let is_usable = follower.keys.opens(it.key.as_ref()) && (it.is_intact || is_hidden);
+            let is_usable = follower.keys.opens(it.key.as_ref()) && (!it.is_broken || is_hidden);
             is_usable && uids.contains(&it.uid.as_str())
         };
         let current = self.ledger.original(self.ledger.current());

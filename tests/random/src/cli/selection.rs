@@ -161,7 +161,7 @@ impl World {
             _ if selection.request.scope != Scope::Name => "scope",
             Object { key: None, .. } if !selection.keys.is_empty() => "unsigned",
             Object { key, .. } if !selection.keys.opens(key.as_ref()) => "key",
-            Object { is_intact: false, .. } => "damage",
+            Object { is_broken: true, .. } => "damage",
             Object { state, .. } if !reach.contains(&self.ledger.original(*state)) => "gap",
             _ if self.clock.was_wrong => "clock",
             _ => "none",

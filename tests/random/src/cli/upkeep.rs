@@ -94,7 +94,7 @@ impl World {
 
         let [from, to] = &mut self.stores;
         to.is_tampered |= from.is_tampered;
-        let is_new_damage = |it: &&Object| !it.is_intact && !target.files.contains(&it.path);
+        let is_new_damage = |it: &&Object| it.is_broken && !target.files.contains(&it.path);
         let spread: Vec<_> = to.contents.objects.iter().filter(is_new_damage).cloned().collect();
         // A gap in the source is now one in the copy.
         let is_grown = from.is_tampered && to.contents.files != target.files;
@@ -129,7 +129,7 @@ impl World {
         let mut known =
             self.stores.iter().filter(|it| !it.is_unverified).flat_map(|it| it.contents.backups());
         let broken = left_out
-            .find(|it| !it.is_intact && !has.contains(&self.ledger.original(it.state)))
+            .find(|it| it.is_broken && !has.contains(&self.ledger.original(it.state)))
             .or(spread.iter().find(|it| opens(it)))
             .or(known.find(|it| !it.is_intact && opens(it) && !has_rules));
 
@@ -165,8 +165,9 @@ impl World {
         let doubted = good.find(|it| store.contents.has_intact(&it.path) && !is_good(it));
         // Damage counts if it costs a backup or a state.
         let whole = store.contents.reach_with(&self.ledger, opens).all;
-        let is_damaged = whole != store.contents.reach(&self.ledger, &keys).all
-            || store.contents.backups().iter().any(|it| opens(it) && !it.is_intact);
+        let usable = store.contents.reach_with(&self.ledger, |it| opens(it) && !it.is_broken).all;
+        let is_damaged =
+            whole != usable || store.contents.backups().iter().any(|it| opens(it) && !it.is_intact);
         let has_log = !before.reach(&self.ledger, &keys).logged.is_empty();
         // Without a way to record its result, or a log to rebuild, it has done only a part of its job.
         let must_succeed =
