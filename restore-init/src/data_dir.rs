@@ -60,11 +60,13 @@ impl Writer {
         member: &Member,
         raft_index: Option<u64>,
     ) -> Result<Self, RestoreError> {
-        Ok(match method {
-            Method::Direct(_) => Self::Direct(
-                peers::cluster(member)?.with_raft_index(raft_index.unwrap_or_default()),
-            ),
-            Method::Etcdutl(etcdutl) => Self::Etcdutl(etcdutl, member.clone()),
+        Ok(match (method, raft_index) {
+            (Method::Direct(_), None) => Self::Direct(peers::cluster(member)?),
+            // `once` and `follow` recognize a restore by a new cluster ID or by a lower index, so one of them must hold.
+            (Method::Direct(_), Some(index)) => {
+                Self::Direct(peers::cluster(&member.with_random_token())?.with_raft_index(index))
+            }
+            (Method::Etcdutl(etcdutl), _) => Self::Etcdutl(etcdutl, member.clone()),
         })
     }
 

@@ -26,6 +26,15 @@ impl Member {
         let names = entries(&self.cluster).map(|(name, _)| name);
         names.filter(|name| !name.is_empty() && *name != self.name).collect()
     }
+
+    /// The same member in a cluster whose IDs no other cluster has.
+    pub(super) fn with_random_token(&self) -> Self {
+        Self { token: random_token(), has_random_token: true, ..self.clone() }
+    }
+}
+
+fn random_token() -> String {
+    format!("restored-{:016x}", fastrand::u64(..))
 }
 
 #[derive(Debug, Default, clap::Args)]
@@ -45,7 +54,7 @@ pub(crate) struct MemberArgs {
     pub initial_cluster: Option<String>,
 
     /// A unique name for the new cluster, so that members of the old one cannot join; random by default if
-    /// the new cluster begins with one member
+    /// the new cluster begins with one member. Such a cluster usually gets random IDs anyway if it has passwords
     #[arg(long, value_name = "TOKEN")]
     pub initial_cluster_token: Option<String>,
 }
@@ -72,9 +81,7 @@ impl TryFrom<&MemberArgs> for MemberFlags {
         let first = names.next();
         let token = match &args.initial_cluster_token {
             Some(token) => token.clone(),
-            None if names.all(|name| Some(name) == first) => {
-                format!("restored-{:016x}", fastrand::u64(..))
-            }
+            None if names.all(|name| Some(name) == first) => random_token(),
             None => {
                 return Err(RestoreError::Usage(
                     "members that are restored together need the same token; pass the same new \

@@ -24,10 +24,10 @@ pub(crate) fn choose(member: &Member, backup: &Manifest, bumps_revision: bool) -
     if !member.others().is_empty() {
         return None;
     }
-    // A chosen token can repeat the cluster's ID, and `once` and `follow` then recognize the restore by its lower index.
-    // That sign is given up only if there are passwords, and the revisions cannot be mistaken for the old ones.
-    let is_worth_it = backup.auth_enabled && bumps_revision;
-    (member.has_random_token || is_worth_it).then(|| above(backup.raft_applied_index, now()))
+    // A chosen token gives the IDs that etcdutl gives, and a raised index needs new ones. Only passwords justify that,
+    // and not if the user asks for the old revisions as well.
+    let overrides_token = backup.auth_enabled && bumps_revision;
+    (member.has_random_token || overrides_token).then(|| above(backup.raft_applied_index, now()))
 }
 
 /// The backup's index alone is too low if the etcd that is replaced was itself restored since. The time in microseconds

@@ -1,6 +1,8 @@
 //! Clients that logged in with a password before the restore.
 
-use serde_json::json;
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 use testbed::{cluster::Cluster, member::Place, on_each_version, programs::Version};
 
@@ -82,5 +84,28 @@ async fn where_the_index_is_not_raised_the_report_asks_for_a_restart() {
         let program = Program::for_anybody(file.path().to_str().unwrap(), &target, version);
         let report = program.args(flags).run().await.restored();
         assert!(report.message.contains("must be restarted"), "{flags:?}: {report:?}");
+    }
+}
+
+/// With the same cluster ID, `once` and `follow` recognize a restore only by its lower index. They would miss a raised
+/// one, and refuse every etcd that has the ID after it.
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_raised_index_comes_with_a_cluster_id_that_never_repeats() {
+    let version = Version::V3_6;
+    let file = save(version, with_passwords(version).await.place());
+    let etcdutl = version.program("etcdutl");
+    let place = Place::new("fig-0");
+    let mut ids = BTreeSet::new();
+    for etcdutl in [None, None, Some(etcdutl.as_path())] {
+        let target = Target { place: place.clone(), ..Target::new() };
+        let program = Program::from(file.path().to_str().unwrap(), &target, version);
+        program.args(["--initial-cluster-token=same"]).through(etcdutl).run().await.restored();
+        let _restored = target.start(version, &[ROOT]).await;
+
+        let response = etcdctl(version, &place, &["get", "x", "-w", "json", ROOT]);
+
+        let response: Value = serde_json::from_str(&response).unwrap();
+        assert!(ids.insert(response["header"]["cluster_id"].as_u64().unwrap()), "{response}");
     }
 }
