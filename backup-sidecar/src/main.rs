@@ -18,6 +18,8 @@ mod server;
 
 use std::process::ExitCode;
 
+use telemetry::LogFormat;
+
 use crate::cli::commands::{Args, Command};
 use crate::error::Usage;
 
@@ -50,8 +52,13 @@ fn run(args: Args) -> anyhow::Result<()> {
     let format =
         args.log_format.parse().map_err(|error| Usage(format!("--log-format: {error}")))?;
     let log = args.log.as_deref().filter(|log| !log.trim().is_empty());
-    telemetry::init_logging(format, log.unwrap_or(default))
-        .map_err(|error| Usage(format!("--log: {error}")))?;
+    let keeps_running = matches!(args.command, Command::Serve(_) | Command::Follow(_));
+    if log.is_none() && format == LogFormat::Text && !keeps_running {
+        telemetry::init_warnings()?;
+    } else {
+        telemetry::init_logging(format, log.unwrap_or(default))
+            .map_err(|error| Usage(format!("--log: {error}")))?;
+    }
     // One thread receives from etcd while the other sends to the store. Compression and checks have their own threads.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;

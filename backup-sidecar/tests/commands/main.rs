@@ -35,6 +35,7 @@ mod objects;
 mod pruning;
 mod put_back;
 mod put_back_guards;
+mod quiet;
 mod released;
 mod source;
 mod taking;
@@ -42,6 +43,7 @@ mod tls;
 mod typing;
 mod ui;
 mod verifying;
+mod warnings;
 
 #[path = "../../../crates/snapshot/tests/support/restored.rs"]
 #[allow(dead_code, reason = "some of it is only for the other tests")]

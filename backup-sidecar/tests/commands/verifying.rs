@@ -34,9 +34,9 @@ async fn a_read_only_store_is_verified_with_its_log() {
 
     assert_eq!(run.code, Some(0), "{run:?}");
     assert!(run.stdout.contains("good up to revision 10"), "{run:?}");
-    for warning in ["warning: cannot store the result for 0", "its last pieces are lost or late"] {
-        assert!(run.stderr.contains(warning), "{warning}: {run:?}");
-    }
+    assert!(run.stderr.contains("its last pieces are lost or late"), "{run:?}");
+    let unrecorded: Vec<_> = run.stderr.lines().filter(|it| it.contains("cannot store")).collect();
+    assert!(matches!(unrecorded[..], [it] if it.ends_with("does not allow writing")), "{run:?}");
 }
 
 #[tokio::test]

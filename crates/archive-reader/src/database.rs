@@ -25,7 +25,7 @@ use archive::{
 };
 use futures::future::OptionFuture;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, why_unwritten};
 use crate::plan::{RestorePlan, Target};
 use crate::reader::Reader;
 use destination::Destination;
@@ -47,7 +47,8 @@ impl Reader {
             && let Err(error) = self.source.pin(&archive, id).await
         {
             plan.warnings.push(format!(
-                "backup {id} could not be marked as being read, so do not prune this store now: {error}"
+                "backup {id} could not be marked as being read, so do not prune this store now: {}",
+                why_unwritten(&error)
             ));
         }
         let log = to.folder.join(Destination::LOG);

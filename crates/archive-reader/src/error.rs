@@ -76,3 +76,13 @@ pub(crate) async fn blocking<T: Send + 'static>(
 ) -> Result<T> {
     tokio::task::spawn_blocking(work).await.map_err(|error| Error::Stopped(error.to_string()))
 }
+
+/// Why a command that only reads could not leave a note in the store. It needs neither write access nor free space, so
+/// the usual advice to provide them is left out.
+pub fn why_unwritten(error: &archive::Error) -> String {
+    match error {
+        archive::Error::Denied { .. } => "the store does not allow writing".to_owned(),
+        archive::Error::Full(_) => "the store is full".to_owned(),
+        other => other.to_string(),
+    }
+}

@@ -45,7 +45,7 @@ pub use database::{
     destination::Destination, file::DatabaseFile, stall::StallTimeout, writer::allocate,
 };
 pub use describe::describe;
-pub use error::{Error, Result};
+pub use error::{Error, Result, why_unwritten};
 pub use inventory::{Decision, Inventory, LockRule, LogRule, Rules};
 pub use key::{KeyName, Selection, parse_key, printable, show_key};
 pub use later::{Held, Later, LaterKind, later};

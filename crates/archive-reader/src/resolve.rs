@@ -65,6 +65,24 @@ impl Reader {
         Ok(plan)
     }
 
+    /// Warnings about the later data that is left out if this backup is used alone.
+    pub async fn left_out(&self, id: BackupId) -> Vec<String> {
+        let target = Target { backup: Some(id), moment: Some(Moment::Latest), or_earlier: true };
+        // The backup alone can be restored whatever is wrong with the log.
+        let latest = match self.plan(target).await {
+            Ok(latest) => latest,
+            Err(error) => {
+                return vec![format!("any change log is left out, and cannot be checked: {error}")];
+            }
+        };
+        let end = latest.revision;
+        let log = (end > id.revision()).then(|| {
+            format!("the change log up to revision {end} is left out; add --at {end} to include it")
+        });
+        let later = latest.later.iter().map(ToString::to_string);
+        log.into_iter().chain(latest.inexact).chain(later).collect()
+    }
+
     async fn candidates(&self, target: Target) -> Result<Candidates> {
         if let Some(id) = target.backup {
             let mut named = self.named(id).await?;

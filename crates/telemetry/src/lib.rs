@@ -15,7 +15,7 @@ mod secret;
 mod stop_signals;
 
 pub use listen::listen;
-pub use logging::{LogFormat, LoggingError, init_logging};
+pub use logging::{LogFormat, LoggingError, init_logging, init_warnings};
 pub use metrics::{CONTENT_TYPE, EncodeError, Metrics};
 pub use provider::{ProviderError, install_crypto_provider};
 pub use secret::Secret;

@@ -1,14 +1,19 @@
 //! Writes `tracing` events to standard error, as text for people or as JSON for machines.
 
 use std::{
+    fmt,
     io::{self, IsTerminal},
     str::FromStr,
 };
 
+use tracing::Event;
 use tracing_subscriber::{
     EnvFilter, Layer, Registry,
     filter::{LevelFilter, ParseError},
-    fmt::MakeWriter,
+    fmt::{
+        FmtContext, FormatEvent, FormatFields, MakeWriter,
+        format::{DefaultFields, Writer},
+    },
     layer::SubscriberExt,
     util::{SubscriberInitExt, TryInitError},
 };
@@ -71,6 +76,31 @@ pub fn init_logging(format: LogFormat, level: &str) -> Result<(), LoggingError> 
     let colour = io::stderr().is_terminal();
     Registry::default().with(layer(format, level, io::stderr, colour)?).try_init()?;
     Ok(())
+}
+
+/// Like [`init_logging`], for a command that soon exits. It prints only warnings and errors, as `warning: …`.
+pub fn init_warnings() -> Result<(), LoggingError> {
+    let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr).with_ansi(false);
+    Registry::default()
+        .with(lines.event_format(Warning).with_filter(LevelFilter::WARN))
+        .try_init()?;
+    Ok(())
+}
+
+/// A line without a time and a module.
+struct Warning;
+
+impl FormatEvent<Registry, DefaultFields> for Warning {
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, Registry, DefaultFields>,
+        mut writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        write!(writer, "warning: ")?;
+        context.format_fields(writer.by_ref(), event)?;
+        writeln!(writer)
+    }
 }
 
 fn layer<W>(

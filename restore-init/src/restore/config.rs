@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use archive::{
     digest::Digest,
-    layout::{ArchivePath, LATEST, OUTSIDE_KUBERNETES},
+    layout::{ArchivePath, BackupId, LATEST, OUTSIDE_KUBERNETES},
     location::{Location, StoreUrl},
     timeline::Moment,
 };
@@ -27,6 +27,8 @@ pub(crate) struct Config {
     /// Whether a time in an archive without a change log means the last backup before it. Scripts that were written for
     /// release eb27553c rely on that with `--to`.
     pub accepts_last_backup: bool,
+    /// The backup in `--backup`, if no moment was passed with it.
+    pub lone_backup: Option<BackupId>,
     pub manifest_digest: Option<Digest>,
     pub uid: Option<String>,
     /// An absolute path without a slash at the end.
@@ -104,6 +106,7 @@ impl TryFrom<RunArgs> for Config {
             from,
             target,
             accepts_last_backup: args.to.is_some(),
+            lone_backup: backup.filter(|_| moment.is_none()),
             manifest_digest: manifest_digest.map_err(usage)?,
             data_dir: data_dir(&args.data_dir)?,
             member: MemberFlags::try_from(&args.member)?,

@@ -153,13 +153,17 @@ async fn prepare(
         report.waits.store += start.elapsed();
     }
     let method = method.map_or_else(|| Method::of_backup(&plan.manifest), Ok)?;
+    plan.warnings.extend(source::left_out(config, &reader).await);
     report.planned(&plan, method.bump(config.bump))?;
-    report.add_remarks(source::left_out(config, &reader, &plan).await.into_iter().collect());
     compatibility::check(&plan.manifest, method.version())?;
     print(format_args!("for the member {} with the peer URLs {}", member.name, member.peer_urls));
     let raft_index = raft_index::choose(&member, &plan.manifest, config.bump.is_some());
     let writer = Writer::new(method, &member, raft_index)?;
-    if plan.manifest.auth_enabled && (raft_index.is_none() || !writer.is_direct()) {
+    let is_raised = raft_index.is_some() && writer.is_direct();
+    if is_raised && !member.has_random_token {
+        print("the data has passwords, so the cluster gets new IDs instead of those of the token");
+    }
+    if plan.manifest.auth_enabled && !is_raised {
         report.add_remarks(vec![raft_index::NOT_RAISED.to_owned()]);
     }
     refused::check(&config.data_dir, &reader, &plan).await?;
@@ -190,7 +194,7 @@ async fn database(
         && (problem.is_damage() || matches!(problem, RestoreError::Vanished(_)))
         && let Some(copy) = source::copy(config).await?
     {
-        eprintln!("{problem}; reading the backup from the copy instead");
+        eprintln!("warning: {problem}; reading the backup from the copy instead");
         workspace.empty()?;
         match reader.with_data_of(&copy).write_database(plan, &to).await {
             Err(archive_reader::Error::Vanished(_)) => {}
@@ -201,15 +205,11 @@ async fn database(
     let database = written?;
     report.waits.store += database.store_wait;
     report.waits.disk += database.disk_wait;
-    if plan.revision != planned {
-        report.shortened(plan)?;
-    }
+    report.set_revision(plan)?;
     if plan.revision != planned || database.other_users.is_some() {
         check_passwords(config, reader, plan, database.other_users).await?;
     }
-    if plan.revision != plan.manifest.revision {
-        print(format_args!("the database is as it was at revision {}", plan.revision));
-    }
+    report.written(plan);
     report.add_remarks(database.remarks());
     Ok(database)
 }

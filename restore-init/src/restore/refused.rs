@@ -90,7 +90,7 @@ pub(crate) async fn note(
     };
     let written = serde_json::to_vec(&refusal).map_err(io::Error::from);
     if let Err(error) = written.and_then(|bytes| fs::write(file_of(data_dir), bytes)) {
-        eprintln!("cannot write the note about the damaged backup: {error}");
+        eprintln!("warning: cannot write the note about the damaged backup: {error}");
     }
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn forget(data_dir: &Path) {
     if let Err(error) = fs::remove_file(file_of(data_dir))
         && error.kind() != io::ErrorKind::NotFound
     {
-        eprintln!("cannot delete the note about a damaged backup: {error}");
+        eprintln!("warning: cannot delete the note about a damaged backup: {error}");
     }
 }
 

@@ -70,21 +70,25 @@ impl Report {
         if plan.manifest.file().is_none() {
             announce(plan);
         }
-        self.shortened(plan)
+        self.set_revision(plan)
     }
 
     /// Takes the revision from the plan, which damage in the change log may have lowered.
-    pub(crate) fn shortened(&mut self, plan: &RestorePlan) -> Result<(), RestoreError> {
+    pub(crate) fn set_revision(&mut self, plan: &RestorePlan) -> Result<(), RestoreError> {
         self.known.revision = Some(plan.revision);
         self.known.bumped_revision = self.bump.map(|by| bumped(plan.revision, by)).transpose()?;
+        self.known.log_refused.clone_from(&plan.inexact);
+        Ok(())
+    }
+
+    /// Says which data is restored. That is certain only after the change log was read.
+    pub(crate) fn written(&mut self, plan: &RestorePlan) {
         if let Some(why) = &plan.inexact {
-            eprintln!("{why}");
-            self.known.log_refused = Some(why.clone());
+            eprintln!("warning: {why}");
             self.remarks.push(why.clone());
         }
         print(format_args!("using {plan}"));
         print(self.revisions(plan.manifest.compact_revision));
-        Ok(())
     }
 
     fn revisions(&self, compacted: u64) -> String {

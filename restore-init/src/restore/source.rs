@@ -3,10 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use archive::store::Keyed;
-use archive::timeline::Moment;
-use archive_reader::{
-    FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, Target, input,
-};
+use archive_reader::{FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, input};
 use encryption::Keys;
 use sidecar_client::{SidecarClient, SidecarError};
 use url::Url;
@@ -34,32 +31,12 @@ pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), Res
     Ok((reader, plan))
 }
 
-/// A remark if a backup was named without a moment and the store has later data. The operator, which reads from a
-/// sidecar, says that in the status.
-pub(super) async fn left_out(
-    config: &Config,
-    reader: &Reader,
-    plan: &RestorePlan,
-) -> Option<String> {
-    let is_alone = config.target.backup.is_some() && config.target.moment.is_none();
-    if !is_alone || !matches!(config.from, From::Store { .. }) {
-        return None;
+/// Warnings about later data than `--backup`. The operator, which reads from a sidecar, says that in the status.
+pub(super) async fn left_out(config: &Config, reader: &Reader) -> Vec<String> {
+    match (config.lone_backup, &config.from) {
+        (Some(id), From::Store { .. }) => Box::pin(reader.left_out(id)).await,
+        _ => Vec::new(),
     }
-    let mut latest = Target::new(config.target.backup, Some(Moment::Latest));
-    latest.or_earlier = true;
-    // The backup alone can be restored whatever is wrong with the log.
-    let latest = match reader.plan(latest).await {
-        Ok(latest) => latest,
-        Err(error) => {
-            return Some(format!("any change log is left out, and cannot be checked: {error}"));
-        }
-    };
-    let end = latest.revision;
-    let log = (end > plan.revision).then(|| {
-        format!("the change log up to revision {end} is left out; add --at {end} to restore it too")
-    });
-    let later = latest.later.iter().map(ToString::to_string);
-    log.into_iter().chain(later).reduce(|all, next| format!("{all}; {next}"))
 }
 
 pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {

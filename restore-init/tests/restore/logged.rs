@@ -201,6 +201,12 @@ async fn a_damaged_log_fails_an_exact_restore_and_shortens_a_latest_one() {
     assert_eq!(report.revision, Some(revision));
     assert!(report.message.contains("are missing"), "{}", report.message);
     assert!(report.message.contains(&report.log_refused.unwrap()));
+    let other = Target::new();
+    let [printed, warned] =
+        Program::new(backup, &other, V).args(["--allow-inexact"]).output_texts().await;
+    assert!(printed.contains(&format!("using revision {revision} ")), "{printed}");
+    assert_eq!(printed.matches("using revision ").count(), 1, "{printed}");
+    assert!(warned.starts_with("warning: changes after revision"), "{warned}");
     let _restored = target.start(V, &[]).await;
     assert_eq!(keys(V, &target.place, &[]), logged.then(V, revision));
 }
@@ -314,8 +320,9 @@ async fn a_named_backup_says_that_it_leaves_the_log_out() {
     for (more, is_left_out) in [(&[][..], true), (&["--at=latest"], false)] {
         let target = Target::new();
         let program = Program::new(&logged.backup, &target, Version::V3_6);
-        let report =
-            program.args(["--backup", &logged.backup.id()]).args(more).run().await.restored();
+        let ended = program.args(["--backup", &logged.backup.id()]).args(more).run().await;
+        assert_eq!(ended.stderr.starts_with("warning: the change log"), is_left_out, "{ended:?}");
+        let report = ended.restored();
         let said = report.message.contains(&format!("is left out; add --at {}", logged.last));
         assert_eq!((said, report.revision != Some(logged.last)), (is_left_out, is_left_out));
     }

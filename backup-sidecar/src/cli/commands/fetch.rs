@@ -76,6 +76,10 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     let new_folder = || private_folder(beside, name).with_context(unwritten);
     let (written, _folder) = Box::pin(database(&args, &mut opened, &mut plan, new_folder)).await?;
     refuse_inexact(&args, &plan)?;
+    let has_moment = at.moment.is_some() || args.at.or(args.at_or_last_backup).is_some();
+    if let Some(id) = at.backup.filter(|_| !has_moment) {
+        plan.warnings.extend(Box::pin(opened.reader.left_out(id)).await);
+    }
     let (id, revision, size) = (plan.manifest.id, plan.revision, written.size);
     if written.other_users == Some(OtherUsers::Opened)
         || opened.reader.lacks_later_passwords(&plan).await?
