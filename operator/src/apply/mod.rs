@@ -8,6 +8,7 @@ pub mod drill;
 pub mod end_members;
 pub mod fault_points;
 pub mod image_pull;
+pub mod joining;
 pub mod leave_adopted;
 pub mod node_probes;
 pub mod objects;

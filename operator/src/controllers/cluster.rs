@@ -11,8 +11,8 @@ use planner::{Phase, Requeue, Step};
 use crate::apply::drill::DrillRunner;
 use crate::apply::step::StepRunner;
 use crate::apply::{
-    authentication, end_members, image_pull, leave_adopted, node_probes, objects, pod_metadata,
-    restore_source, takeover, volume_sizes,
+    authentication, end_members, image_pull, joining, leave_adopted, node_probes, objects,
+    pod_metadata, restore_source, takeover, volume_sizes,
 };
 use crate::clock::now;
 use crate::controllers::context::Context;
@@ -143,6 +143,9 @@ async fn one_step(
         surroundings => {
             let (decided, attempt) = Box::pin(step(decided, key, ctx, history)).await?;
             Box::pin(probe_nodes(&decided, ctx, history)).await;
+            if decided.plan.phase != Phase::Paused {
+                Box::pin(joining::wake_learners(&decided.current.etcd)).await;
+            }
             (decided, surroundings.and(attempt))
         }
     };

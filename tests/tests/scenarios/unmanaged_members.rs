@@ -91,6 +91,14 @@ async fn an_unmanaged_member_is_reported_and_left_alone() -> Result<()> {
         })
         .await?;
 
+        // etcd leaves a learner stuck if no log entry follows the snapshot that it gets.
+        let idle_at = cluster.client().await?.status().await?.raft_index;
+        until("a log entry for the learner", TIMEOUT, async || {
+            let index = cluster.client().await?.status().await?.raft_index;
+            Ok(Poll::ready_if(index > idle_at, || format!("the log still ends at {index}")))
+        })
+        .await?;
+
         until("the unmanaged member's removal", TIMEOUT, async || {
             Ok(Poll::Ready(cluster.client().await?.remove(unmanaged.id).await?))
         })
