@@ -209,13 +209,13 @@ impl Parts<'_> {
         self.run.stages.tests("scenarios with IPv6 alone", &tests).await
     }
 
-    /// The hash of its name puts every scenario into one of the six parts.
+    /// The scenarios are dealt out in turn, so the six parts have the same size.
     async fn scenarios(&mut self, number: u8) -> Result<()> {
         Box::pin(previous_release::pack(&self.run.progress)).await?;
         self.prepare(Kubernetes::Newest, false).await?;
         let tests = Nextest::on_kubernetes(filters::ON_KUBERNETES).await?;
         let tests =
-            tests.args(["--run-ignored", "all", "--partition", &format!("hash:{number}/6")]);
+            tests.args(["--run-ignored", "all", "--partition", &format!("slice:{number}/6")]);
         self.run.stages.tests(&format!("scenarios {number}"), &tests).await
     }
 
