@@ -31,6 +31,7 @@ use serde::Serialize;
 
 use crate::change_log::Locks;
 use crate::cluster_archive::{both::is_better, is_withheld};
+use crate::retention::how_to_retire;
 
 pub(crate) use backup::escrowed;
 pub(crate) use side::Side;
@@ -104,9 +105,7 @@ impl Copier {
         // The others are among the skipped ones.
         let is_copied = |one: &Backup| copied.catalog.by_id(one.id).is_ok();
         let mut warnings = [first.damage(is_copied), copied.damage(|_| true)].concat();
-        let runs = first.runs_of(&self.archive).iter();
-        let unsigned = runs.filter(|stored| stored.usability == Usability::Unsigned);
-        if let Some(last) = unsigned.flat_map(|it| &it.run.pieces).map(|it| it.name.last).max() {
+        if let Some(last) = self.uncopied_plain_log(first, copied) {
             warnings.push(format!(
                 "the unencrypted change log of {}, up to revision {last}, was not copied; if you trust it, copy it \
                  without a key",
@@ -114,6 +113,20 @@ impl Copier {
             ));
         }
         warnings
+    }
+
+    /// The last revision of an unsigned log that the copy lacks, unless encrypted backups have replaced that log.
+    fn uncopied_plain_log(&self, first: &Inventory, copied: &Inventory) -> Option<u64> {
+        let end = |inventory: &Inventory| {
+            let runs = inventory.runs_of(&self.archive).iter();
+            let unsigned = runs.filter(|stored| stored.usability == Usability::Unsigned);
+            unsigned.flat_map(|it| &it.run.pieces).map(|it| it.name.last).max()
+        };
+        let last = end(first).filter(|last| Some(*last) > end(copied))?;
+        let backups = &first.catalog.backups;
+        let has_start = backups.iter().any(|it| it.usability() == Usability::Unsigned);
+        let is_covered = backups.iter().any(|it| it.is_good() && it.id.revision() >= last);
+        (has_start || !is_covered).then_some(last)
     }
 
     async fn backups(
@@ -157,7 +170,7 @@ impl Copier {
         match copy {
             None if !first.is_good() => {
                 let why = first.stored.damaged.as_deref().unwrap_or_default();
-                let why = format!("backup {id} was not copied: {why}");
+                let why = format!("backup {id} was not copied: {why}{}", how_to_retire(first));
                 if is_withheld(first) {
                     done.lacks(id.revision(), why);
                 } else {

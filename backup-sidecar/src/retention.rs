@@ -11,7 +11,7 @@ use archive::{
     prune::{self, Pruned},
     store::{Keyed, Store},
 };
-use archive_reader::{Decision, Inventory, LogRule, Rules};
+use archive_reader::{Backup, Decision, Inventory, LogRule, Rules};
 use bytes::Bytes;
 use jiff::Timestamp;
 
@@ -77,6 +77,14 @@ async fn mark(
         }
     }
     Ok(())
+}
+
+/// Ends the message about a backup that a key rejects because it is not encrypted. Empty for all other backups.
+pub(crate) fn how_to_retire(backup: &Backup) -> &'static str {
+    if backup.usability() != Usability::Unsigned {
+        return "";
+    }
+    ". Unencrypted backups age out, except the last one of each UID; delete its folder when you no longer need it"
 }
 
 /// Deletes the change logs that nobody writes any more, a day after their last write, if a usable backup has their last

@@ -112,7 +112,10 @@ fn warnings(before: &Inventory, archive: &ArchivePath, stored: Option<&Manifest>
                 later.archive.uid()
             )),
             None if matches!(later.kind, LaterKind::Backup(_)) => {
-                warnings.push(format!("this etcd is unchanged, and is not the latest: {later}"));
+                warnings.push(format!(
+                    "this etcd is unchanged, and is not the latest: {later}. To make this etcd the latest, run `once` \
+                     without --reason"
+                ));
             }
             _ => {}
         }

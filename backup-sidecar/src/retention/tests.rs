@@ -92,6 +92,25 @@ async fn a_change_log_does_not_start_from_an_unread_backup() {
 }
 
 #[tokio::test]
+async fn an_unencrypted_backup_stays_only_while_its_log_goes_beyond_the_encrypted_ones() {
+    let [key] = keys();
+    let mut story = Story::new(&[]);
+    let plain = story.back_up().await;
+    story.begin_run(false).await;
+    story.change(2).await;
+    story.use_keys(&[&key]);
+    let first = story.back_up().await;
+    let rules = Rules::new(keep_last(1), story.now + HOUR);
+    assert_eq!(unwanted(&story.inventory(&[&key]).await, &rules), [plain].into());
+
+    story.change(2).await;
+    assert_eq!(unwanted(&story.inventory(&[&key]).await, &rules), [].into());
+
+    story.back_up().await;
+    assert_eq!(unwanted(&story.inventory(&[&key]).await, &rules), [plain, first].into());
+}
+
+#[tokio::test]
 async fn a_full_store_is_pruned_and_its_pins_hold() {
     let mut story = Story::new(&[]);
     let spare = story.back_up().await;

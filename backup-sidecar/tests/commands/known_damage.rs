@@ -51,6 +51,8 @@ async fn damage_that_nothing_can_repair_is_named() {
         let oldest = archive.file("manifest-0000000000000004");
         std::fs::remove_file(oldest.with_file_name("data.db.gz")).unwrap();
     }
+    let listed = first.run(&["list"]).await;
+    assert!(listed.code == Some(0) && listed.stderr.contains("(revisions 8 to 10)"), "{listed:?}");
     for words in [&["copy", "--to", far.url()][..], &["prune", "--keep-last=2"]] {
         let run = first.run(words).await;
         assert_eq!(run.code, Some(0), "{run:?}");
@@ -83,10 +85,12 @@ async fn with_the_wrong_key_copy_says_what_it_neither_copies_nor_prunes() {
 
     assert_eq!(run.code, Some(0), "{run:?}");
     assert!(run.stderr.contains("in the copy, some backups are kept"), "{run:?}");
-    assert!(run.stderr.contains("up to revision 10, was not copied"), "{run:?}");
+    assert!(!run.stderr.contains("was not copied"), "{run:?}");
 
     std::fs::remove_file(far.file("manifest-0000000000000007")).unwrap();
+    std::fs::remove_dir_all(far.scratch("v1/shop/kv/0e1f-77/log")).unwrap();
     let run = first.run(&copy).await;
+    assert!(run.stderr.contains("up to revision 10, was not copied"), "{run:?}");
     assert_eq!(run.fails(1), "1 backup or piece was not copied or repaired");
 }
 

@@ -114,7 +114,7 @@ async fn a_clock_that_was_ahead_does_not_win_in_a_copy() {
     // As an earlier release writes it.
     new.unknown.clear();
     fs::write(manifest_file(&archive, &new), new.to_bytes().unwrap()).unwrap();
-    assert_eq!(warns(&archive, "get /fig", "only the clocks say").await.stdout, "before");
+    assert_eq!(warns(&archive, "get /fig", "has a higher revision").await.stdout, "before");
 }
 
 #[tokio::test]
@@ -145,8 +145,10 @@ async fn writers_warn_once_if_they_displace_a_higher_revision() {
     assert!(said.contains("is not the latest"), "{said}");
 
     take(&archive, &full, "full", "again").await;
-    assert_eq!(warns(&archive, "get /fig", "in turns").await.stdout, "again");
+    assert_eq!(warns(&archive, "get /fig", "two clusters may be running").await.stdout, "again");
     assert!(!run(&archive, "get /fig --uid full").await.stderr.contains("warning"));
+    take(&archive, &full, "full", "alone").await;
+    latest_is(&archive, "alone").await;
 }
 
 #[tokio::test]

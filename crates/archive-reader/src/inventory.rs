@@ -20,6 +20,7 @@ mod histories;
 mod keep;
 mod log_needs;
 mod restorable;
+mod superseded;
 
 pub use keep::{Decision, LockRule, Rules};
 pub use log_needs::LogRule;

@@ -11,9 +11,12 @@ use archive::{
     log::PieceName,
     manifest::{Follows, Seen},
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::{backup::Backup, inventory::Inventory, plan::RestorePlan};
+
+/// A cluster without a backup for this long has stopped, however rare its backups were.
+const LONGEST_PAUSE: SignedDuration = SignedDuration::from_hours(8 * 24);
 
 /// The data that is about to be restored or served.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,11 +61,6 @@ impl Held {
             follows: plan.manifest.follows(),
         }
     }
-
-    /// `None` if nothing was recorded.
-    fn seen(&self, archive: &ArchivePath) -> Option<Seen> {
-        Some(self.follows.as_ref()?.seen(archive.uid()).unwrap_or_default())
-    }
 }
 
 /// Stored data that [`Held`] lacks. Its text says how to select it.
@@ -88,9 +86,9 @@ pub struct Later {
 pub enum LaterKind {
     /// A later backup.
     Backup(BackupId),
-    /// A backup that only the clocks call earlier.
+    /// The newest backup of an archive that is dated earlier but has a higher revision, when no record orders the two.
     Unordered(BackupId),
-    /// The newest backup of an archive that was written in turns with the held one.
+    /// The newest backup of another cluster that may still be running under the same name.
     Concurrent(BackupId),
     /// Changes in a log.
     Log,
@@ -128,6 +126,11 @@ pub(crate) fn last_piece(runs: &[StoredRun], is_unsigned: bool) -> Option<PieceN
     names.filter(|name| !name.is_empty()).max_by_key(|name| (name.last, name.time))
 }
 
+/// The archive's newest backup when the writer of this record began.
+fn recorded_backup(follows: Option<&Follows>, archive: &ArchivePath) -> Option<BackupId> {
+    follows?.seen(archive.uid())?.backup
+}
+
 /// One archive in one store.
 struct Place<'a> {
     held: &'a Held,
@@ -142,6 +145,14 @@ impl Place<'_> {
 
     fn newest(&self) -> Option<&Backup> {
         self.inventory.backups_of(self.archive).next().map(AsRef::as_ref)
+    }
+
+    /// How far this archive went when the held backup began. `None` if only clocks and revisions can tell.
+    fn seen(&self) -> Option<Seen> {
+        let recorded = self.held.follows.as_ref()?.seen(self.archive.uid());
+        // Another archive with a backup may be from an earlier store, which the writer has never seen.
+        let is_new = self.is_own() || self.newest().is_none();
+        recorded.or(is_new.then(Seen::default))
     }
 
     fn found(&self, kind: LaterKind, revision: u64) -> Later {
@@ -169,22 +180,48 @@ impl Place<'_> {
     fn foreign_backup(&self, other: &Backup) -> Option<LaterKind> {
         let (held, id) = (self.held, other.id);
         let Some(own) = held.backup else { return Some(LaterKind::Backup(id)) };
-        let seen_by_other = other.follows.as_ref().and_then(|it| it.seen(held.archive.uid()));
-        let seen_by_other = seen_by_other.and_then(|seen| seen.backup);
-        if held.seen(self.archive).is_some_and(|seen| seen.backup >= Some(id)) {
-            return seen_by_other.map(|_| LaterKind::Concurrent(id));
+        let seen_by_other = recorded_backup(other.follows.as_ref(), &held.archive);
+        if recorded_backup(held.follows.as_ref(), self.archive) >= Some(id) {
+            let is_concurrent = self.may_be_running(own, other, seen_by_other?);
+            return is_concurrent.then_some(LaterKind::Concurrent(id));
         }
         if seen_by_other >= Some(own) || other.taken_by().as_second() > own.start().as_second() {
             return Some(LaterKind::Backup(id));
         }
-        let is_doubtful = held.follows.is_some() || id.revision() > held.revision;
-        is_doubtful.then_some(LaterKind::Unordered(id))
+        (id.revision() > held.revision).then_some(LaterKind::Unordered(id))
+    }
+
+    /// Tells a second cluster from an abandoned restore. `other` was taken between the held archive's backups
+    /// `seen_by_other` and `own`.
+    fn may_be_running(&self, own: BackupId, other: &Backup, seen_by_other: BackupId) -> bool {
+        // A change log stores pieces even while etcd is idle, so it shows when its cluster has stopped.
+        let pieces = self.inventory.runs_of(self.archive).iter().flat_map(|it| &it.run.pieces);
+        let log_end = pieces.map(|piece| piece.name.time).max();
+        if let Some(end) = log_end.filter(|end| *end >= other.id.start()) {
+            return end > own.start();
+        }
+        let own_previous = recorded_backup(self.held.follows.as_ref(), &self.held.archive);
+        if Some(seen_by_other) >= own_previous {
+            return true;
+        }
+        // If the two have alternated before, the other may only have a slower schedule.
+        let other_previous = recorded_backup(other.follows.as_ref(), self.archive);
+        other_previous.filter(|it| it.start() < seen_by_other.start()).is_some_and(|previous| {
+            let interval = other.id.start().duration_since(previous.start());
+            let pause = own.start().duration_since(other.id.start());
+            pause <= interval.saturating_mul(2).min(LONGEST_PAUSE)
+        })
     }
 
     fn log(&self) -> Option<Later> {
         let last = last_piece(self.inventory.runs_of(self.archive), false)?;
-        let kind =
-            if self.newest().is_some() { LaterKind::Log } else { LaterKind::LogWithoutBackup };
+        let is_dated_earlier =
+            !self.is_own() && self.seen().is_none() && Some(last.time) <= self.held.time;
+        let kind = match self.newest() {
+            Some(newest) if is_dated_earlier => LaterKind::Unordered(newest.id),
+            Some(_) => LaterKind::Log,
+            None => LaterKind::LogWithoutBackup,
+        };
         self.is_later(last).then(|| self.found(kind, last.last))
     }
 
@@ -202,7 +239,7 @@ impl Place<'_> {
     fn is_later(&self, piece: PieceName) -> bool {
         let is_higher = piece.last > self.held.revision;
         let is_after = Some(piece.time) > self.held.time;
-        match (self.held.seen(self.archive), self.is_own()) {
+        match (self.seen(), self.is_own()) {
             (Some(seen), true) => is_higher && piece.last > seen.revision,
             (Some(seen), false) => piece.last > seen.revision,
             (None, true) => is_higher && is_after,
@@ -236,14 +273,14 @@ impl fmt::Display for Later {
             }
             LaterKind::Unordered(id) => write!(
                 f,
-                "the backup {id} of {archive} (revision {revision}) may be later, because only the clocks say that it \
-                 is not; {}",
+                "{archive} is dated earlier but has a higher revision ({revision}), so it may hold later data; {}. To \
+                 end this warning, take a new backup into a store that has both UIDs",
                 select(id)
             ),
             LaterKind::Concurrent(id) => write!(
                 f,
-                "{archive} was backed up in turns with this cluster, so it is another cluster with the same name or an \
-                 abandoned restore, and neither is the later one. Its newest backup is {id} (revision {revision}); {}",
+                "two clusters may be running under one name: {archive} also has a recent backup, {id} (revision \
+                 {revision}); {}. This warning ends when only one of them keeps taking backups",
                 select(id)
             ),
             LaterKind::Log if self.is_own => {

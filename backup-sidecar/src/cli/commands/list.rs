@@ -24,6 +24,8 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     };
     let catalog = &inventory.catalog;
     bar.around(|| inventory.unlisted().iter().for_each(output::warn));
+    // Each backup's row names its own damage.
+    bar.around(|| inventory.damage(|_| false).iter().for_each(output::warn));
     if catalog.backups.is_empty() {
         let hidden = opened.source.hidden().await;
         bar.around(|| hidden.iter().for_each(output::warn));

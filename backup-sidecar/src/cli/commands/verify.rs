@@ -1,10 +1,12 @@
 //! `verify`: reads backups and the change log after them, checks every byte and stores the results.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Once};
 
 use anyhow::{Context, bail, ensure};
 use archive::{layout::ArchivePath, log::damage, timeline::Timeline};
 use archive_reader::{Backup, Catalog, Error, FileSource, Finding, LogFinding, Target};
+use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::json;
 
@@ -13,6 +15,7 @@ use super::opened::{OpenStore, Opened, temporary_folder};
 use crate::backup::verification;
 use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
+use crate::retention::how_to_retire;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyArgs {
@@ -90,7 +93,9 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
                 line = format!("{line}, but not with an escrow key: {error}");
                 result = output::merged(result, json!({"escrowProblem": error.to_string()}));
             }
-            let (before, after) = Box::pin(log_of(&opened, backup, &args, &mut timelines)).await;
+            let replaced = replaced_at(backup, &backups);
+            let checking = log_of(&opened, backup, replaced, &args, &mut timelines);
+            let (before, after) = Box::pin(checking).await;
             if let Some(before) = &before {
                 line = format!("{line}; {}", before.message);
                 result = output::merged(result, json!({"changeLog": before}));
@@ -140,12 +145,18 @@ async fn verify(opened: &OpenStore, backup: &Backup, args: &VerifyArgs) -> anyho
         verification::check(&opened.store, &backup.archive, backup.id, spool, &on_progress).await;
     if let Some(error) = unrecorded {
         bar.clear();
-        output::warn(format!(
-            "cannot store the result for {}, so `list` will not show it: {error}",
-            backup.id
-        ));
+        warn_of_unrecorded(&error);
     }
     Ok(finding)
+}
+
+/// Warns only once, because a store that refuses one result usually refuses all.
+fn warn_of_unrecorded(error: &archive::Error) {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        let why = archive_reader::why_unwritten(error);
+        output::warn(format!("cannot store the results, so `list` will not show them: {why}"));
+    });
 }
 
 /// The bytes of an imported file can be intact although its data is doubtful.
@@ -200,10 +211,20 @@ fn spool(args: &VerifyArgs) -> anyhow::Result<Option<std::fs::File>> {
     spool.context("cannot create a temporary file; set TMPDIR to a writable folder")
 }
 
+/// The start of the newest good backup of this backup's name, if another UID has taken it.
+fn replaced_at(backup: &Backup, newest_first: &[Arc<Backup>]) -> Option<Timestamp> {
+    let own = &backup.archive;
+    let is_namesake =
+        |it: &ArchivePath| it.namespace() == own.namespace() && it.cluster() == own.cluster();
+    let newest = newest_first.iter().find(|it| it.is_good() && is_namesake(&it.archive))?;
+    (newest.archive != *own).then_some(newest.id.start())
+}
+
 /// The results for the log that leads to a good backup, and for the log after it.
 async fn log_of(
     opened: &OpenStore,
     backup: &Backup,
+    replaced: Option<Timestamp>,
     args: &VerifyArgs,
     timelines: &mut BTreeMap<ArchivePath, Timeline>,
 ) -> (Option<LogResult>, Option<LogResult>) {
@@ -220,7 +241,7 @@ async fn log_of(
         let Some(timeline) = timelines.get(&backup.archive) else { return (None, None) };
         let before =
             if args.change_log { Some(before(opened, timeline, backup, &bar).await) } else { None };
-        let after = after(opened, timeline, backup, args, &bar).await.transpose();
+        let after = after(opened, timeline, backup, replaced, args, &bar).await.transpose();
         let [before, after] =
             [before, after].map(|it| it.map(|it| it.unwrap_or_else(LogResult::from)));
         // Pieces are merged and backups are pruned while this runs.
@@ -264,6 +285,7 @@ async fn after(
     opened: &OpenStore,
     timeline: &Timeline,
     backup: &Backup,
+    replaced: Option<Timestamp>,
     args: &VerifyArgs,
     bar: &Bar,
 ) -> anyhow::Result<Option<LogResult>> {
@@ -292,9 +314,12 @@ async fn after(
             })
             .await?;
     }
-    if let Some(time) = found.ends_at.filter(|time| is_stale(*time)) {
+    // The log of a cluster that another has replaced is expected to end.
+    let is_expected = |end: Timestamp| replaced.is_some_and(|it| it.as_second() >= end.as_second());
+    if let Some(time) = found.ends_at.filter(|time| is_stale(*time) && !is_expected(*time)) {
         output::warn(format!(
-            "the change log of {} ends at {}; unless it was stopped then, its last pieces are lost or late",
+            "the change log of {} ends at {}; unless it was stopped then, its last pieces are lost or late. A new \
+             backup ends this warning",
             backup.archive,
             output::time(time)
         ));
@@ -316,9 +341,7 @@ async fn record(opened: &OpenStore, archive: &ArchivePath, found: &LogFinding) {
         Ok::<_, archive::Error>(())
     };
     if let Err(error) = work.await {
-        output::warn(format!(
-            "cannot store the result for the change log, so `list` will not show it: {error}"
-        ));
+        warn_of_unrecorded(&error);
     }
 }
 
@@ -332,7 +355,8 @@ fn describe(backup: &Backup, finding: &Finding) -> (String, serde_json::Value) {
             ("damaged", format!("DAMAGED: {problem}"), Some(problem.clone()), None)
         }
         Finding::Unknown(error) => {
-            ("unknown", format!("could not be read: {error}"), Some(error.to_string()), None)
+            let text = format!("could not be read: {error}{}", how_to_retire(backup));
+            ("unknown", text, Some(error.to_string()), None)
         }
         _ => ("deleted", "was deleted in the meantime".to_owned(), None, None),
     };

@@ -22,8 +22,9 @@ impl Inventory {
             }
             for step in contents.stored_damage() {
                 found.push(format!(
-                    "{log} has the damaged piece {}/{}; `list` shows what can still be restored",
-                    step.run, step.piece
+                    "{log} has the damaged piece {}/{} (revisions {} to {}); `copy` repairs it from a second store. \
+                     Without one, take a new backup, and then delete the piece or let it expire",
+                    step.run, step.piece, step.piece.first, step.piece.last
                 ));
             }
         }

@@ -96,7 +96,7 @@ impl Decision {
 
 impl Inventory {
     /// Judges all backups, which must belong to one cluster name. Besides those that the policy keeps, these stay:
-    /// pinned ones, those that a change log needs, and unreadable ones that no usable backup of their archive supersedes.
+    /// pinned ones, those that a change log needs, and unreadable ones that no usable backup supersedes.
     pub fn decide(&self, rules: &Rules) -> Decision {
         let concurrent = self.concurrent();
         let mut verdicts = self.by_policy(rules, &concurrent);
@@ -106,11 +106,14 @@ impl Inventory {
         let mut unread_run = None;
         for archive in self.catalog.archives() {
             let needs = self.log_needs(&archive, rules.log, rules.store_time);
+            let superseded = self.superseded(&archive);
             let usable = self.backups_of(&archive).filter(|backup| backup.is_good());
             let newest_usable = usable.map(|backup| backup.id).max();
             for (backup, verdict) in verdicts.iter_mut().filter(|(it, _)| it.archive == archive) {
                 let need = needs.get(&backup.id).copied();
-                let is_later = may_be_intact(backup) && Some(backup.id) > newest_usable;
+                let is_later = may_be_intact(backup)
+                    && Some(backup.id) > newest_usable
+                    && !superseded.contains(&backup.id);
                 let is_unwanted = verdict.fate != Fate::Keep;
                 if need == Some(Need::Start) {
                     keep(verdict, "the change log begins with it");
@@ -149,13 +152,16 @@ impl Inventory {
             retention::judge_in_order(&group, newest, &rules.policy, &pinned, rules.now)
         });
         let by_name: BTreeMap<_, _> = backups.iter().map(|it| ((&it.archive, it.id), it)).collect();
-        judged
-            .filter_map(|(archive, one)| Some((Arc::clone(by_name.get(&(archive, one.id))?), one)))
-            .collect()
+        let with_backup = |(archive, mut verdict): (&ArchivePath, Verdict)| {
+            let backup = *by_name.get(&(archive, verdict.id))?;
+            verdict.why.push_str(kind_of_pin(backup, rules.store_time));
+            Some((Arc::clone(backup), verdict))
+        };
+        judged.filter_map(with_backup).collect()
     }
 
     /// The archives whose backups alternate with another archive's, or did so before an earlier prune.
-    fn concurrent(&self) -> BTreeSet<ArchivePath> {
+    pub(super) fn concurrent(&self) -> BTreeSet<ArchivePath> {
         let mut turns: Vec<_> = self.catalog.backups.iter().map(|it| &it.archive).collect();
         turns.dedup();
         let mut concurrent = BTreeSet::new();
@@ -167,6 +173,15 @@ impl Inventory {
             }
         }
         concurrent.into_iter().cloned().collect()
+    }
+}
+
+/// Completes the policy's last reason, which is the same for all pins and which scripts may match.
+fn kind_of_pin(backup: &Backup, store_time: Timestamp) -> &'static str {
+    match &backup.listed {
+        Some(listed) if listed.is_kept => " (marked to keep)",
+        Some(listed) if listed.is_read(store_time) => " (it was read in the last 24 hours)",
+        _ => "",
     }
 }
 

@@ -57,8 +57,9 @@ impl Inventory {
     ) -> BTreeMap<BackupId, Need> {
         let runs = self.runs_of(archive);
         let doubtful = self.doubtful_runs(archive);
+        let superseded = self.superseded(archive);
         let mut needs = BTreeMap::new();
-        for backup in self.backups_of(archive) {
+        for backup in self.backups_of(archive).filter(|it| !superseded.contains(&it.id)) {
             let continues = |run: &StoredRun| run.touches(backup.id.revision());
             if may_be_intact(backup) && runs.iter().any(continues) {
                 needs.insert(backup.id, Need::UnreadBackup);

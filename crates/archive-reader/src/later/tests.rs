@@ -108,17 +108,70 @@ fn a_writer_in_an_empty_store_is_not_outranked_by_a_longer_history_in_another() 
     let alone = backup("c", 3, 300, Some(&[]));
     assert_eq!(store(&[&first, &second, &alone]).catalog.backups[0].id, alone.id);
     let stores = [store(&[&alone]), store(&[&second])];
-    assert_eq!(kinds(&alone, &stores), [LaterKind::Unordered(second.id)]);
+    assert_eq!(kinds(&alone, &stores), []);
     assert_eq!(kinds(&second, &stores), [LaterKind::Backup(alone.id)]);
 }
 
 #[test]
-fn archives_that_take_turns_have_no_order() {
+fn the_log_of_a_lost_store_is_a_doubt_only_if_its_time_or_its_revision_is_later() {
+    let old = backup("a", 5, 100, Some(&[]));
+    let new = backup("b", 1000, 500, Some(&[]));
+    for (last, second, expected) in [
+        (9, 200, None),
+        (9, 900, Some(LaterKind::Log)),
+        (1001, 200, Some(LaterKind::Unordered(old.id))),
+    ] {
+        let mut inventory = store(&[&old, &new]);
+        add_log(&mut inventory, "a", last, second, Usability::Usable);
+        assert_eq!(kinds(&new, &[inventory]), Vec::from_iter(expected), "{last} {second}");
+    }
+}
+
+#[test]
+fn a_backup_into_a_store_with_both_archives_ends_the_doubt() {
+    let old = backup("a", 90, 100, Some(&[]));
+    let alone = backup("b", 2, 200, Some(&[]));
+    assert_eq!(kinds(&alone, &[store(&[&old, &alone])]), [LaterKind::Unordered(old.id)]);
+    let next = backup("b", 2, 300, Some(&[&old, &alone]));
+    assert_eq!(kinds(&next, &[store(&[&old, &alone, &next])]), []);
+}
+
+/// Whether the last of these backups, each with its UID and time, has a concurrent cluster.
+fn is_concurrent(writes: &[(&str, i64)]) -> bool {
+    let mut written: Vec<Backup> = Vec::new();
+    for (revision, (uid, second)) in (1..).zip(writes) {
+        let seen: Vec<_> = written.iter().collect();
+        let next = backup(uid, revision, *second, Some(&seen));
+        written.push(next);
+    }
+    let inventory = store(&written.iter().collect::<Vec<_>>());
+    matches!(kinds(written.last().unwrap(), &[inventory])[..], [LaterKind::Concurrent(_)])
+}
+
+#[test]
+fn clusters_are_concurrent_only_while_both_keep_taking_backups() {
+    assert!(!is_concurrent(&[("a", 0), ("b", 10)]));
+    assert!(is_concurrent(&[("a", 0), ("b", 10), ("a", 20)]));
+    assert!(!is_concurrent(&[("a", 0), ("b", 10), ("b", 90), ("a", 91), ("a", 92)]));
+    let slower = |last| [("b", 0), ("a", 10), ("b", 100), ("a", 110), ("a", last)];
+    assert!(is_concurrent(&slower(190)));
+    assert!(!is_concurrent(&slower(310)));
+}
+
+#[test]
+fn its_log_shows_whether_the_other_cluster_still_runs() {
     let first = backup("a", 1, 100, Some(&[]));
     let other = backup("b", 7, 200, Some(&[&first]));
     let again = backup("a", 2, 300, Some(&[&first, &other]));
-    let all = [store(&[&first, &other, &again])];
-    assert_eq!(kinds(&again, &all), [LaterKind::Concurrent(other.id)]);
+    for (last, second, expected) in [
+        (7, 250, None),
+        (8, 250, Some(LaterKind::Log)),
+        (7, 350, Some(LaterKind::Concurrent(other.id))),
+    ] {
+        let mut inventory = store(&[&first, &other, &again]);
+        add_log(&mut inventory, "b", last, second, Usability::Usable);
+        assert_eq!(kinds(&again, &[inventory]), Vec::from_iter(expected), "{last} {second}");
+    }
 }
 
 #[test]
