@@ -66,14 +66,9 @@ async fn a_cluster_from_the_backup_of_a_full_one_takes_writes() -> Result<()> {
         let spec = json!({"size": 1, "etcd": etcd, "backup": store.policy(&json!({}))});
         let cluster = sandbox.cluster("kv", spec).await?;
         cluster.ready(1).await?;
-        fill(&cluster.client().await?).await?;
-        let is_full = |status: &ClusterStatus| {
-            status.conditions.iter().any(|condition| condition.reason == reason::NO_SPACE)
-        };
-        cluster.until("it is full", TIMEOUT, is_full).await?;
-        backup_now(sandbox, "full").await?;
+        let backup = backup_with_alarm(sandbox, &cluster).await?;
 
-        let restore = json!({"backup": "full"});
+        let restore = json!({"backup": backup});
         let spec = json!({"size": 1, "backup": store.policy(&json!({})), "restore": restore});
         let restored = sandbox.cluster("copy", spec).await?;
         restored.ready(1).await?;
@@ -83,6 +78,24 @@ async fn a_cluster_from_the_backup_of_a_full_one_takes_writes() -> Result<()> {
         wait_for_event(sandbox, "Restored", "NOSPACE").await
     })
     .await
+}
+
+/// Fills the cluster, and returns the name of a Backup that has the alarm. The operator disarms it as long as a
+/// defragmentation makes room. Only a write raises it, so an alarm that is there after the backup is also in it.
+async fn backup_with_alarm(sandbox: &Sandbox, cluster: &TestCluster) -> Result<String> {
+    let is_full = |status: &ClusterStatus| {
+        status.conditions.iter().any(|condition| condition.reason == reason::NO_SPACE)
+    };
+    for attempt in 0..5 {
+        fill(&cluster.client().await?).await?;
+        let name = format!("full-{attempt}");
+        backup_now(sandbox, &name).await?;
+        if !cluster.client().await?.alarms().await?.is_empty() {
+            cluster.until("it is full", TIMEOUT, is_full).await?;
+            return Ok(name);
+        }
+    }
+    anyhow::bail!("the operator disarms the alarm every time")
 }
 
 /// Writes one key until its history fills the database.
