@@ -66,7 +66,7 @@ async fn a_cluster_from_the_backup_of_a_full_one_takes_writes() -> Result<()> {
         let spec = json!({"size": 1, "etcd": etcd, "backup": store.policy(&json!({}))});
         let cluster = sandbox.cluster("kv", spec).await?;
         cluster.ready(1).await?;
-        let backup = backup_with_alarm(sandbox, &cluster).await?;
+        let backup = Box::pin(backup_with_alarm(sandbox, &cluster)).await?;
 
         let restore = json!({"backup": backup});
         let spec = json!({"size": 1, "backup": store.policy(&json!({})), "restore": restore});
