@@ -46,13 +46,29 @@ pub(crate) fn latest(
                 if is_own { !own.contains(&run.id) } else { of_this_etcd(run) && is_unseen(run) }
             });
             let run = unused.find(|run| is_later(run))?.id;
+            let uid = &log.uid;
+            let remedy = if is_own { String::new() } else { format!("; select them with --uid {uid}") };
             Some(format!(
-                "run {run} of the change log (UID {}) has later changes that do not continue this backup",
-                log.uid
+                "run {run} of the change log (UID {uid}) has later changes that do not continue this backup{remedy}"
             ))
         })
     })?;
     Some(missing_after(choice.revision, &problem))
+}
+
+/// Says so if the archive's last run is of another history than this backup. That history's backups do not count as
+/// newer while their revisions are lower.
+pub(crate) fn other_history(timeline: &Timeline, chosen: &Snapshot) -> Option<String> {
+    let log = timeline.logs.iter().find(|log| log.uid == chosen.uid)?;
+    let last = log.runs.iter().filter(|run| run.info.is_some()).map(|run| run.id).max()?;
+    let is_later = chosen.run.map_or(last.start() >= chosen.id.start(), |own| last > own);
+    let is_own = timeline.runs(chosen).iter().any(|run| run.id == last);
+    (is_later && !is_own).then(|| {
+        format!(
+            "etcd was restored or replaced after this backup, when run {last} of the change log began; if `list` \
+             shows a backup from after that, select it with --backup"
+        )
+    })
 }
 
 /// When the choice for `wanted` was last seen to be etcd's state, and whether that makes it the state at `wanted`.

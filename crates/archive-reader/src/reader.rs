@@ -7,8 +7,9 @@ use archive::{
     catalogue::Committed,
     inventory::Usability,
     layout::{ArchivePath, BackupId},
+    log::{Run, Step},
     store::Store,
-    timeline::{Log, Moment, Timeline},
+    timeline::{Log, Moment, Snapshot, Timeline},
 };
 use futures::{StreamExt, TryStreamExt, stream};
 
@@ -156,7 +157,36 @@ impl Reader {
             logs.push(Log::read(&*log, uid, moment).await?);
         }
         let snapshots = catalog.backups.iter().filter_map(|backup| backup.snapshot()).collect();
-        Ok(Timeline { snapshots, logs })
+        let timeline = Timeline { snapshots, logs };
+        let Moment::Revision(revision) = moment else { return Ok(timeline) };
+        Ok(self.around_damage(&timeline, archives, revision).await.unwrap_or(timeline))
+    }
+
+    /// The timeline without the pieces that are marked as damaged, if a later backup has the revision too. Otherwise
+    /// they stay, so that the error names the damage.
+    async fn around_damage(
+        &self,
+        timeline: &Timeline,
+        archives: &BTreeSet<ArchivePath>,
+        revision: u64,
+    ) -> Option<Timeline> {
+        let moment = Moment::Revision(revision);
+        let has_it = |one: &Snapshot| (one.compact_revision..one.id.revision()).contains(&revision);
+        if timeline.choose(moment).ok()?.pieces.is_empty() || !timeline.snapshots.iter().any(has_it)
+        {
+            return None;
+        }
+        let listing = self.source.names().await.ok()??;
+        let mut sound = timeline.clone();
+        for (archive, log) in archives.iter().zip(&mut sound.logs) {
+            let Some(contents) = listing.archives.get(archive) else { continue };
+            for Run { id, pieces, .. } in &mut log.runs {
+                pieces.retain(|it| {
+                    !contents.damaged_pieces.contains(&Step { piece: it.name, run: *id })
+                });
+            }
+        }
+        sound.choose(moment).is_ok().then_some(sound)
     }
 
     fn insert(&self, backup: Backup) -> Arc<Backup> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use archive::{
     catalogue::Committed,
+    inventory::Usability,
     layout::{ArchivePath, BackupId},
     log::{self, Step},
     timeline::{self, Choice, Moment, Refusal, Snapshot, Timeline},
@@ -187,6 +188,8 @@ impl Reader {
         plan.inexact = why.or(unread.map(|why| missing_after(plan.revision, &why))).or(inexact);
         if target.is_latest() {
             note_skipped(&mut plan, &all.catalog, &backup);
+            let replaced = inexact::other_history(&timeline, choice.snapshot);
+            plan.warnings.extend(replaced.filter(|_| plan.inexact.is_none()));
         } else if target.backup.is_none() {
             note_doubts(&mut plan, &all.catalog, &backup);
         }
@@ -201,11 +204,17 @@ impl Reader {
         moment: Moment,
         catalog: &Catalog,
     ) -> Result<(Arc<Backup>, Committed)> {
-        let choice = choose(timeline, target, moment).map(|(choice, ..)| choice.snapshot);
+        let choice = choose(timeline, target, moment);
+        let has_revision = matches!((moment, &choice), (Moment::Revision(_), Ok((.., None))));
+        let choice = choice.map(|(choice, ..)| choice.snapshot);
         let is_chosen = |one: &Backup| {
             choice.as_ref().is_ok_and(|it| (it.id, &*it.uid) == (one.id, one.archive.uid()))
         };
-        let is_unread = |one: &Backup| one.state() == State::Unread;
+        // Anybody can write an unsigned backup, so it must not block a revision that signed data has.
+        let is_unread = |one: &Backup| {
+            one.state() == State::Unread
+                && !(has_revision && one.usability() == Usability::Unsigned)
+        };
         let is_in_time = |one: &Backup| match moment {
             Moment::Revision(revision) => one.id.revision() <= revision,
             Moment::Time(time) => one.id.start() <= time,
