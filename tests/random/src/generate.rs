@@ -145,7 +145,12 @@ impl Generator {
 
     fn moment(&mut self) -> Moment {
         let back = self.back();
-        let moments = [Moment::Revision(back), Moment::Time(back), Moment::Backup(back)];
+        let moments = [
+            Moment::Revision(back),
+            Moment::Time(back),
+            Moment::Backup(back),
+            Moment::OldestBackup,
+        ];
         if self.rng.bool() { Moment::Latest } else { self.pick(&moments) }
     }
 
@@ -209,22 +214,19 @@ impl Generator {
         Operation::Restore { source, used_directory, then, kill_at: self.kill_at(&RESTORE_POINTS) }
     }
 
-    /// Repeats the command of the last restore that was only looked at.
+    /// Repeats the command of the last restore.
     fn restore_again(&mut self) -> Operation {
         let earlier = self.operations.iter().rev().find_map(|it| match it {
-            Operation::Restore { source, then: Then::Inspect, .. } => Some(*source),
+            Operation::Restore { source, then, .. } => Some((*source, *then)),
             _ => None,
         });
-        let source = match earlier.filter(|_| !self.one_in(4)) {
-            // The command stays the same whichever snapshot is in the file.
-            Some(Source::File { form, pipe, .. }) => {
-                Source::File { index: self.back(), form, pipe }
-            }
-            Some(source) => source,
-            None => self.source(),
-        };
-        let used_directory = !self.one_in(4);
-        Operation::Restore { source, used_directory, then: Then::Inspect, kill_at: None }
+        let Some((mut source, then)) = earlier else { return self.restore() };
+        // The command stays the same whichever snapshot is in the file.
+        if let Source::File { index, .. } = &mut source {
+            *index = self.back();
+        }
+        let used_directory = then == Then::Inspect && !self.one_in(4);
+        Operation::Restore { source, used_directory, then, kill_at: None }
     }
 
     fn save_snapshot(&mut self) -> Operation {
@@ -236,7 +238,8 @@ impl Generator {
     }
 
     fn restore_members(&mut self) -> Operation {
-        let between = self.pick(&[Between::Nothing, Between::Write, Between::AddUser]);
+        use Between::{AddUser, GrantLease, Nothing, Write};
+        let between = self.pick(&[Nothing, Write, AddUser, GrantLease]);
         Operation::RestoreMembers { request: self.request(), between }
     }
 

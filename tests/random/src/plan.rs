@@ -110,7 +110,7 @@ pub enum Operation {
         then: Then,
         kill_at: Option<String>,
     },
-    /// Restores two members with the same flags, one after the other.
+    /// Restores two members at the same revision, one after the other.
     RestoreMembers {
         request: Request,
         between: Between,
@@ -175,6 +175,8 @@ pub enum Moment {
     Time(u8),
     /// One backup without the log.
     Backup(u8),
+    /// Unlike the others, this stays the same backup while newer ones are taken.
+    OldestBackup,
 }
 
 /// Limits a request to the UID of a backup, or to the backup and the log after it.
@@ -271,6 +273,7 @@ pub enum Between {
     Nothing,
     Write,
     AddUser,
+    GrantLease,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

@@ -82,6 +82,36 @@ impl Contents {
         branches.len() > branches.iter().map(|it| it.0).collect::<BTreeSet<_>>().len()
     }
 
+    /// Whether `latest` starts from the last backup that was taken, and that backup's UID has the latest state.
+    /// Otherwise the manual calls it inexact.
+    pub fn leads_to_latest(&self, ledger: &Ledger) -> bool {
+        let backups = self.backups();
+        let Some(last) = backups.last() else { return false };
+        let is_higher = |it: &Object| {
+            it.uid == last.uid && ledger[it.state].revision > ledger[last.state].revision
+        };
+        let mut later = self.objects.iter().filter(|it| it.state > last.state);
+        // Of two backups with the same state, either may count as the newer one.
+        let equal = backups.iter().filter(|it| it.state == last.state);
+        !backups.iter().any(|it| is_higher(it))
+            && later.all(|it| equal.clone().all(|backup| backup.uid == it.uid))
+    }
+
+    /// Whether several UIDs have this state. A revision then needs `--uid`.
+    pub fn has_twice(&self, ledger: &Ledger, state: StateId) -> bool {
+        let state = ledger.original(state);
+        let uids: BTreeSet<_> = self.objects.iter().map(|it| &it.uid).collect();
+        // A backup also has the revisions before its own.
+        let has = |it: &Object| {
+            ledger.writes(0, it.state).iter().any(|it| it.0 == state)
+                || ledger.original(it.state) == state
+        };
+        uids.into_iter()
+            .filter(|uid| self.objects.iter().any(|it| it.uid == **uid && has(it)))
+            .count()
+            > 1
+    }
+
     /// Whether the objects differ in their keys, or in being encrypted.
     pub fn mixes_keys(&self) -> bool {
         self.objects.windows(2).any(|pair| pair[0].key != pair[1].key)

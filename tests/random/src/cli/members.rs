@@ -8,6 +8,7 @@ use testbed::{eventually, member::Place};
 
 use super::{
     etcd::{self, FIRST_TOKEN},
+    selection::Target,
     world::World,
 };
 use crate::{
@@ -25,7 +26,7 @@ impl World {
             .restore_init(self, "run")
             .with("--initial-cluster", members)
             .with("--initial-cluster-token", self.name("token"));
-        let [first, second] = places.each_ref().map(|place| {
+        let [first, mut second] = places.each_ref().map(|place| {
             run.clone()
                 .with("--name", &place.name)
                 .with("--initial-advertise-peer-urls", &place.peer_url)
@@ -40,9 +41,19 @@ impl World {
             Between::Nothing => false,
             Between::Write => self.write(1, 2).await?,
             Between::AddUser => self.add_user().await?,
+            Between::GrantLease => self.live.client.lease_grant(3600, None).await.map(|_| true)?,
         };
         if has_changed {
             self.back_up(Keys::All, Reason::OnDemand, None, None).await?;
+        }
+        // The manual asks for the same revision, and for the same backup too if etcd has users.
+        let has_users = self.site.has_passwords || self.has_added_user;
+        if !matches!(selection.target, Target::Backup(_)) {
+            second.words.retain(|it| !it.starts_with("--at="));
+            second = second.with("--at", &first.json["revision"]);
+            let has_backup = second.words.iter().any(|it| it.starts_with("--backup="));
+            second = second
+                .with_some("--backup", (has_users && !has_backup).then(|| first.text("backup")));
         }
         let second = self.call(&second).await?;
         if !second.is_ok() {

@@ -85,10 +85,17 @@ impl World {
         if !has.all.contains(&self.ledger.original(newest)) && !is_replaced {
             return Some(format!("its newest {}", name(newest)));
         }
+        // Unencrypted data ages out once there is an encrypted backup.
+        let is_encrypted = store.contents.backups().iter().any(|it| it.key.is_some());
+        let logged = if is_encrypted {
+            before.reach(&self.ledger, &self.keyring.all()).logged
+        } else {
+            had.logged.clone()
+        };
         let border = self.clock.now().right - KEEP_HOURS * 3_600_000;
         let is_promised = |state: &StateId| {
             let is_recent = self.clock.can_tell_age() && self.ledger[*state].since.right > border;
-            had.logged.contains(state) && (licence == Licence::Backups || is_recent)
+            logged.contains(state) && (licence == Licence::Backups || is_recent)
         };
         lost.find(is_promised).map(|state| format!("{} of the change log", name(state)))
     }

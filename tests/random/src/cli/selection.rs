@@ -88,6 +88,10 @@ impl World {
                 request.scope = Scope::Name;
                 backup(back).map(Target::Backup)
             }
+            Moment::OldestBackup => {
+                request.scope = Scope::Name;
+                backups.first().map(|it| Target::Backup((*it).clone()))
+            }
         };
         let scope = match request.scope {
             Scope::Name => None,
@@ -190,10 +194,15 @@ impl World {
             reach(&selection.contents).contains(&state) && reach(&store.contents).contains(&state)
         };
         match &selection.target {
-            Target::Latest => is_sound && selection.contents.latest().is_some_and(is_reached),
+            Target::Latest => {
+                is_sound
+                    && selection.contents.leads_to_latest(&self.ledger)
+                    && selection.contents.latest().is_some_and(is_reached)
+            }
             Target::Revision(state) => {
                 let is_unique = !self.ledger.is_ambiguous(self.ledger[*state].revision)
-                    && !store.contents.mixes_histories(&self.ledger);
+                    && !store.contents.mixes_histories(&self.ledger)
+                    && !store.contents.has_twice(&self.ledger, *state);
                 is_sound && is_unique && is_reached(*state)
             }
             Target::Time(_) => false,

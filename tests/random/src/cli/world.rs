@@ -82,6 +82,7 @@ pub struct World {
     pub kept: BTreeSet<(PathBuf, String)>,
     /// The folder of the last restore that was only looked at, and the flags that chose its data.
     pub used: Option<(PathBuf, Vec<String>)>,
+    pub has_added_user: bool,
     pub step: usize,
     pub violations: Vec<Violation>,
     names: usize,
@@ -115,6 +116,7 @@ impl World {
             taken: BTreeMap::new(),
             kept: BTreeSet::new(),
             used: None,
+            has_added_user: false,
             step: 0,
             violations: Vec::new(),
             names: 0,

@@ -75,6 +75,7 @@ impl World {
     }
 
     pub async fn add_user(&mut self) -> Result<bool> {
+        self.has_added_user = true;
         let name = self.name("user");
         self.live.client.user_add(name, PASSWORD, None).await?;
         Ok(true)
