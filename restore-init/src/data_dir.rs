@@ -12,6 +12,7 @@ pub(crate) mod owner;
 mod peers;
 pub(crate) mod program;
 pub(crate) mod raft_index;
+pub(crate) mod wal;
 pub(crate) mod workspace;
 
 use std::{fs::File, io, path::Path};

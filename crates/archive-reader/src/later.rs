@@ -13,7 +13,7 @@ use archive::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use crate::{backup::Backup, inventory::Inventory, plan::RestorePlan};
+use crate::{backup::Backup, inventory::Inventory};
 
 /// A cluster without a backup for this long has stopped, however rare its backups were.
 const LONGEST_PAUSE: SignedDuration = SignedDuration::from_hours(8 * 24);
@@ -48,17 +48,6 @@ impl Held {
             revision: backup.id.revision(),
             time: Some(backup.id.start()),
             follows: backup.follows.clone(),
-        }
-    }
-
-    /// What a plan restores.
-    pub fn of_plan(plan: &RestorePlan) -> Self {
-        Self {
-            archive: plan.archive.clone(),
-            backup: Some(plan.manifest.id),
-            revision: plan.revision,
-            time: plan.time.or(Some(plan.manifest.id.start())),
-            follows: plan.manifest.follows(),
         }
     }
 }

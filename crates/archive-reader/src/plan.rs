@@ -13,7 +13,7 @@ use archive::{
 };
 use jiff::Timestamp;
 
-use crate::later::Later;
+use crate::later::{Held, Later};
 
 /// The data that is asked for. The default is the latest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -134,5 +134,18 @@ impl fmt::Display for RestorePlan {
         }
         let log = if self.pieces.is_empty() { "" } else { " and the change log" };
         write!(f, ", from backup {id}{log}")
+    }
+}
+
+impl Held {
+    /// What a plan restores.
+    pub fn of_plan(plan: &RestorePlan) -> Self {
+        Self {
+            archive: plan.archive.clone(),
+            backup: Some(plan.manifest.id),
+            revision: plan.revision,
+            time: plan.time.or(Some(plan.manifest.id.start())),
+            follows: plan.manifest.follows(),
+        }
     }
 }

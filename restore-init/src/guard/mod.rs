@@ -22,7 +22,6 @@ mod peers;
 pub(crate) mod startup_probe;
 mod tls;
 mod wait_for_member_list;
-pub(crate) mod wal;
 
 use std::path::Path;
 
@@ -59,7 +58,7 @@ async fn received(signal: &mut Signal) {
 }
 
 async fn decide(config: &Config) -> anyhow::Result<Verdict> {
-    if wal::has_wal(&config.data_dir)? {
+    if crate::data_dir::wal::has_wal(&config.data_dir)? {
         return Ok(Verdict::Start(format!("{} has a write-ahead log", config.data_dir.display())));
     }
     if annotations::has_served(&config.annotations)? {

@@ -7,7 +7,10 @@ use archive_reader::FileSource;
 use snapshot::Database;
 
 use super::config::{Config, From};
-use crate::{data_dir::marker::Marker, guard::wal::has_wal, problem::RestoreError};
+use crate::{
+    data_dir::{marker::Marker, wal::has_wal},
+    problem::RestoreError,
+};
 
 /// The Raft term of a restored database. etcd raises it when it elects its first leader.
 const RESTORED_TERM: u64 = 1;

@@ -2,7 +2,7 @@
 
 use archive::inventory::Usability;
 
-use super::Inventory;
+use super::items::Inventory;
 use crate::backup::{Backup, State};
 
 impl Inventory {

@@ -9,7 +9,7 @@ use archive::{
     timeline::{Log, Timeline},
 };
 
-use super::Inventory;
+use super::items::Inventory;
 
 /// The runs of one history, and its usable backups.
 pub(super) struct History {

@@ -11,7 +11,7 @@ use archive::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Inventory,
+    items::Inventory,
     log_needs::{LogRule, Need, may_be_intact},
 };
 use crate::backup::Backup;

@@ -12,7 +12,7 @@ use archive::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Inventory, histories::Pieces};
+use super::{histories::Pieces, items::Inventory};
 use crate::backup::Backup;
 
 /// How much of a change log must stay restorable.

@@ -9,8 +9,8 @@ use archive::{
 };
 
 use super::{
-    Inventory,
     histories::{History, Pieces},
+    items::Inventory,
 };
 use crate::views::ranges::Range;
 

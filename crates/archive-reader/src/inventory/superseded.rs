@@ -11,7 +11,7 @@ use archive::{
     manifest::Seen,
 };
 
-use super::{Inventory, log_needs::may_be_intact};
+use super::{items::Inventory, log_needs::may_be_intact};
 use crate::later::last_piece;
 
 impl Inventory {

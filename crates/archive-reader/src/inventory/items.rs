@@ -1,0 +1,47 @@
+//! The archives, backups and runs of an inventory.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use archive::{
+    inventory::{Contents, StoredRun},
+    layout::ArchivePath,
+};
+use jiff::Timestamp;
+
+use crate::{backup::Backup, catalog::Catalog};
+
+/// The selected archives of one store. Each backup and each run has one [`Usability`](archive::inventory::Usability).
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Inventory {
+    /// The name of the store in messages, such as `the bucket backups`.
+    pub store: String,
+    /// The backups that have a manifest, readable or not.
+    pub catalog: Catalog,
+    /// Every archive, even if it has no backup.
+    pub archives: BTreeMap<ArchivePath, Contents>,
+}
+
+impl Inventory {
+    /// The backups of one archive, newest first.
+    pub fn backups_of<'a>(
+        &'a self,
+        archive: &'a ArchivePath,
+    ) -> impl Iterator<Item = &'a Arc<Backup>> {
+        self.catalog.backups.iter().filter(move |backup| backup.archive == *archive)
+    }
+
+    /// The runs of one archive, oldest first.
+    pub fn runs_of(&self, archive: &ArchivePath) -> &[StoredRun] {
+        self.archives.get(archive).map_or(&[], |contents| &contents.runs)
+    }
+
+    /// When the newest backup or piece was written. The store's clock shows at least this time.
+    pub fn last_write(&self) -> Option<Timestamp> {
+        let backups = self.catalog.backups.iter().filter_map(|backup| backup.listed.as_ref());
+        let runs = self.archives.values().flat_map(|contents| &contents.runs);
+        let pieces = runs.flat_map(|stored| &stored.run.pieces).map(|piece| piece.modified);
+        backups.map(|listed| listed.committed).chain(pieces).max()
+    }
+}
