@@ -30,11 +30,13 @@ pub(crate) fn choose(member: &Member, backup: &Manifest, bumps_revision: bool) -
     (member.has_random_token || overrides_token).then(|| above(backup.raft_applied_index, now()))
 }
 
-/// The backup's index alone is too low if the etcd that is replaced was itself restored since. The time in microseconds
-/// is higher than that etcd's index too, because no etcd applies a million entries a second.
+/// The time in microseconds is above the index of every earlier etcd, restored or not, because no etcd applies a million
+/// entries a second. An index ahead of the clock would break that for the next restore, so the jump is only for a clock
+/// that is behind.
 fn above(of_backup: u64, now: Timestamp) -> u64 {
     let by_clock = u64::try_from(now.as_microsecond()).unwrap_or_default();
-    of_backup.saturating_add(JUMP).max(by_clock).min(MAX)
+    let index = if by_clock > of_backup { by_clock } else { of_backup.saturating_add(JUMP) };
+    index.min(MAX)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the index grows with the time")]
@@ -51,6 +53,9 @@ mod tests {
         let at = |second| Timestamp::from_second(second).unwrap();
         let first = above(507, at(1_800_000_000));
         assert!(above(507, at(1_800_000_001)) > first + 500_000);
+        let second = above(first + 507, at(1_800_000_010));
+        assert!(second > first + 507);
+        assert!(above(507, at(1_800_000_020)) > second);
         for wrong in [-5, 0, 1_700_000_000] {
             assert_eq!(above(first, at(wrong)), first + JUMP);
         }
