@@ -13,6 +13,8 @@ use archive::{
 };
 use jiff::Timestamp;
 
+use crate::later::{Held, Later};
+
 /// The data that is asked for. The default is the latest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -62,6 +64,8 @@ pub struct RestorePlan {
     pub lacks_only_log: bool,
     /// What users should know although the result is exact.
     pub warnings: Vec<String>,
+    /// For `latest`, the later data that [`Self::warnings`] names.
+    pub later: Vec<Later>,
     /// The newest backup and its stored size for each other UID of this name, so that users notice a wrong choice.
     pub namesakes: BTreeMap<String, (BackupId, u64)>,
     pub(crate) pieces: Vec<Step>,
@@ -86,6 +90,7 @@ impl RestorePlan {
             inexact: None,
             lacks_only_log: false,
             warnings: Vec::new(),
+            later: Vec::new(),
             namesakes: BTreeMap::new(),
             pieces: Vec::new(),
             joint: None,
@@ -129,5 +134,18 @@ impl fmt::Display for RestorePlan {
         }
         let log = if self.pieces.is_empty() { "" } else { " and the change log" };
         write!(f, ", from backup {id}{log}")
+    }
+}
+
+impl Held {
+    /// What a plan restores.
+    pub fn of_plan(plan: &RestorePlan) -> Self {
+        Self {
+            archive: plan.archive.clone(),
+            backup: Some(plan.manifest.id),
+            revision: plan.revision,
+            time: plan.time.or(Some(plan.manifest.id.start())),
+            follows: plan.manifest.follows(),
+        }
     }
 }

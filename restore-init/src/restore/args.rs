@@ -4,6 +4,9 @@ use std::path::PathBuf;
 
 use crate::data_dir::member::MemberArgs;
 
+// The compatibility check reads the default of `--bump-revision` from the source, so it is a literal there.
+const _: () = assert!(api::restore::REVISION_JUMP == 1_000_000_000);
+
 /// The text below the options in `--help`.
 pub(crate) const AFTER_HELP: &str = "\
 Exit codes:
@@ -18,8 +21,8 @@ Exit codes:
 After a failure the data directory is unchanged and no temporary files are left; after a SIGKILL the next
 run starts over. Messages go to standard output, errors to standard error. The termination log, if the
 file exists, gets one line of JSON, and so does standard output with --json: reason, message, retryable,
-fault, backup, clusterUid, manifestDigest, revision, bumpedRevision, authEnabled, seconds, waited,
-alreadyRestored.";
+fault, backup, clusterUid, manifestDigest, revision, bumpedRevision, authEnabled, remarks, logRefused,
+seconds, waited, alreadyRestored.";
 
 /// The examples are part of the template, because clap wraps all other text, and wrapped commands cannot be pasted.
 pub(crate) const HELP_TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{all-args}{after-help}
@@ -56,7 +59,8 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     pub allow_inexact: bool,
 
-    /// The data directory to create. It must be missing or empty, and must not be a mount point
+    /// The data directory to create. It must be missing or empty, and must not be a mount point. If etcd runs with
+    /// --wal-dir, replace that directory with `member/wal` afterwards
     #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
 

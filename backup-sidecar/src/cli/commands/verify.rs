@@ -1,17 +1,21 @@
 //! `verify`: reads backups and the change log after them, checks every byte and stores the results.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Once};
 
 use anyhow::{Context, bail, ensure};
 use archive::{layout::ArchivePath, log::damage, timeline::Timeline};
-use archive_reader::{Backup, Catalog, Error, Finding, LogFinding, Target};
+use archive_reader::{Backup, Catalog, Error, FileSource, Finding, LogFinding, Target};
+use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::json;
 
+use super::history::is_stale;
 use super::opened::{OpenStore, Opened, temporary_folder};
 use crate::backup::verification;
 use crate::cli::args::{ScopeArgs, SourceArgs};
 use crate::cli::{output, progress::Bar};
+use crate::retention::how_to_retire;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyArgs {
@@ -83,12 +87,15 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         bad += usize::from(!(is_good || args.all && matches!(finding, Finding::Removed)));
         let (mut line, mut result) = describe(backup, &finding);
         if is_good {
+            warn_of_file(&opened, backup).await;
             if let Err(error) = check_escrow(&opened, backup).await {
                 bad += 1;
                 line = format!("{line}, but not with an escrow key: {error}");
                 result = output::merged(result, json!({"escrowProblem": error.to_string()}));
             }
-            let (before, after) = Box::pin(log_of(&opened, backup, &args, &mut timelines)).await;
+            let replaced = replaced_at(backup, &backups);
+            let checking = log_of(&opened, backup, replaced, &args, &mut timelines);
+            let (before, after) = Box::pin(checking).await;
             if let Some(before) = &before {
                 line = format!("{line}; {}", before.message);
                 result = output::merged(result, json!({"changeLog": before}));
@@ -106,6 +113,9 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     }
     if args.store.json {
         output::json(&results)?;
+    }
+    if args.all {
+        opened.for_reading().warn_of_later_data().await;
     }
     let count = results.len();
     ensure!(
@@ -131,7 +141,37 @@ async fn verify(opened: &OpenStore, backup: &Backup, args: &VerifyArgs) -> anyho
     let spool = spool(args)?;
     let bar = Bar::new(&backup.id.to_string(), opened.is_quiet);
     let on_progress = |received, total| bar.bytes(received, total);
-    Ok(verification::run(&opened.store, &backup.archive, backup.id, spool, &on_progress).await)
+    let (finding, unrecorded) =
+        verification::check(&opened.store, &backup.archive, backup.id, spool, &on_progress).await;
+    if let Some(error) = unrecorded {
+        bar.clear();
+        warn_of_unrecorded(&error);
+    }
+    Ok(finding)
+}
+
+/// Warns only once, because a store that refuses one result usually refuses all.
+fn warn_of_unrecorded(error: &archive::Error) {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        let why = archive_reader::why_unwritten(error);
+        output::warn(format!("cannot store the results, so `list` will not show them: {why}"));
+    });
+}
+
+/// The bytes of an imported file can be intact although its data is doubtful.
+async fn warn_of_file(opened: &OpenStore, backup: &Backup) {
+    if !backup.archive.uid().starts_with(FileSource::UID_PREFIX) {
+        return;
+    }
+    match opened.reader.source().manifest(&backup.archive, backup.id).await {
+        Ok(committed) => {
+            committed.manifest.file().and_then(|file| file.caveat()).iter().for_each(output::warn);
+        }
+        Err(error) => {
+            output::warn(format!("cannot read the manifest of {} again: {error}", backup.id));
+        }
+    }
 }
 
 /// A failure does not mark the backup, because the cluster's key still restores it.
@@ -171,10 +211,20 @@ fn spool(args: &VerifyArgs) -> anyhow::Result<Option<std::fs::File>> {
     spool.context("cannot create a temporary file; set TMPDIR to a writable folder")
 }
 
+/// The start of the newest good backup of this backup's name, if another UID has taken it.
+fn replaced_at(backup: &Backup, newest_first: &[Arc<Backup>]) -> Option<Timestamp> {
+    let own = &backup.archive;
+    let is_namesake =
+        |it: &ArchivePath| it.namespace() == own.namespace() && it.cluster() == own.cluster();
+    let newest = newest_first.iter().find(|it| it.is_good() && is_namesake(&it.archive))?;
+    (newest.archive != *own).then_some(newest.id.start())
+}
+
 /// The results for the log that leads to a good backup, and for the log after it.
 async fn log_of(
     opened: &OpenStore,
     backup: &Backup,
+    replaced: Option<Timestamp>,
     args: &VerifyArgs,
     timelines: &mut BTreeMap<ArchivePath, Timeline>,
 ) -> (Option<LogResult>, Option<LogResult>) {
@@ -191,7 +241,7 @@ async fn log_of(
         let Some(timeline) = timelines.get(&backup.archive) else { return (None, None) };
         let before =
             if args.change_log { Some(before(opened, timeline, backup, &bar).await) } else { None };
-        let after = after(opened, timeline, backup, args, &bar).await.transpose();
+        let after = after(opened, timeline, backup, replaced, args, &bar).await.transpose();
         let [before, after] =
             [before, after].map(|it| it.map(|it| it.unwrap_or_else(LogResult::from)));
         // Pieces are merged and backups are pruned while this runs.
@@ -235,6 +285,7 @@ async fn after(
     opened: &OpenStore,
     timeline: &Timeline,
     backup: &Backup,
+    replaced: Option<Timestamp>,
     args: &VerifyArgs,
     bar: &Bar,
 ) -> anyhow::Result<Option<LogResult>> {
@@ -263,6 +314,16 @@ async fn after(
             })
             .await?;
     }
+    // The log of a cluster that another has replaced is expected to end.
+    let is_expected = |end: Timestamp| replaced.is_some_and(|it| it.as_second() >= end.as_second());
+    if let Some(time) = found.ends_at.filter(|time| is_stale(*time) && !is_expected(*time)) {
+        output::warn(format!(
+            "the change log of {} ends at {}; unless it was stopped then, its last pieces are lost or late. A new \
+             backup ends this warning",
+            backup.archive,
+            output::time(time)
+        ));
+    }
     let message = format!("the change log after it is good up to revision {until}");
     Ok(Some(LogResult { found: LogState::Good, message }))
 }
@@ -280,9 +341,7 @@ async fn record(opened: &OpenStore, archive: &ArchivePath, found: &LogFinding) {
         Ok::<_, archive::Error>(())
     };
     if let Err(error) = work.await {
-        output::warn(format!(
-            "cannot store the result for the change log, so `list` will not show it: {error}"
-        ));
+        warn_of_unrecorded(&error);
     }
 }
 
@@ -296,7 +355,8 @@ fn describe(backup: &Backup, finding: &Finding) -> (String, serde_json::Value) {
             ("damaged", format!("DAMAGED: {problem}"), Some(problem.clone()), None)
         }
         Finding::Unknown(error) => {
-            ("unknown", format!("could not be read: {error}"), Some(error.to_string()), None)
+            let text = format!("could not be read: {error}{}", how_to_retire(backup));
+            ("unknown", text, Some(error.to_string()), None)
         }
         _ => ("deleted", "was deleted in the meantime".to_owned(), None, None),
     };
