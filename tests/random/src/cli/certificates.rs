@@ -23,7 +23,7 @@ use tokio_rustls::TlsConnector;
 
 pub struct Certificates {
     pub folder: PathBuf,
-    authority: String,
+    ca: String,
     chain: String,
     key: String,
 }
@@ -39,14 +39,10 @@ impl Certificates {
         params.distinguished_name.push(DnType::CommonName, "tester");
         let key = KeyPair::generate()?;
         let chain = params.signed_by(&key, &issuer)?.pem();
-        let made = Self {
-            folder: folder.into(),
-            authority: issuer.pem(),
-            chain,
-            key: key.serialize_pem(),
-        };
+        let made =
+            Self { folder: folder.into(), ca: issuer.pem(), chain, key: key.serialize_pem() };
         fs::create_dir_all(folder)?;
-        for (path, text) in made.files().iter().zip([&made.authority, &made.chain, &made.key]) {
+        for (path, text) in made.files().iter().zip([&made.ca, &made.chain, &made.key]) {
             fs::write(path, text)?;
         }
         Ok(made)
@@ -59,14 +55,14 @@ impl Certificates {
 
     pub fn for_etcd(&self) -> TlsOptions {
         TlsOptions::new()
-            .ca_certificate(Certificate::from_pem(&self.authority))
+            .ca_certificate(Certificate::from_pem(&self.ca))
             .identity(Identity::from_pem(&self.chain, &self.key))
     }
 
     /// Sends a POST request to the sidecar's API, and returns the status.
     pub async fn post(&self, address: SocketAddr, path: &str) -> Result<u16> {
         let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(self.authority.as_bytes())?)?;
+        roots.add(CertificateDer::from_pem_slice(self.ca.as_bytes())?)?;
         let chain = vec![CertificateDer::from_pem_slice(self.chain.as_bytes())?];
         let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()?

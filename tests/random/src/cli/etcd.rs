@@ -80,9 +80,9 @@ impl Site {
         let members = format!("{}={}", place.name, place.peer_url);
         let mut flags = vec!["--initial-cluster", &members, "--initial-cluster-token", token];
         flags.extend(["--heartbeat-interval=20", "--election-timeout=200"]);
-        let [authority, chain, key] = self.certificates.files();
+        let [ca, chain, key] = self.certificates.files();
         if self.has_tls {
-            flags.extend(["--client-cert-auth", "--trusted-ca-file", &authority]);
+            flags.extend(["--client-cert-auth", "--trusted-ca-file", &ca]);
             flags.extend(["--cert-file", &chain, "--key-file", &key]);
         }
         Process::start(self.version(), place, folder, &flags)
@@ -118,8 +118,8 @@ impl Site {
     /// Adds the flags with which a program reaches the running etcd.
     pub fn pass(&self, mut call: Call) -> Call {
         if self.has_tls {
-            let [authority, chain, key] = self.certificates.files();
-            call = call.with("--cacert", authority).with("--cert", chain).with("--key", key);
+            let [ca, chain, key] = self.certificates.files();
+            call = call.with("--cacert", ca).with("--cert", chain).with("--key", key);
         }
         self.pass_user(call).with("--endpoints", &self.live.client_url)
     }
