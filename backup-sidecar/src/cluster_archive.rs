@@ -1,8 +1,11 @@
 //! The backups of one cluster: listing, reading and deleting them.
 
 pub(crate) mod both;
+#[cfg(test)]
+mod both_tests;
 mod delete;
 mod drills;
+pub(crate) mod later;
 mod log;
 pub(crate) mod merged;
 mod pages;
@@ -57,6 +60,16 @@ pub(crate) struct Listing {
     pub(crate) own: Vec<Arc<Backup>>,
     /// The backups of earlier clusters with the same name, newest first.
     pub(crate) earlier: Vec<Arc<Backup>>,
+}
+
+impl Listing {
+    pub(crate) fn newest_good(&self) -> Option<&Arc<Backup>> {
+        self.own.iter().find(|known| known.stored.damaged.is_none())
+    }
+
+    pub(crate) fn has(&self, id: BackupId) -> bool {
+        self.own.iter().any(|known| known.id == id)
+    }
 }
 
 impl ClusterArchive {

@@ -9,6 +9,7 @@ mod backoff;
 mod commands;
 mod failures;
 mod messages;
+mod presence;
 mod queue;
 mod results;
 mod run;

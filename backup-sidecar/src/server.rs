@@ -107,6 +107,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         limits: change_log::Limits::default(),
     });
     let live = (!args.read_only).then(|| LiveEtcd::from(&backup));
+    let copy_runner = Arc::new(EtcdBackup { lock: protection.copy_lock(), ..backup.clone() });
     let runner: Option<Arc<dyn BackupRunner>> =
         if args.read_only { None } else { Some(Arc::new(backup)) };
     let mut registry = telemetry::Metrics::new(metrics::PREFIX, env!("CARGO_PKG_VERSION"));
@@ -123,7 +124,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         clock: Clock::system(),
         metrics: Metrics::register(registry.registry()),
     };
-    let parts = Parts { log, protection, live, client: settings.client };
+    let parts = Parts { log, protection, copy_runner, live, client: settings.client };
     Box::pin(serve(&args, context, parts, registry, stop)).await
 }
 
@@ -131,6 +132,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
 struct Parts {
     log: Option<change_log::Settings>,
     protection: Protection,
+    copy_runner: Arc<dyn BackupRunner>,
     live: Option<LiveEtcd>,
     client: Option<ClientName>,
 }
@@ -138,7 +140,7 @@ struct Parts {
 async fn serve(
     args: &Options,
     context: SchedulerContext,
-    Parts { log, protection, live, client }: Parts,
+    Parts { log, protection, copy_runner, live, client }: Parts,
     mut registry: telemetry::Metrics,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -189,7 +191,7 @@ async fn serve(
             None => std::future::pending().await,
         }
     };
-    let scheduler = Scheduler::new(context, shared, commands, stop);
+    let scheduler = Scheduler::new(context, shared, commands, stop).with_copy_runner(copy_runner);
     let all = run_all(scheduler, log, protecting, server, health);
     tokio::select! {
         ended = all => ended,

@@ -56,6 +56,21 @@ pub(super) struct Maintenance {
 
 impl Maintenance {
     pub(super) async fn run(self) {
+        tokio::select! {
+            never = Box::pin(self.repeat()) => match never {},
+            never = self.back_up_after_deletions() => match never {},
+        }
+    }
+
+    /// Whatever has deleted `run.json` may have deleted pieces, and the log cannot be restored across that gap.
+    async fn back_up_after_deletions(&self) -> Infallible {
+        loop {
+            self.state.next_deletion().await;
+            self.snapshots.order_now("deleted");
+        }
+    }
+
+    async fn repeat(&self) -> Infallible {
         let mut locks = Locks::default();
         loop {
             let done = timeout(TIMEOUT, self.maintain(&mut locks)).await;

@@ -54,17 +54,18 @@ impl Run {
     }
 
     /// Writes `run.json`, unless it is in the store. Does not ask the store if the file was seen within `max_age`.
+    /// Returns whether it had been deleted.
     pub(super) async fn ensure_stored(
         &self,
         store: &dyn Store,
         archive: &ArchivePath,
         lock: Option<SignedDuration>,
         max_age: Duration,
-    ) -> archive::Result<()> {
+    ) -> archive::Result<bool> {
         let (seen, key) = (*self.seen(), self.info.run.info(archive)?);
         let is_missing = match seen {
             None => true,
-            Some(seen) if seen.elapsed() < max_age => return Ok(()),
+            Some(seen) if seen.elapsed() < max_age => return Ok(false),
             Some(_) => match store.head(&key).await {
                 Ok(_) => false,
                 Err(Error::NotFound(_)) => {
@@ -82,7 +83,7 @@ impl Run {
             self.info.write_locked(store, archive, until).await?;
         }
         *self.seen() = Some(Instant::now());
-        Ok(())
+        Ok(is_missing && seen.is_some())
     }
 
     fn seen(&self) -> MutexGuard<'_, Option<Instant>> {

@@ -162,7 +162,9 @@ impl Shipper {
         if let Some(run) = run {
             let max_age =
                 if matches!(item, Item::Flush(_)) { Duration::ZERO } else { CHECK_INTERVAL };
-            run.ensure_stored(&*self.store, &self.archive, self.lock, max_age).await?;
+            if run.ensure_stored(&*self.store, &self.archive, self.lock, max_age).await? {
+                self.state.objects_deleted();
+            }
         }
         let (Item::Piece(piece) | Item::Spilled(piece, _)) = item else { return Ok(()) };
         let step = archive::log::Step { piece: piece.name, run: piece.run.info.run };

@@ -84,6 +84,10 @@ pub(crate) struct State {
     restart: Arc<Notify>,
     /// Signals that a backup that the log has ordered is stored.
     backup: Arc<Notify>,
+    /// Signals that something else has deleted objects of the log.
+    deletion: Arc<Notify>,
+    /// Signals that the log has become restorable, or no longer is.
+    restorable: Arc<Notify>,
     metrics: LogMetrics,
 }
 
@@ -117,6 +121,9 @@ impl State {
 
     pub(super) fn set_reach(&self, reach: &Reach) {
         let mut status = self.lock();
+        if status.since.is_some() != reach.since.is_some() {
+            self.restorable.notify_one();
+        }
         status.since = reach.since;
         status.holes = reach.holes.iter().take(HOLES).map(HoleStatus::from).collect();
         drop(status);
@@ -156,6 +163,19 @@ impl State {
 
     pub(super) async fn next_backup(&self) {
         self.backup.notified().await;
+    }
+
+    pub(super) fn objects_deleted(&self) {
+        self.deletion.notify_one();
+    }
+
+    pub(super) async fn next_deletion(&self) {
+        self.deletion.notified().await;
+    }
+
+    /// Returns when the log has become restorable, or no longer is.
+    pub(crate) async fn restorable_changed(&self) {
+        self.restorable.notified().await;
     }
 
     /// Counts an interruption: a run could not continue, or the watch had to be reopened.

@@ -3,14 +3,14 @@
 //! The first store may hold newer data than the copy, so nothing is answered while it fails. A bucket that no longer
 //! exists holds nothing, and counts as empty. The copy is needed only for what the first store cannot supply.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use archive::{
     Error, Result,
     inventory::Usability,
-    layout::BackupId,
+    layout::{ArchivePath, BackupId},
     log::{self, Run, Step},
 };
 use archive_reader::{Backup, Catalog, RestorePlan, State, Target, newest_first};
@@ -59,6 +59,15 @@ impl CopyArchive {
     /// The result of the last listing that succeeded.
     pub(crate) fn last_listed(&self) -> Option<Catalog> {
         self.last().catalog.clone()
+    }
+
+    /// The backups of earlier clusters with this name in the last listing that succeeded.
+    pub(crate) fn earlier(&self) -> BTreeSet<(ArchivePath, BackupId)> {
+        let own = self.archive.get().map(|archive| archive.path());
+        let last = self.last();
+        let backups = last.catalog.iter().flat_map(|catalog| &catalog.backups);
+        let earlier = backups.filter(|one| Some(&one.archive) != own);
+        earlier.map(|one| (one.archive.clone(), one.id)).collect()
     }
 
     /// While the copy fails, its last list counts. So a recovery waits for a backup that only the copy has.
@@ -144,6 +153,9 @@ impl<'a> Stores<'a> {
         uid: Option<&str>,
     ) -> Result<(RestorePlan, &'a Arc<ClusterArchive>)> {
         let first = self.first.plan(target, uid).await.map(|plan| (plan, self.first));
+        if first.as_ref().is_err_and(Error::is_inaccessible) {
+            return Box::pin(self.plan_around_archive_tier(target, uid)).await.map_or(first, Ok);
+        }
         let is_lacking = match &first {
             Ok((plan, _)) => plan.inexact.is_some(),
             Err(error) => is_absent(error),
@@ -159,6 +171,27 @@ impl<'a> Stores<'a> {
             (Ok(first), Err(error)) if is_absent(&error) => Ok(first),
             (_, copied) => copied.map(|plan| (plan, copy)),
         }
+    }
+
+    /// The copy's plan, unless the first store may hold a better one among the objects that it does not return.
+    async fn plan_around_archive_tier(
+        self,
+        target: Target,
+        uid: Option<&str>,
+    ) -> Option<(RestorePlan, &'a Arc<ClusterArchive>)> {
+        let copy = self.copy?.open().ok()?;
+        let plan = copy.plan(target, uid).await.ok().filter(|plan| plan.inexact.is_none())?;
+        if !target.is_latest() {
+            return Some((plan, copy));
+        }
+        let backups = match uid {
+            Some(_) => self.catalog_of(uid).await,
+            None => self.catalog().await,
+        };
+        let is_newest = backups.ok()?.backups.first()?.id == plan.manifest.id;
+        let runs = self.first.log(Some(plan.archive.uid())).await.ok()?;
+        let has_all_changes = runs.iter().flat_map(steps).all(|it| it.piece.last <= plan.revision);
+        (is_newest && has_all_changes).then_some((plan, copy))
     }
 
     /// The runs of both stores. A copy that fails is left out, unless it supplies the newest backup.
@@ -204,7 +237,7 @@ impl<'a> Stores<'a> {
     }
 }
 
-fn is_absent(error: &Error) -> bool {
+pub(crate) fn is_absent(error: &Error) -> bool {
     matches!(error, Error::NotFound(_) | Error::NoBucket(_))
 }
 

@@ -3,16 +3,15 @@
 use std::time::Duration;
 
 use api::sidecar::{BackupOrder, BackupRequest, RequestState, StoredBackup};
-use archive::manifest::Reason;
-use archive_reader::reason_name;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::failures::Work;
 use super::messages::{Command, MAX_ORDERS, NowReply, Refusal};
-use super::queue::{Origin, QueuedBackup, order_status};
+use super::queue::{Origin, QueuedBackup, order_status, parse_reason};
 use super::running::Running;
 use super::state::Scheduler;
+use crate::backup::handling::Handling;
 use crate::error::BackupError;
 
 impl Scheduler {
@@ -25,12 +24,7 @@ impl Scheduler {
             Command::BackupsChanged => {
                 self.run_after(Work::List, Duration::ZERO);
             }
-            Command::BackupDeleted { id } => {
-                if let Some(listing) = &mut self.listing {
-                    listing.own.retain(|backup| backup.id != id);
-                }
-                self.publish();
-            }
+            Command::BackupDeleted { id } => self.backup_deleted(id),
         }
     }
 
@@ -67,10 +61,9 @@ impl Scheduler {
     fn find_stored_order(&self, id: &str) -> Option<BackupRequest> {
         let own = &self.listing.as_ref()?.own;
         let is_verified = |backup: &StoredBackup| {
-            let read_back =
-                [Reason::BeforeUpgrade, Reason::BeforeHibernation, Reason::BeforeRestore]
-                    .map(reason_name);
-            !read_back.contains(&backup.reason.as_str()) || backup.verified.is_some()
+            let is_read_back =
+                parse_reason(&backup.reason).is_ok_and(|reason| Handling::of(reason).is_read_back);
+            !is_read_back || backup.verified.is_some()
         };
         let known = own.iter().find(|known| {
             let backup = &known.stored;

@@ -63,7 +63,7 @@ impl QueuedBackup {
     }
 }
 
-fn parse_reason(text: &str) -> Result<Reason, Refusal> {
+pub(super) fn parse_reason(text: &str) -> Result<Reason, Refusal> {
     match text {
         "on-demand" => Ok(Reason::OnDemand),
         "before-recovery" => Ok(Reason::BeforeRecovery),

@@ -1,6 +1,7 @@
 //! Handles the result of a piece of work.
 
 mod backup;
+mod loss;
 mod publish;
 
 use std::sync::Arc;
@@ -27,8 +28,11 @@ impl Scheduler {
         let backup = self.running.take().and_then(|running| running.backup);
         match (result, backup) {
             (WorkResult::Backup(outcome), Some(backup)) => self.backup_ended(backup, outcome),
+            (WorkResult::BackupInCopy { refusal, outcome }, Some(backup)) => {
+                self.backup_in_copy_ended(backup.queued, &refusal, outcome);
+            }
             // Unreachable: `start_backup` sets both.
-            (WorkResult::Backup(_), None) => {}
+            (WorkResult::Backup(_) | WorkResult::BackupInCopy { .. }, None) => {}
             (WorkResult::StoreOpened(outcome), _) => self.store_opened(outcome),
             (WorkResult::FirstListing(outcome), _) => self.listed(outcome),
             (WorkResult::Task(name, result), _) => self.task_ended(name, result),
@@ -59,6 +63,7 @@ impl Scheduler {
             Ok(listing) => listing,
             Err(error) => return self.store_failed(&error.into()),
         };
+        self.look_for_loss(&listing);
         let is_first = self.listing.replace(listing).is_none();
         self.shared.ready.cancel();
         self.store_failures = 0;
@@ -116,7 +121,12 @@ impl Scheduler {
     fn attempt_failed(&mut self, work: Work, problem: &BackupError) {
         tracing::warn!(reason = problem.reason, "the attempt failed: {problem}");
         self.context.metrics.failed(problem.reason);
-        self.failures.add(work, problem, self.context.clock.now());
+        // A store that could not be listed was already failing before a backup tried it.
+        let since = match self.failures.worst() {
+            Some(earlier) if self.failures.has(Work::List) => earlier.since,
+            _ => self.context.clock.now(),
+        };
+        self.failures.add(work, problem, since);
         self.publish();
     }
 
@@ -127,6 +137,7 @@ impl Scheduler {
             listing.own.clear();
             self.last = None;
             self.failures = Failures::default();
+            self.no_room = None;
             self.shared.status.update(|status| {
                 let sequence = status.sequence;
                 *status = SidecarStatus { sequence, ..SidecarStatus::default() };

@@ -3,8 +3,10 @@
 use std::future::pending;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};
 
+use super::presence::{self, Presence};
 use super::running::{Running, WorkResult};
 use super::state::Scheduler;
 
@@ -17,6 +19,7 @@ impl Scheduler {
     /// Works until `stop` is cancelled. A backup that runs at that time is finished first.
     pub(crate) async fn run(mut self) {
         let mut is_stopping = false;
+        let mut check = self.next_check();
         loop {
             if !is_stopping && self.stop.is_cancelled() {
                 is_stopping = true;
@@ -34,11 +37,19 @@ impl Scheduler {
                 () = stop.cancelled(), if !is_stopping => {}
                 Some(command) = self.commands.recv() => self.handle_command(command),
                 result = result_of(&mut self.running) => self.handle_result(result),
+                presence = &mut check, if self.takes_backups() => {
+                    self.presence_checked(presence);
+                    check = self.next_check();
+                }
                 () = sleep_until(wake) => {}
             }
             self.check_times();
         }
         self.refuse_waiting();
+    }
+
+    fn next_check(&self) -> BoxFuture<'static, Presence> {
+        Box::pin(presence::next(self.shared.clone(), self.context.url.clone()))
     }
 
     fn begin_to_stop(&mut self) {

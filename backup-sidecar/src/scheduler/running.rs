@@ -23,6 +23,11 @@ pub(super) enum WorkResult {
     StoreOpened(archive::Result<Arc<dyn Store>>),
     FirstListing(archive::Result<Listing>),
     Backup(Result<BackupOutcome, BackupError>),
+    /// The first store has refused the backup, so it was taken again for the copy.
+    BackupInCopy {
+        refusal: BackupError,
+        outcome: Result<BackupOutcome, BackupError>,
+    },
     Task(Work, TaskResult),
     ArchiveDeleted(archive::Result<()>),
 }

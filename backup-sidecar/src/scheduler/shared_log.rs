@@ -28,6 +28,13 @@ impl SharedLog {
         self.writer.as_ref().map(|(_, keep)| *keep)
     }
 
+    /// Makes the log find out again since when it can be restored.
+    pub(crate) fn backups_changed(&self) {
+        if let Some(log) = self.writer() {
+            log.state.backup_stored();
+        }
+    }
+
     /// Stops the log permanently. Returns after its last write.
     pub(crate) async fn end(&self) {
         self.stop.cancel();

@@ -5,7 +5,12 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use archive::{layout::ArchivePath, retention, store::Store};
+use api::sidecar::Failing;
+use archive::{
+    layout::{ArchivePath, BackupId},
+    retention,
+    store::Store,
+};
 use encryption::Keys;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
@@ -92,6 +97,14 @@ pub(crate) struct Scheduler {
     /// failed.
     pub(super) is_deleted: bool,
     pub(super) listing: Option<Listing>,
+    /// The newest good backup when the store was last listed, or the first one since.
+    pub(super) watched: Option<BackupId>,
+    /// The same, if it has disappeared and the store has had no current backup since.
+    pub(super) unreplaced: Option<BackupId>,
+    /// Set while the volume has no room for another backup.
+    pub(super) no_room: Option<Failing>,
+    /// Takes a backup for the copy, which has a lock of its own.
+    pub(super) copy_runner: Option<Arc<dyn BackupRunner>>,
     pub(super) last: Option<Last>,
     pub(super) timer: Option<Timer>,
     pub(super) failures: Failures,
@@ -128,6 +141,10 @@ impl Scheduler {
             deletion_replies: Vec::new(),
             is_deleted: false,
             listing: None,
+            watched: None,
+            unreplaced: None,
+            no_room: None,
+            copy_runner: None,
             last: None,
             timer: None,
             failures: Failures::default(),
@@ -135,6 +152,11 @@ impl Scheduler {
             store_retry_at: now,
             tasks: tasks::all(now, first_list),
         }
+    }
+
+    /// Lets a recovery store its backup in the copy if the first store is full or gone.
+    pub(crate) fn with_copy_runner(self, runner: Arc<dyn BackupRunner>) -> Self {
+        Self { copy_runner: Some(runner), ..self }
     }
 
     /// When the scheduled backup is started or retried.

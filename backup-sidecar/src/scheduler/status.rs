@@ -63,7 +63,12 @@ impl PublishedStatus {
         });
     }
 
-    /// The same for the report about keys and the copy.
+    /// Wakes the waiting readers for a change of the log's status, which the API adds.
+    pub(crate) fn announce(&self) {
+        self.status.send_modify(|status| status.sequence += 1);
+    }
+
+    /// Changes the report about keys and the copy.
     pub(crate) fn update_protection(&self, change: impl FnOnce(&mut ProtectionReport)) {
         self.update(|status| change(status.protection.get_or_insert_default()));
     }

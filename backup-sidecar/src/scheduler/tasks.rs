@@ -42,12 +42,13 @@ pub(super) enum TaskResult {
     Listed(archive::Result<Listing>),
 }
 
-/// All tasks, in the order in which they run when several are due.
+/// All tasks, in the order in which they run when several are due. Only a listing before retention can tell which
+/// backups something else has deleted.
 pub(super) fn all(now: Instant, first_list: Instant) -> Vec<Task> {
     vec![
+        Task { name: Work::List, writes: false, next_run: first_list, run: |it| list(it).boxed() },
         Task { name: Work::Retention, writes: true, next_run: now, run: |it| prune(it).boxed() },
         Task { name: Work::Cleanup, writes: true, next_run: now, run: |it| clean_up(it).boxed() },
-        Task { name: Work::List, writes: false, next_run: first_list, run: |it| list(it).boxed() },
     ]
 }
 

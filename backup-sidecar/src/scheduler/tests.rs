@@ -3,6 +3,7 @@
 mod archive;
 pub(crate) mod failing_store;
 mod failures;
+mod loss;
 mod orders;
 mod stop;
 mod times;

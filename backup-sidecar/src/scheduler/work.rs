@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::sidecar::RequestState;
+use archive::{manifest::Reason, store::Store};
 use archive_reader::reason_name;
 use futures::FutureExt;
 use tokio::time::Instant;
@@ -12,8 +13,9 @@ use super::failures::Work;
 use super::queue::{Origin, QueuedBackup, order_status};
 use super::running::{Running, RunningBackup, WorkResult};
 use super::state::Scheduler;
-use crate::backup::job::Progress;
+use crate::backup::job::{BackupJob, BackupRunner, Progress};
 use crate::cluster_archive::ClusterArchive;
+use crate::error::BackupError;
 
 impl Scheduler {
     /// Starts the next piece of work, if any is due.
@@ -85,14 +87,31 @@ impl Scheduler {
         }
     }
 
+    /// A cluster is down until the backup of its survivor is stored, so that one may go to the copy.
+    fn fallback(&self, job: &BackupJob) -> Option<(Arc<dyn BackupRunner>, Arc<dyn Store>)> {
+        if job.reason != Reason::BeforeRecovery {
+            return None;
+        }
+        let copy = self.shared.copy.as_ref()?.archive.get()?;
+        Some((self.copy_runner.clone()?, copy.store().clone()))
+    }
+
     fn start_backup(&mut self, archive: &Arc<ClusterArchive>, queued: QueuedBackup) {
         let Some(runner) = self.context.runner.clone() else { return };
         let (store, job) = (archive.store().clone(), queued.job.clone());
         let progress = Arc::new(Progress::default());
         let counted = progress.clone();
         let reason = reason_name(job.reason);
-        let mut running =
-            Running::new(async move { WorkResult::Backup(runner.run(store, job, counted).await) });
+        let fallback = self.fallback(&job);
+        let mut running = Running::new(async move {
+            match (runner.run(store, job.clone(), counted.clone()).await, fallback) {
+                (Err(refusal), Some((runner, copy))) if is_full_or_gone(&refusal) => {
+                    let outcome = runner.run(copy, job, counted).await;
+                    WorkResult::BackupInCopy { refusal, outcome }
+                }
+                (outcome, _) => WorkResult::Backup(outcome),
+            }
+        });
         if let Origin::Order(id) = &queued.origin {
             let status = order_status(id, RequestState::Uploading, None);
             self.shared.status.set_order(status, Some(progress.clone()));
@@ -107,4 +126,9 @@ impl Scheduler {
         self.shared.status.update(|status| status.running = Some(reason.to_owned()));
         tracing::info!(reason, "taking a backup");
     }
+}
+
+/// Such a store has answered, so it hides no newer data.
+fn is_full_or_gone(refusal: &BackupError) -> bool {
+    matches!(refusal.reason, "Full" | "NoBucket")
 }

@@ -45,10 +45,22 @@ pub(super) async fn run(
         let writing = work.run(settings, store, snapshots, stop.clone());
         tokio::join!(writing, order(orders, commands, &shared));
     };
-    writing.await;
+    tokio::select! {
+        () = writing => {}
+        () = announce(&shared) => {}
+    }
     if stop.is_cancelled() {
         ended.cancel();
         pending::<()>().await;
+    }
+}
+
+/// Tells a waiting operator when the log becomes restorable, or no longer is. Never returns.
+async fn announce(shared: &SharedState) {
+    let Some(log) = shared.log.writer() else { return pending().await };
+    loop {
+        log.state.restorable_changed().await;
+        shared.status.announce();
     }
 }
 

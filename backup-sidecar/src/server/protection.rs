@@ -31,7 +31,7 @@ const SURVEY_INTERVAL: Duration = Duration::from_mins(5);
 const STORE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The last round before the exit, if the next sidecar will carry on.
 const LAST_ROUND: Duration = Duration::from_secs(5);
-/// The same after the final backup of a deleted cluster. The pod has five minutes to stop.
+/// The same after the final backup of a deleted cluster. With a copy, the pod has five minutes to stop.
 const FINAL_ROUND: Duration = Duration::from_mins(4);
 
 /// The checked settings of encryption and the copy.
@@ -84,6 +84,12 @@ impl Protection {
 
     pub(super) fn copy_archive(&self) -> Option<Arc<CopyArchive>> {
         self.copy.as_ref().map(|copy| copy.archive.clone())
+    }
+
+    /// For how long the copy locks objects.
+    pub(super) fn copy_lock(&self) -> Option<jiff::SignedDuration> {
+        let [_, lock] = self.copy.as_ref()?.locks;
+        lock
     }
 
     pub(super) fn start(

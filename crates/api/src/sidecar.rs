@@ -84,7 +84,7 @@ pub struct SidecarStatus {
     /// The change log, if one is written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<ChangeLogReport>,
-    /// Encryption and the second store, if one of them is used.
+    /// Encryption and the second store, if one of them is used, and backups that were lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protection: Option<ProtectionReport>,
 }
@@ -103,6 +103,22 @@ pub struct ProtectionReport {
     /// The second store, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub copy: Option<CopyReport>,
+    /// The last time that the newest backup disappeared from the first store. A restart of the sidecar forgets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost: Option<LostBackups>,
+}
+
+/// Backups that something other than the sidecar has deleted from the first store.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct LostBackups {
+    /// When the sidecar noticed it.
+    pub noticed: Timestamp,
+    /// How many were missing then.
+    pub backups: u64,
+    /// Whether that store has a current backup again.
+    pub is_replaced: bool,
 }
 
 /// The state of the second store.

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::super::backoff::backoff;
 use super::super::failures::Work;
 use super::super::messages::Refusal;
+use super::super::presence;
 use super::super::queue::{Origin, QueuedBackup, order_status};
 use super::super::running::RunningBackup;
 use super::super::state::Scheduler;
@@ -26,6 +27,33 @@ impl Scheduler {
         match outcome {
             Ok(outcome) => self.backup_succeeded(backup, outcome),
             Err(problem) => self.backup_failed(backup.queued, &problem),
+        }
+    }
+
+    /// The order is done if the copy has its backup. The first store still counts as failing.
+    pub(super) fn backup_in_copy_ended(
+        &mut self,
+        backup: QueuedBackup,
+        refusal: &BackupError,
+        outcome: Result<BackupOutcome, BackupError>,
+    ) {
+        self.publish_no_backup_runs();
+        let copy = self.shared.copy.as_ref().and_then(|copy| copy.archive.get());
+        match (outcome, copy) {
+            (Ok(BackupOutcome::Stored { manifest, digest, verified }), Some(copy)) => {
+                tracing::info!(backup = %manifest.id, "the backup is stored in the copy only");
+                let known = copy.remember(&manifest, digest, verified);
+                self.attempt_failed(Work::Backup, refusal);
+                if self.retry.is_none() {
+                    self.back_up_after(presence::INTERVAL);
+                }
+                self.answer_callers(backup, Some(&known));
+            }
+            (Err(problem), _) => {
+                let message = format!("{refusal}; the copy did not take it either: {problem}");
+                self.backup_failed(backup, &BackupError::new(refusal.reason, message));
+            }
+            (Ok(_), _) => self.backup_failed(backup, refusal),
         }
     }
 
@@ -56,8 +84,12 @@ impl Scheduler {
         if let (Some(known), Some(listing)) = (&known, &mut self.listing) {
             let place = listing.own.partition_point(|other| other.id > known.id);
             listing.own.insert(place, known.clone());
+            self.watched.get_or_insert(known.id);
+            // The new backup would hide from the next check that the earlier ones are gone.
+            self.run_after(Work::List, Duration::ZERO);
             self.run_after(Work::Retention, Duration::ZERO);
         }
+        self.loss_replaced();
         self.retry = None;
         self.failures.clear(Work::Backup);
         if self.failures.has(Work::List) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use api::sidecar::RecentBackup;
 use archive_reader::Backup;
 
+use super::super::failures::Work;
 use super::super::state::Scheduler;
 
 /// The unit of sizes in the API, as in the 2017 operator: 10⁶ bytes.
@@ -15,12 +16,16 @@ impl Scheduler {
     pub(in crate::scheduler) fn publish(&self) {
         let metrics = &self.context.metrics;
         self.shared.status.update(|status| {
-            status.failing = self.failures.worst().cloned();
+            let no_room = self.no_room.as_ref().filter(|_| !self.failures.has(Work::Backup));
+            status.failing = no_room.or(self.failures.worst()).cloned();
             let Some(listing) = &self.listing else { return };
             let stored: u64 = listing.own.iter().map(|known| known.stored.stored_size).sum();
+            let mut earlier =
+                self.shared.copy.as_ref().map(|copy| copy.earlier()).unwrap_or_default();
+            earlier.extend(listing.earlier.iter().map(|known| (known.archive.clone(), known.id)));
             let [own, earlier] =
-                [&listing.own, &listing.earlier].map(|list| u64::try_from(list.len()).unwrap_or(0));
-            let newest = listing.own.iter().find(|known| known.stored.damaged.is_none());
+                [listing.own.len(), earlier.len()].map(|count| u64::try_from(count).unwrap_or(0));
+            let newest = listing.newest_good();
             status.last_success = self.last.map(|last| last.finished);
             status.recent_backup = newest.map(|known| recent(known));
             status.backups = own;

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use archive::{Error, Result, retention, store::Keyed};
+use archive_reader::Catalog;
 use jiff::{SignedDuration, Timestamp};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
@@ -21,6 +22,7 @@ use crate::scheduler::{Command, Open, SharedState};
 /// A round that takes longer shows up as a lag.
 const SLOW: Duration = Duration::from_mins(1);
 const LIST_TIMEOUT: Duration = Duration::from_mins(2);
+const FIRST_LIST_TIMEOUT: Duration = Duration::from_secs(30);
 const CLEANUP_INTERVAL: Duration = Duration::from_hours(1);
 
 pub(super) struct CopySettings {
@@ -102,11 +104,21 @@ impl Copying {
                 behind(None);
             }
         };
+        // The first round may take long, or hang. The status must not wait for it to say that the copy is of no use.
+        if self.settings.archive.last_listed().is_none() {
+            let listing = async {
+                self.open(first).await?;
+                self.list(FIRST_LIST_TIMEOUT).await
+            };
+            if let Err(error) = Box::pin(listing).await {
+                behind(Some(error.to_string()));
+            }
+        }
         let outcome = tokio::select! {
             outcome = Box::pin(self.copy(first)) => outcome,
             never = slow => never,
         };
-        let listed = self.settings.archive.refresh(LIST_TIMEOUT).await.ok().map(|catalog| {
+        let listed = self.list(LIST_TIMEOUT).await.ok().map(|catalog| {
             let own =
                 catalog.backups.iter().filter(|one| one.archive == *first.path() && one.is_good());
             own.map(|one| one.id.to_string()).collect()
@@ -128,6 +140,17 @@ impl Copying {
                 behind(Some(error.to_string()));
             }
         }
+    }
+
+    /// Lists the copy. The scheduler counts the backups of earlier clusters in both stores.
+    async fn list(&self, limit: Duration) -> Result<Catalog> {
+        let copy = &self.settings.archive;
+        let earlier = copy.earlier();
+        let listed = copy.refresh(limit).await;
+        if copy.earlier() != earlier {
+            drop(self.commands.try_send(Command::BackupsChanged));
+        }
+        listed
     }
 
     async fn copy(&mut self, first: &ClusterArchive) -> Result<()> {
