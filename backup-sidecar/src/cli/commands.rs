@@ -20,7 +20,9 @@ mod serve;
 mod show;
 mod ui;
 mod undelete;
+mod users;
 mod verify;
+mod with_copy;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
@@ -112,6 +114,9 @@ pub(crate) enum Command {
     Copy(copy::CopyArgs),
     /// Bring back deleted backups and change logs that a bucket with versioning or object lock still holds
     Undelete(undelete::UndeleteArgs),
+    /// Print users and roles as JSON, for `kubectl etcd restore`
+    #[command(hide = true)]
+    Users(users::UsersArgs),
     /// Print a completion script for a shell
     Completions(completions::CompletionsArgs),
 }
@@ -159,6 +164,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
             until_interrupted(Box::pin(copy::run(args)), "the next run continues the copy").await
         }
         Command::Undelete(args) => undelete::run(args).await,
+        Command::Users(args) => until_interrupted(Box::pin(users::run(args)), unchanged).await,
         Command::Follow(args) => follow::run(args).await,
         Command::Completions(args) => completions::run(&args, Args::command()),
     }

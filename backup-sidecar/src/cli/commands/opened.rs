@@ -14,6 +14,7 @@ use archive::{
 use archive_reader::{Backup, FileSource, Reader, Scope, StoreSource};
 use tempfile::TempDir;
 
+use super::with_copy::add_copy;
 use crate::cli::args::{ScopeArgs, SourceArgs, StoreArgs};
 use crate::cli::{config, output, progress::Bar};
 
@@ -41,18 +42,31 @@ impl OpenStore {
     ) -> anyhow::Result<Self> {
         let (location, keys) = (config::location(&args.store)?, config::keys(&args.key, escrow)?);
         let keyed = Keyed::new(location.open(config::store_timeouts()?).await?, keys);
+        Ok(Self::of(location, keyed, args, scope))
+    }
+
+    /// For commands that only read. In a sidecar's pod they also read the copy.
+    pub async fn with_copy(args: &StoreArgs, scope: &ScopeArgs) -> anyhow::Result<Self> {
+        let location = config::location(&args.store)?;
+        let keys = config::keys(&args.key, &[])?;
+        let first = location.open(config::store_timeouts()?).await?;
+        let keyed = Keyed::new(Box::pin(add_copy(&args.store, first)).await?, keys);
+        Ok(Self::of(location, keyed, args, scope))
+    }
+
+    fn of(location: StoreUrl, keyed: Keyed, args: &StoreArgs, scope: &ScopeArgs) -> Self {
         let store: Arc<dyn Store> = Arc::new(keyed);
         let scope =
             Scope::new(scope.namespace.as_deref(), scope.cluster.as_deref(), scope.uid.as_deref());
         let source = StoreSource::new(store.clone(), &location.to_string(), scope.clone());
-        Ok(Self {
+        Self {
             location,
             store,
             scope,
             reader: Reader::new(source.clone()),
             source,
             is_quiet: args.json,
-        })
+        }
     }
 
     pub fn for_reading(&self) -> Opened {
@@ -76,7 +90,7 @@ pub(super) struct Opened {
 impl Opened {
     pub async fn new(args: &SourceArgs, scope: &ScopeArgs) -> anyhow::Result<Self> {
         let Some(file) = &args.file else {
-            return Ok(OpenStore::new(&args.of_store(), scope).await?.for_reading());
+            return Ok(OpenStore::with_copy(&args.of_store(), scope).await?.for_reading());
         };
         let reader = Reader::new(open_file(file, args.json).await?);
         Ok(Self { reader, store: None, is_quiet: args.json })

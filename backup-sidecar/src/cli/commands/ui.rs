@@ -65,7 +65,7 @@ pub(super) async fn run(args: UiArgs) -> anyhow::Result<()> {
 /// Returns only after an error.
 async fn serve(args: UiArgs) -> anyhow::Result<()> {
     let store = StoreArgs { store: args.store, key: args.key.clone(), json: false };
-    let OpenStore { reader, location, .. } = OpenStore::new(&store, &args.scope).await?;
+    let OpenStore { reader, location, .. } = OpenStore::with_copy(&store, &args.scope).await?;
     // A wrong store or an ambiguous cluster is reported where the flags can be corrected.
     let outline = reader.outline().await?;
     reader.later_notes().await.iter().for_each(output::warn);

@@ -113,9 +113,10 @@ fn time_to_start() -> Lifecycle {
 }
 
 fn env(backup: &ValidatedBackup) -> Vec<EnvVar> {
-    // The store is for commands that a person runs by `kubectl exec`.
+    // The stores are for commands that a person runs by `kubectl exec`.
     let mut env =
         vec![value("ETCD_BACKUP_LOG_FORMAT", "json"), value("ETCD_BACKUP_STORE", &backup.store)];
+    env.extend(copy_url(backup).map(|url| value("ETCD_BACKUP_COPY", &url)));
     env.extend(backup.key.as_ref().map(|_| value("ETCD_BACKUP_KEY_FILE", paths::KEY_FILE)));
     env.extend(env_of_program());
     env.extend(store::env(&backup.access));

@@ -119,10 +119,15 @@ fn pod(
         node_selector: selector,
         tolerations: some(policy.tolerations.clone()),
         affinity: Some(affinity(policy, mode.beside.clone())),
-        termination_grace_period_seconds: Some(mode.grace_seconds),
+        termination_grace_period_seconds: Some(grace_seconds(mode, backup)),
         service_account_name: account.or(common.service_account_name),
         ..common
     }
+}
+
+/// The sidecar of a deleted cluster copies the final backup while its pod terminates.
+fn grace_seconds(mode: &SidecarMode, backup: &ValidatedBackup) -> i64 {
+    if backup.copy.is_some() { mode.grace_seconds_with_copy } else { mode.grace_seconds }
 }
 
 fn affinity(policy: &PodPolicy, beside: Option<PodAffinity>) -> Affinity {

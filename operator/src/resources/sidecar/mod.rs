@@ -23,4 +23,4 @@ use crate::resources::sidecar::service::service;
 use crate::resources::sidecar::volume::claim;
 
 /// Key of the configuration in the `ConfigMap`.
-const CONFIG_KEY: &str = "config.json";
+pub(crate) const CONFIG_KEY: &str = "config.json";

@@ -39,6 +39,8 @@ pub struct SidecarMode {
     pub beside: Option<PodAffinity>,
     /// How long the pod may take to end.
     pub grace_seconds: i64,
+    /// The same if backups are copied to a second store.
+    pub grace_seconds_with_copy: i64,
     /// The URLs of a running etcd. An init container takes a backup of it into the pod's own storage.
     pub copied: Vec<String>,
 }
@@ -68,8 +70,10 @@ impl SidecarMode {
             spread: None,
             etcd: cluster.tls.clone(),
             beside: None,
-            // Time to finish an upload.
-            grace_seconds: 300,
+            // Time to finish an upload. Kubernetes delays the deletion of a namespace by half of the longest grace
+            // period in it, so this is no longer than that of the members.
+            grace_seconds: 120,
+            grace_seconds_with_copy: 300,
             copied: Vec::new(),
         }
     }
@@ -89,6 +93,7 @@ impl SidecarMode {
             etcd: TlsSettings::default(),
             beside: volume.map(beside_sidecar),
             grace_seconds: 5,
+            grace_seconds_with_copy: 5,
             copied: Vec::new(),
         }
     }

@@ -17,6 +17,7 @@ const FILES: [(&str, &str); 3] = [
 
 /// The prefix of the second store's variables.
 pub const COPY_PREFIX: &str = "COPY_";
+const NO_NODE_ROLE: &str = "AWS_EC2_METADATA_DISABLED";
 
 /// Where the credentials and the CA certificates of a store are mounted.
 #[derive(Clone, Copy)]
@@ -30,8 +31,14 @@ const COPY: Paths = Paths { credentials: paths::COPY_CREDENTIALS, ca: paths::COP
 
 /// Variables with the credentials of both stores, or with the paths of their files.
 pub fn env(access: &StoreAccess) -> Vec<EnvVar> {
-    let of_copy = access.copy.iter().flat_map(|copy| env_of(copy, COPY));
-    let of_copy = of_copy.map(|one| EnvVar { name: format!("{COPY_PREFIX}{}", one.name), ..one });
+    let mut of_copy: Vec<_> = access.copy.iter().flat_map(|copy| env_of(copy, COPY)).collect();
+    // A copy without a Secret uses the node's role. Without a value of its own, it would follow the first store's.
+    let needs_role = access.copy.as_ref().is_some_and(|copy| copy.credentials.is_none());
+    if needs_role && access.credentials.is_some() {
+        of_copy.push(value(NO_NODE_ROLE, "false"));
+    }
+    let prefixed = |one: EnvVar| EnvVar { name: format!("{COPY_PREFIX}{}", one.name), ..one };
+    let of_copy = of_copy.into_iter().map(prefixed);
     env_of(access, FIRST).into_iter().chain(of_copy).collect()
 }
 
@@ -55,7 +62,7 @@ fn env_of(access: &StoreAccess, paths: Paths) -> Vec<EnvVar> {
         }),
     };
     // A spec that names a Secret does not want the rights of the node.
-    let no_node_rights = value("AWS_EC2_METADATA_DISABLED", "true");
+    let no_node_rights = value(NO_NODE_ROLE, "true");
     let files = keys.files.iter().filter_map(file);
     files.chain(keys.variables.iter().map(of_key)).chain([no_node_rights]).chain(ca).collect()
 }
@@ -118,4 +125,32 @@ pub(crate) fn value(name: &str, value: &str) -> EnvVar {
 
 pub(crate) fn item(key: &str, path: &str) -> KeyToPath {
     KeyToPath { key: key.into(), path: path.into(), mode: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn access(has_secret: bool) -> StoreAccess {
+        StoreAccess { credentials: has_secret.then(CredentialKeys::default), ..Default::default() }
+    }
+
+    #[test]
+    fn only_a_store_with_a_secret_is_kept_from_the_role_of_the_node() {
+        let [first_off, copy_off, copy_on] = [
+            "AWS_EC2_METADATA_DISABLED=true",
+            "COPY_AWS_EC2_METADATA_DISABLED=true",
+            "COPY_AWS_EC2_METADATA_DISABLED=false",
+        ];
+        for (first, copy, expected) in [
+            (true, true, vec![first_off, copy_off]),
+            (true, false, vec![first_off, copy_on]),
+            (false, true, vec![copy_off]),
+            (false, false, vec![]),
+        ] {
+            let both = StoreAccess { copy: Some(Box::new(access(copy))), ..access(first) };
+            let text = |one: EnvVar| format!("{}={}", one.name, one.value.unwrap());
+            assert_eq!(env(&both).into_iter().map(text).collect::<Vec<_>>(), expected);
+        }
+    }
 }
