@@ -2,6 +2,9 @@
 
 mod change_log;
 mod health;
+mod lost;
+#[cfg(test)]
+mod lost_tests;
 pub mod protection;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -15,6 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::seconds;
+use crate::sidecar::failing::ATTEMPTS;
 use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::sidecar::watch::{SidecarReport, Unreachable};
 use crate::spec::backup::ValidatedBackup;
@@ -23,8 +27,8 @@ use crate::status::backups::health::{BackupCondition, condition_of, unhealthy};
 
 /// A restarted sidecar is unreachable for seconds, which is not reported.
 const SILENCE: SignedDuration = SignedDuration::from_secs(60);
-/// One failed attempt is tried again by the sidecar itself.
-const ATTEMPTS: u32 = 2;
+/// The reason of a store without room.
+const FULL: &str = "Full";
 
 /// This status with what is known of the backups.
 #[must_use]
@@ -55,11 +59,13 @@ pub fn with_backups(
             note_first(&mut after);
             let service = after.backup_service_status.as_ref();
             let health = if is_hibernated {
-                Some(hibernated(service))
+                Some(lost_while_hibernated(seen).unwrap_or_else(|| hibernated(service)))
             } else {
                 current(backup, seen, service, old, now)
             };
-            health.map(|health| with_shortage(health, seen.shortage.as_deref()))
+            let loss = lost::note(seen.seen.status.as_deref(), now);
+            let health = health.map(|health| with_note(health, loss.as_deref()));
+            health.map(|health| with_note(health, seen.shortage.as_deref()))
         }
     };
     let generation = after.observed_generation;
@@ -142,6 +148,16 @@ fn hibernated(known: Option<&BackupServiceStatus>) -> BackupCondition {
     }
 }
 
+/// The backups may be the only copy of a hibernated cluster's data.
+fn lost_while_hibernated(state: &BackupState) -> Option<BackupCondition> {
+    if let Some(error @ Error::KeyMissing { .. }) = &state.error {
+        return Some(unhealthy(error.reason(), error.message()));
+    }
+    let status = state.seen.status.as_deref();
+    let remedy = "put it back, or wake the cluster if its members have volumes";
+    lost::unprotected(status, remedy).or_else(|| protection::missing_key(status?))
+}
+
 /// `None` leaves the condition as it is.
 fn current(
     backup: &ValidatedBackup,
@@ -158,7 +174,16 @@ fn current(
         let (seen, policy) = (state.seen.status.as_ref()?, backup.policy.change_log.as_ref()?);
         change_log::behind(seen.log.as_ref()?, policy, now)
     };
-    let why = refusal(state).or_else(|| failure(&state.seen, now)).or_else(behind);
+    let gone = || {
+        let remedy = if backup.policy.suspend {
+            "backups are suspended, so take one with `kubectl etcd backup`"
+        } else {
+            "the sidecar is taking another"
+        };
+        lost::unprotected(state.seen.status.as_deref(), remedy)
+    };
+    let failed = || failure(&state.seen, now).map(|why| with_way_to_room(why, backup));
+    let why = refusal(state).or_else(failed).or_else(gone).or_else(behind);
     let why = why.or_else(|| protection::problem(state.seen.status.as_deref()?, known?, now));
     let is_old = deadline(state, known).is_some_and(|deadline| now > deadline);
     if let Some(last) = last {
@@ -217,10 +242,35 @@ pub fn deadline(state: &BackupState, known: Option<&BackupServiceStatus>) -> Opt
     backup_age::deadline(&backup.policy, last, known.next.as_ref().map(|time| time.0))
 }
 
-/// A volume that cannot grow makes no backup worse, so the message only adds it.
-fn with_shortage(health: BackupCondition, shortage: Option<&str>) -> BackupCondition {
-    let Some(shortage) = shortage else { return health };
-    BackupCondition { message: format!("{}; {shortage}", health.message), ..health }
+/// Adds what makes no present backup worse, such as a volume that cannot grow.
+fn with_note(health: BackupCondition, note: Option<&str>) -> BackupCondition {
+    let Some(note) = note else { return health };
+    BackupCondition { message: format!("{}; {note}", health.message), ..health }
+}
+
+/// Names the fields that make room in a full store. Only more room always helps, because retention deletes neither
+/// kept backups nor what the change log needs.
+fn with_way_to_room(why: BackupCondition, backup: &ValidatedBackup) -> BackupCondition {
+    if why.reason != FULL {
+        return why;
+    }
+    let more = match backup.volume {
+        Some(_) => "raise spec.backup.pv.volumeSizeInMB or move spec.backup to a bucket",
+        None => "raise the bucket's quota",
+    };
+    let policy = &backup.policy;
+    let log = if policy.change_log.is_some() { " and changeLog.keep" } else { "" };
+    let copy = match &policy.copy {
+        Some(copy) if copy.retention.is_none() => {
+            " (set copy.retention first, or the copy loses the same backups)"
+        }
+        _ => "",
+    };
+    let advice = format!(
+        "to make room, {more}, or lower maxBackups, retention{log}{copy} and unset keep on Backups that you no \
+         longer need"
+    );
+    with_note(why, Some(&advice))
 }
 
 fn last_good(last: Timestamp) -> String {
@@ -301,8 +351,11 @@ pub fn event(before: &ClusterStatus, after: &ClusterStatus) -> Option<ClusterEve
     let new_event =
         |warning, reason| ClusterEvent { warning, reason, note: after.message.clone(), pod: None };
     let is_said = |condition: &Condition| condition.message.contains(WERE_LOST);
-    if is_said(&after) && !before.as_ref().is_some_and(is_said) {
-        return Some(new_event(true, "BackupsLost"));
+    let loss = lost::named_in(&after.message);
+    let earlier_loss = before.as_ref().and_then(|before| lost::named_in(&before.message));
+    let is_new_loss = loss.is_some() && loss != earlier_loss;
+    if is_new_loss || is_said(&after) && !before.as_ref().is_some_and(is_said) {
+        return Some(new_event(true, reason::BACKUPS_LOST));
     }
     match after.status.as_str() {
         status::FALSE if is_new => Some(new_event(true, "BackupUnhealthy")),

@@ -4,11 +4,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use api::{objects, ports};
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use kube::runtime::reflector::ObjectRef;
 
 use crate::apply::sidecar::BackupContext;
 use crate::apply::sidecar::memory::CachedSecrets;
+use crate::certificates::secrets;
 use crate::certificates::sidecar_secrets::{ClientCertificate, SidecarSecrets};
 use crate::clock;
 use crate::error::Error;
@@ -23,6 +24,8 @@ use crate::spec::backup::ValidatedBackup;
 const CACHED_FOR: SignedDuration = SignedDuration::from_mins(5);
 /// The same while backups fail, or before a restore: a user may be correcting the credentials.
 const CACHED_FOR_WHILE_FAILING: SignedDuration = SignedDuration::from_secs(10);
+/// How often the Secret with the encryption keys is looked for. No backup can be restored without it.
+const KEY_CHECK_INTERVAL: SignedDuration = SignedDuration::from_secs(50);
 
 impl BackupContext<'_> {
     /// The backups with the credentials of their store. Creates and renews the Secrets of the sidecar.
@@ -59,6 +62,7 @@ impl BackupContext<'_> {
         if let Some(known) = &known
             && let Some(access) = known.access(backup)
             && now.duration_since(known.at) < cached_for
+            && Box::pin(self.still_has_key(backup, known, now)).await?
         {
             return Ok(with(access.clone()));
         }
@@ -68,8 +72,28 @@ impl BackupContext<'_> {
         let clients = known.filter(is_same).map(|known| known.clients).unwrap_or_default();
         let found = Some(with(ready.access.clone()));
         let identity = ready.identity;
-        self.memory.set_secrets(uid, CachedSecrets { at: now, found, identity, clients });
+        let read = CachedSecrets { at: now, key_seen: now, found, identity, clients };
+        self.memory.set_secrets(uid, read);
         Ok(with(ready.access))
+    }
+
+    /// False if the Secret with the encryption keys has been deleted since it was read.
+    async fn still_has_key(
+        &self,
+        backup: &ValidatedBackup,
+        known: &CachedSecrets,
+        now: Timestamp,
+    ) -> Result<bool, Error> {
+        let Some(key) = &backup.key else { return Ok(true) };
+        if now.duration_since(known.key_seen) < Pace::now().stretch(KEY_CHECK_INTERVAL) {
+            return Ok(true);
+        }
+        let secret = secrets::read(self.client, &self.cluster.name.namespace, &key.name).await?;
+        if secret.is_some() {
+            let seen = CachedSecrets { key_seen: now, ..known.clone() };
+            self.memory.set_secrets(&self.cluster.uid, seen);
+        }
+        Ok(secret.is_some())
     }
 
     /// What the sidecar reported last. Starts to watch the sidecar once it has an address and a certificate.

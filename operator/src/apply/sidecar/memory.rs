@@ -26,6 +26,8 @@ pub struct BackupMemory {
 #[derive(Clone)]
 pub struct CachedSecrets {
     pub(crate) at: Timestamp,
+    /// When the Secret with the encryption keys was last seen.
+    pub(crate) key_seen: Timestamp,
     /// The policy, with what was found in the Secrets that it names.
     pub found: Option<ValidatedBackup>,
     pub(crate) identity: ClientCertificate,
@@ -35,7 +37,7 @@ pub struct CachedSecrets {
 
 impl CachedSecrets {
     pub(crate) fn new(identity: ClientCertificate, at: Timestamp) -> Self {
-        Self { at, found: None, identity, clients: HashMap::new() }
+        Self { at, key_seen: at, found: None, identity, clients: HashMap::new() }
     }
 
     /// The credentials of the store of these backups, if they are known.

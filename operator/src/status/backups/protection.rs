@@ -12,6 +12,8 @@ use crate::status::backups::health::{BackupCondition, unhealthy};
 
 /// The copy may be behind for this long.
 const ALLOWED_LAG: SignedDuration = SignedDuration::from_mins(15);
+/// The same while it fails and no backup is known to be in it. The sidecar has then tried twice.
+const ALLOWED_WHILE_EMPTY: SignedDuration = SignedDuration::from_secs(45);
 
 /// The keys in the report. A sidecar that has just started has not surveyed them yet.
 pub(super) fn keys(status: &SidecarStatus, before: Option<&BackupServiceStatus>) -> Vec<KeyStatus> {
@@ -46,6 +48,13 @@ pub(super) fn only_wanted(
     status
 }
 
+/// The condition for a key that stored data needs.
+pub(super) fn missing_key(status: &SidecarStatus) -> Option<BackupCondition> {
+    let problem = status.protection.as_ref()?.problem.as_ref()?;
+    let is_missing = problem.reason == reason::KEY_MISSING;
+    is_missing.then(|| unhealthy(reason::KEY_MISSING, problem.message.clone()))
+}
+
 /// The condition for a missing key, a forged backup, or a copy that is too far behind.
 pub(super) fn problem(
     status: &SidecarStatus,
@@ -54,20 +63,19 @@ pub(super) fn problem(
 ) -> Option<BackupCondition> {
     let report = status.protection.as_ref()?;
     if let Some(problem) = &report.problem {
-        let word = if problem.reason == reason::KEY_MISSING {
-            reason::KEY_MISSING
-        } else {
-            reason::NOT_AUTHENTIC
-        };
-        return Some(unhealthy(word, problem.message.clone()));
+        let forged = || unhealthy(reason::NOT_AUTHENTIC, problem.message.clone());
+        return Some(missing_key(status).unwrap_or_else(forged));
     }
     let since = known.copy.as_ref()?.behind_since.as_ref()?.0;
-    let why = report
-        .copy
-        .as_ref()?
-        .problem
-        .as_deref()
-        .unwrap_or("copying is slower than the backups are written");
+    let copy = report.copy.as_ref()?;
+    if let Some(why) = &copy.problem
+        && copy.backups.as_ref().is_none_or(Vec::is_empty)
+        && now.duration_since(since) > ALLOWED_WHILE_EMPTY
+    {
+        let message = format!("no backup is known to be in the copy (spec.backup.copy): {why}");
+        return Some(unhealthy(reason::COPY_BEHIND, message));
+    }
+    let why = copy.problem.as_deref().unwrap_or("copying is slower than the backups are written");
     (now.duration_since(since) > ALLOWED_LAG).then(|| {
         unhealthy(
             reason::COPY_BEHIND,
