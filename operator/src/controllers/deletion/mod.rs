@@ -5,6 +5,7 @@
 //! replica goes on with the same minute. If the status cannot be written, the time of the deletion counts.
 
 pub mod adoption;
+pub mod namespace;
 pub mod next_step;
 pub mod sidecar_gone;
 #[cfg(test)]
