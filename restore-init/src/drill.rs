@@ -13,6 +13,7 @@ mod compare;
 mod failure;
 mod live;
 mod server;
+mod votes;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -25,7 +26,7 @@ use etcd::MemberClient;
 use crate::data_dir::{member::MemberArgs, program};
 use crate::output::{self, print};
 use crate::problem::RestoreError;
-use crate::restore::{self, Waits, args::RunArgs, config::Config, config::From, source};
+use crate::restore::{self, Waits, config::Config, config::From, source};
 use crate::stop_signals::StopSignals;
 use args::DrillArgs;
 use compare::{Reference, Restored};
@@ -37,6 +38,11 @@ use server::{Ports, Server};
 const MAX_MESSAGE: usize = 900;
 /// A log has a gap for a moment while its pieces are written or copied in parallel.
 const PAUSES_FOR_GAP: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
+
+const NO_WITNESS: &str = "there is no member other than the backup's source to compare with, so corruption in that \
+                          member would go unnoticed";
+const FULL: &str =
+    "the database is full or nearly so: a restored cluster needs a larger quota, or fewer keys";
 
 /// Returns the report and the exit code.
 pub(crate) async fn run(args: DrillArgs) -> (DrillReport, u8) {
@@ -150,24 +156,10 @@ async fn plan(config: &Config, stored: Option<u64>) -> Result<RestorePlan, Failu
     }
 }
 
-/// The same flags as the operator passes for a recovery.
 fn config(args: &DrillArgs, data_dir: &Path, peer_url: &str) -> Result<Config, RestoreError> {
     let (name, urls) = (Some(server::MEMBER.to_owned()), Some(peer_url.to_owned()));
-    let run = RunArgs {
-        common: args.common.clone(),
-        at: None,
-        to: Some(archive::layout::LATEST.to_owned()),
-        allow_inexact: true,
-        data_dir: data_dir.to_owned(),
-        member: MemberArgs { name, initial_advertise_peer_urls: urls, ..MemberArgs::default() },
-        bump_revision: api::restore::REVISION_JUMP,
-        keep_revisions: false,
-        without_passwords: false,
-        restore_id: None,
-        termination_log: args.termination_log.clone(),
-        json: false,
-    };
-    Ok(Config { pins: false, ..Config::try_from(run)? })
+    let member = MemberArgs { name, initial_advertise_peer_urls: urls, ..MemberArgs::default() };
+    Config::of_drill(&args.common, data_dir, &member)
 }
 
 struct Trial<'a> {
@@ -189,8 +181,7 @@ impl Trial<'_> {
         let start = Instant::now();
         let (revision, first, waits) =
             Box::pin(self.restore(&mut config, with_log, report)).await?;
-        let quota = self.args.common.quota_backend_bytes;
-        let server = Server::start(self.etcd, folder.path(), &config.data_dir, ports, quota);
+        let server = Server::start(self.etcd, folder.path(), &config.data_dir, ports);
         let mut server = server.map_err(Failure::undecided("cannot start etcd"))?;
         let checking = async {
             let client = server.write().await?;
@@ -207,7 +198,16 @@ impl Trial<'_> {
             print(&compared);
             let is_slow = self.args.rto.is_some_and(|rto| seconds > rto.as_secs_f64());
             let why = is_slow.then(|| format!("the restore {waits}"));
-            Ok([written, compared].into_iter().chain(why).collect::<Vec<_>>().join("; "))
+            let full = (status.db_size > config.quota.max_size()).then(|| FULL.to_owned());
+            if let Some(full) = &full {
+                eprintln!("warning: {full}");
+            }
+            Ok([written, compared]
+                .into_iter()
+                .chain(why)
+                .chain(full)
+                .collect::<Vec<_>>()
+                .join("; "))
         };
         let checked = Box::pin(checking).await;
         // An exit explains the error of a call.
@@ -223,12 +223,8 @@ impl Trial<'_> {
         with_log: bool,
         report: &mut DrillReport,
     ) -> Result<(u64, u64, Waits), Failure> {
-        let Manifest { id, cluster, .. } = &self.plan.manifest;
-        (config.target.backup, config.manifest_digest) =
-            (Some(*id), config.manifest_digest.or(Some(self.plan.digest)));
-        (config.uid, config.target.moment) =
-            (Some(cluster.uid.clone()), config.target.moment.filter(|_| with_log));
-        config.without_passwords = !with_log;
+        let id = self.plan.manifest.id;
+        config.follow(self.plan, with_log);
         let (mut restored, start) = (restore::Report::after(&self.plan.warnings), Instant::now());
         output::set_quiet(true);
         let ended = Box::pin(restore::restore(config, &mut restored)).await;
@@ -252,25 +248,32 @@ impl Trial<'_> {
         first: u64,
         report: &mut DrillReport,
     ) -> Result<String, Failure> {
-        let cluster_id = String::from(self.plan.manifest.cluster.etcd_cluster_id);
-        let reference = self.live.map(|live| Reference { live, revision, cluster_id });
-        let restored = Restored::new(client.pages(b"", i64::try_from(first).unwrap_or(i64::MAX)));
-        let compare::Counts { keys, compared } =
-            Box::pin(restored.compare(reference.as_ref())).await?;
-        (report.keys, report.compared) = (Some(keys), reference.map(|_| compared));
-        Ok(match report.compared {
-            None if keys == 1 => {
+        let Some(live) = self.live else {
+            let keys = Box::pin(Restored::new(client, first).count()).await?;
+            report.keys = Some(keys);
+            return Ok(if keys == 1 {
                 "1 key was restored but not compared; pass --endpoints to compare it".to_owned()
-            }
-            None => format!(
-                "{keys} keys were restored but not compared; pass --endpoints to compare them"
-            ),
-            Some(_) if compared == keys => format!("{keys} of {keys} keys match the running etcd"),
-            Some(_) => format!(
+            } else {
+                format!(
+                    "{keys} keys were restored but not compared; pass --endpoints to compare them"
+                )
+            });
+        };
+        let Manifest { cluster, source, .. } = &self.plan.manifest;
+        let cluster_id = String::from(cluster.etcd_cluster_id);
+        let reference = Reference { live, revision, cluster_id, source: source.member_id.0 };
+        let (compare::Counts { keys, compared }, is_independent) =
+            Box::pin(reference.compare(client, first, report)).await?;
+        (report.keys, report.compared) = (Some(keys), Some(compared));
+        let matching = if compared == keys {
+            format!("{keys} of {keys} keys match the running etcd")
+        } else {
+            format!(
                 "{compared} of {keys} keys match the running etcd; the others have changed since, and it has compacted \
                  revision {revision}"
-            ),
-        })
+            )
+        };
+        Ok(if is_independent { matching } else { format!("{matching}; {NO_WITNESS}") })
     }
 }
 

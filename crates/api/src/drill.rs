@@ -4,6 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::corruption::NamedMember;
+
 /// The value of the sidecar's parameter `store` for the store that backups are written to.
 pub const FIRST: &str = "first";
 /// The same for the store that they are copied to.
@@ -36,6 +38,12 @@ pub struct DrillReport {
     /// How many of them were compared with the running etcd. Absent if there was none to compare with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compared: Option<u64>,
+    /// Whether members of the running etcd differ from each other.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub members_differ: bool,
+    /// The members that differ from a majority.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub outvoted: Vec<NamedMember>,
 }
 
 /// The result of a drill in one word.

@@ -3,7 +3,10 @@
 use std::fmt::Write;
 use std::time::Duration;
 
+use api::corruption::{NamedMember, SuspectBackup};
 use api::drill::Verdict;
+use api::later::{Comparison, Origin};
+use api::selection::{Purpose, Selection};
 use api::sidecar::{
     BackupList, BackupOrder, BackupRequest, CheckedPoint, RestorePoint, SidecarStatus, StoredBackup,
 };
@@ -74,6 +77,22 @@ impl SidecarClient {
             list.next = more.next;
         }
         Ok(list)
+    }
+
+    /// One stored backup of the cluster with this UID; `None` if no store has it.
+    pub async fn backup(&self, id: &str, uid: &str) -> Result<Option<StoredBackup>, SidecarError> {
+        let path = format!("/v1/backups/{id}?uid={uid}");
+        match self.read(Method::GET, &path, None, ANSWER + SLACK).await {
+            Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    /// What the stores hold that is later than this data. After this call it is not pruned for a day.
+    pub async fn later(&self, origin: &Origin) -> Result<Comparison, SidecarError> {
+        let body = serde_json::to_vec(origin)
+            .map_err(|error| SidecarError::Unreadable(error.to_string()))?;
+        self.read(Method::POST, "/v1/later", Some(body), LOG).await
     }
 
     /// The manifest of a stored backup of the cluster with this UID, byte for byte. After this call the backup is not
@@ -160,6 +179,18 @@ impl SidecarClient {
         }
     }
 
+    /// The data that a restore of a moment means. Without a UID, all clusters of the name count.
+    pub async fn selection(
+        &self,
+        moment: &str,
+        uid: Option<&str>,
+        purpose: Purpose,
+    ) -> Result<Selection, SidecarError> {
+        let uid = uid.unwrap_or_default();
+        let path = format!("/v1/selection/{moment}?for={}&uid={uid}", purpose.name());
+        self.read(Method::GET, &path, None, LOG).await
+    }
+
     /// Lets the sidecar read all data of a moment, and check that this version of etcd can start on it.
     pub async fn check(
         &self,
@@ -198,12 +229,54 @@ impl SidecarClient {
         revision: u64,
         of_leader: bool,
     ) -> Result<T, SidecarError> {
-        let mut path = format!("/v1/live?revision={revision}&leader={of_leader}&from=");
+        self.live_with(from, revision, &format!("leader={of_leader}")).await
+    }
+
+    /// Like [`Self::live`], from one of [`Self::live_members`].
+    pub async fn live_of<T: DeserializeOwned>(
+        &self,
+        from: &[u8],
+        revision: u64,
+        member: &NamedMember,
+    ) -> Result<T, SidecarError> {
+        self.live_with(from, revision, &format!("member={}", member.id)).await
+    }
+
+    async fn live_with<T: DeserializeOwned>(
+        &self,
+        from: &[u8],
+        revision: u64,
+        member: &str,
+    ) -> Result<T, SidecarError> {
+        let mut path = format!("/v1/live?revision={revision}&{member}&from=");
         for byte in from {
             write!(path, "{byte:02x}")
                 .map_err(|error| SidecarError::Unreadable(error.to_string()))?;
         }
         self.read(Method::GET, &path, None, LOG).await
+    }
+
+    /// The voters of the running etcd that answer. `None` from a sidecar of an earlier release.
+    pub async fn live_members(&self) -> Result<Option<Vec<NamedMember>>, SidecarError> {
+        match self.read(Method::GET, "/v1/live/members", None, LOG).await {
+            Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    /// The usable backups that were taken from these members, leaving out the `refused` ones. A sidecar of an earlier
+    /// release knows of none.
+    pub async fn suspects(
+        &self,
+        members: &[&str],
+        refused: &[&str],
+    ) -> Result<Vec<SuspectBackup>, SidecarError> {
+        let path =
+            format!("/v1/suspects?members={}&refused={}", members.join(","), refused.join(","));
+        match self.read(Method::GET, &path, None, ANSWER + SLACK).await {
+            Err(SidecarError::Refused { reason, .. }) if reason == "NoRoute" => Ok(Vec::new()),
+            answer => answer,
+        }
     }
 
     /// Records what a drill has found out about a backup. Succeeds if the backup is gone.

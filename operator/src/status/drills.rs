@@ -51,6 +51,10 @@ pub fn record(before: Option<&DrillStatus>, ended: Ended) -> (DrillStatus, Vec<(
     (row.revision, row.keys, row.compared) =
         (signed(report.revision), signed(report.keys), signed(report.compared));
     row.backup.clone_from(&report.backup);
+    // The backup may be good, but the next one may come from the wrong member.
+    if report.members_differ {
+        row.failure = Some(format!("members have different data: {}", report.message));
+    }
     let Some(backup) = report.backup.filter(|_| report.result != DrillResult::Undecided) else {
         return (row, verdicts);
     };

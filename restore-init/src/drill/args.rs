@@ -17,7 +17,7 @@ Exit codes:
   4    too slow: proven, but in more time than --rto
 
 The termination log, if the file exists, gets one line of JSON, and so does standard output with --json:
-result, message, blame, backup, revision, seconds, keys, compared.";
+result, message, blame, backup, revision, seconds, keys, compared, membersDiffer, outvoted.";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DrillArgs {
@@ -51,8 +51,8 @@ pub(crate) struct DrillArgs {
 /// The running etcd. The flags have the same names as in etcdctl.
 #[derive(Debug, clap::Args)]
 pub(crate) struct LiveArgs {
-    /// Client URLs of the running etcd to compare with, separated by commas. The first one that answers is read, and
-    /// another one confirms a difference. Default: the etcd of a sidecar; with a store, nothing is compared
+    /// Client URLs of the running etcd to compare with, separated by commas. Every voter that answers is read, so
+    /// pass all members. Default: the etcd of a sidecar; with a store, nothing is compared
     #[arg(long, value_name = "URLS", value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
     pub endpoints: Vec<String>,
 

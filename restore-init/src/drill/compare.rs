@@ -1,15 +1,17 @@
-//! Compares the restored keys with those of the running etcd: name, value, revisions, version and lease.
+//! Compares the restored keys with those of the running etcd: name, value, revisions, version and lease. Every voter is
+//! read, because a corrupt member agrees with its own backups.
 //!
 //! Both are read at the restored revision, so later writes and expired leases do not matter. Where the running etcd has
 //! compacted that revision, only the keys that have not changed since are compared.
 
 use std::collections::VecDeque;
 
-use api::drill::Blame;
-use etcd::{Fingerprint, Fingerprints, Pages};
+use api::drill::DrillReport;
+use etcd::{Fingerprint, Fingerprints, MemberClient, Pages};
 
 use super::failure::Failure;
 use super::live::{Live, Witness};
+use super::votes::{self, Difference, Vote};
 
 /// A longer key is cut in messages.
 const SHOWN: usize = 200;
@@ -26,6 +28,15 @@ pub(super) struct Reference<'a> {
     pub(super) revision: u64,
     /// etcd's ID of the cluster that was backed up.
     pub(super) cluster_id: String,
+    /// The ID of the member that was backed up.
+    pub(super) source: u64,
+}
+
+/// A key that differs from one member's.
+struct Mismatch {
+    key: Vec<u8>,
+    own: Option<Fingerprint>,
+    how: &'static str,
 }
 
 /// The restored keys in order.
@@ -44,37 +55,46 @@ enum Finding {
 }
 
 impl<'a> Restored<'a> {
-    pub(super) fn new(pages: Pages<'a>) -> Self {
+    pub(super) fn new(client: &'a MemberClient, revision: u64) -> Self {
+        let pages = client.pages(b"", i64::try_from(revision).unwrap_or(i64::MAX));
         Self { pages, page: VecDeque::new(), counts: Counts::default() }
     }
 
-    /// Reads all keys, and compares them if there is a reference.
-    pub(super) async fn compare(
-        mut self,
-        reference: Option<&Reference<'_>>,
-    ) -> Result<Counts, Failure> {
-        let Some(reference) = reference else {
-            while self.next_if(|_| true).await?.is_some() {}
-            return Ok(self.counts);
-        };
+    /// Reads all keys, and returns their number.
+    pub(super) async fn count(mut self) -> Result<u64, Failure> {
+        while self.next_if(|_| true).await?.is_some() {}
+        Ok(self.counts.keys)
+    }
+
+    async fn first_mismatch(
+        &mut self,
+        reference: &Reference<'_>,
+        witness: &Witness,
+    ) -> Result<Option<Mismatch>, Failure> {
         let mut from = Vec::new();
         loop {
-            let page = reference.read(&from, Witness::First).await?;
+            let page = reference.read(&from, witness).await?;
             for live in &page.keys {
                 while let Some(own) = self.next_if(|own| own.key < live.key).await? {
-                    self.judge(reference, &page, Some(&own), None).await?;
+                    if let Some(found) = self.judge(reference, &page, Some(own), None) {
+                        return Ok(Some(found));
+                    }
                 }
                 let own = self.next_if(|own| own.key == live.key).await?;
-                self.judge(reference, &page, own.as_ref(), Some(live)).await?;
+                if let Some(found) = self.judge(reference, &page, own, Some(live)) {
+                    return Ok(Some(found));
+                }
             }
             if let Some(last) = page.keys.last().filter(|_| page.more) {
                 from = [&last.key[..], &[0]].concat();
                 continue;
             }
             while let Some(own) = self.next_if(|_| true).await? {
-                self.judge(reference, &page, Some(&own), None).await?;
+                if let Some(found) = self.judge(reference, &page, Some(own), None) {
+                    return Ok(Some(found));
+                }
             }
-            return Ok(self.counts);
+            return Ok(None);
         }
     }
 
@@ -95,38 +115,69 @@ impl<'a> Restored<'a> {
         Ok(next)
     }
 
-    /// A difference counts only if a second member confirms it: the first one may be corrupt.
-    async fn judge(
+    fn judge(
         &mut self,
         reference: &Reference<'_>,
         page: &Fingerprints,
-        own: Option<&Fingerprint>,
+        own: Option<Fingerprint>,
         live: Option<&Fingerprint>,
-    ) -> Result<(), Failure> {
-        let found = finding(own, live, page.is_present, reference.revision);
+    ) -> Option<Mismatch> {
+        let found = finding(own.as_ref(), live, page.is_present, reference.revision);
         self.counts.compared += u64::from(found == Finding::Same);
-        let (Finding::Differs(how), Some(Fingerprint { key, .. })) = (found, own.or(live)) else {
-            return Ok(());
-        };
-        let second = Box::pin(reference.read(key, Witness::Second)).await?;
-        let confirmed = second.keys.first().filter(|it| it.key == *key);
-        let name: String = archive_reader::show_key(key).chars().take(SHOWN).collect();
-        let difference = format!("at revision {} the key {name} {how}", reference.revision);
-        Err(match finding(own, confirmed, second.is_present, reference.revision) {
-            Finding::Same => Failure::Undecided(format!(
-                "two members of the running etcd disagree about the key {name}; compare them with `etcdctl endpoint \
-                 hashkv --cluster`"
-            )),
-            Finding::Unknown => Failure::Undecided(format!(
-                "{difference}; etcd compacted that revision before a second member could confirm this"
-            )),
-            Finding::Differs(_) => Failure::Disproven(Blame::Backup, difference),
-        })
+        let Finding::Differs(how) = found else { return None };
+        let key = own.as_ref().or(live)?.key.clone();
+        Some(Mismatch { key, own, how })
     }
 }
 
 impl Reference<'_> {
-    async fn read(&self, from: &[u8], witness: Witness) -> Result<Fingerprints, Failure> {
+    /// Compares the restored etcd, read at its revision `first`, with each voter. Returns the counts of the best witness,
+    /// and whether that is another member than the backup's source.
+    pub(super) async fn compare(
+        &self,
+        client: &MemberClient,
+        first: u64,
+        report: &mut DrillReport,
+    ) -> Result<(Counts, bool), Failure> {
+        let mut witnesses = Box::pin(self.live.witnesses()).await?;
+        witnesses.sort_by_key(|witness| !witness.is_other_than(self.source));
+        let mut best = None;
+        for witness in &witnesses {
+            let mut restored = Restored::new(client, first);
+            if let Some(mismatch) = Box::pin(restored.first_mismatch(self, witness)).await? {
+                return Err(Box::pin(self.ask_all(&mismatch, &witnesses, report)).await?);
+            }
+            best.get_or_insert((restored.counts, witness.is_other_than(self.source)));
+        }
+        best.ok_or_else(|| Failure::Undecided("no voter of the running etcd answers".into()))
+    }
+
+    async fn ask_all(
+        &self,
+        mismatch: &Mismatch,
+        witnesses: &[Witness],
+        report: &mut DrillReport,
+    ) -> Result<Failure, Failure> {
+        let mut votes = Vec::new();
+        for witness in witnesses {
+            let page = self.read(&mismatch.key, witness).await?;
+            let key = page.keys.into_iter().next().filter(|it| it.key == mismatch.key);
+            let found =
+                finding(mismatch.own.as_ref(), key.as_ref(), page.is_present, self.revision);
+            if found != Finding::Unknown {
+                votes.push(Vote {
+                    member: &witness.member,
+                    key,
+                    is_restored: found == Finding::Same,
+                });
+            }
+        }
+        let name = archive_reader::show_key(&mismatch.key).chars().take(SHOWN).collect();
+        let difference = Difference { name, how: mismatch.how, revision: self.revision };
+        Ok(votes::count(&difference, &votes, witnesses.len(), report))
+    }
+
+    async fn read(&self, from: &[u8], witness: &Witness) -> Result<Fingerprints, Failure> {
         let page = Box::pin(self.live.read(from, self.revision, witness)).await?;
         if page.cluster_id == self.cluster_id {
             return Ok(page);

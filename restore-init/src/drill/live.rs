@@ -1,18 +1,38 @@
 //! The running etcd, with which the restored one is compared.
 
+use api::corruption::NamedMember;
 use etcd::{Endpoint, Fingerprints, MemberClient, Tls, User, Window};
-use sidecar_client::SidecarClient;
+use sidecar_client::{SidecarClient, SidecarError};
 
 use super::args::LiveArgs;
 use super::failure::Failure;
 use super::server::TIMEOUTS;
 
-/// Which member is read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Witness {
-    First,
-    /// Another member, if there is one.
-    Second,
+const DOING: &str = "cannot read the running etcd";
+
+/// A voter of the running etcd.
+#[derive(Debug)]
+pub(super) struct Witness {
+    pub(super) member: NamedMember,
+    address: Address,
+}
+
+#[derive(Debug)]
+enum Address {
+    Url(String),
+    /// The sidecar finds it by its ID.
+    Id,
+    /// A sidecar of an earlier release chooses the member, and does not say which.
+    Role {
+        is_leader: bool,
+    },
+}
+
+impl Witness {
+    /// Whether it is known to be another member than the one with this ID.
+    pub(super) fn is_other_than(&self, id: u64) -> bool {
+        !matches!(self.address, Address::Role { .. }) && !self.member.has_id(id)
+    }
 }
 
 pub(super) enum Live {
@@ -41,44 +61,86 @@ impl Live {
         Ok((!urls.is_empty()).then_some(Self::Members { urls, tls, user }))
     }
 
+    /// The voters that answer, each once.
+    pub(super) async fn witnesses(&self) -> Result<Vec<Witness>, Failure> {
+        let urls = match self {
+            Self::Sidecar(client) => return Box::pin(of_sidecar(client)).await,
+            Self::Members { urls, .. } => urls,
+        };
+        let mut found: Vec<Witness> = Vec::new();
+        let mut failure = Failure::Undecided(format!("{DOING}: only learners answer"));
+        for url in urls {
+            match Box::pin(async { self.connect(url).await?.status().await }).await {
+                Ok(status) if status.is_learner => {}
+                Ok(status) if found.iter().any(|it| it.member.has_id(status.member_id.0)) => {}
+                Ok(status) => found.push(Witness {
+                    member: NamedMember::new(status.member_id.0, url),
+                    address: Address::Url(url.clone()),
+                }),
+                Err(error) => {
+                    eprintln!("warning: {url} is not compared: {error}");
+                    failure = Failure::undecided(DOING)(error);
+                }
+            }
+        }
+        if found.is_empty() { Err(failure) } else { Ok(found) }
+    }
+
     /// The keys from `from` on.
     pub(super) async fn read(
         &self,
         from: &[u8],
         revision: u64,
-        witness: Witness,
+        witness: &Witness,
     ) -> Result<Fingerprints, Failure> {
-        const DOING: &str = "cannot read the running etcd";
-        let (urls, tls, user) = match self {
-            Self::Members { urls, tls, user } => (urls, tls.as_ref(), user.as_ref()),
-            Self::Sidecar(client) => {
-                // A change of the leader must not cost a whole drill.
-                let call = || async {
-                    let read = client.live(from, revision, witness == Witness::Second).await;
-                    read.map_err(|error| archive::Error::Unavailable(error.to_string()))
-                };
-                return archive::download::retry(call).await.map_err(|error| match error {
-                    archive::Error::Unavailable(why) => Failure::undecided(DOING)(why),
-                    other => Failure::undecided(DOING)(other),
-                });
+        match (self, &witness.address) {
+            (Self::Sidecar(client), Address::Role { is_leader }) => {
+                Box::pin(retry(|| client.live(from, revision, *is_leader))).await
             }
-        };
-        let (mut urls, mut failure) = (urls.clone(), Failure::Undecided(DOING.to_owned()));
-        if witness == Witness::Second {
-            urls.reverse();
-        }
-        for url in urls {
-            let reading = async {
-                let endpoint = Endpoint { url, server_name: None };
-                let client =
-                    MemberClient::open(&endpoint, tls, user, Window::Large, &TIMEOUTS).await?;
-                client.fingerprints(from, i64::try_from(revision).unwrap_or(i64::MAX)).await
-            };
-            match Box::pin(reading).await {
-                Ok(read) => return Ok(read),
-                Err(error) => failure = Failure::undecided(DOING)(error),
+            (Self::Sidecar(client), Address::Id | Address::Url(_)) => {
+                Box::pin(retry(|| client.live_of(from, revision, &witness.member))).await
+            }
+            (Self::Members { .. }, Address::Url(url)) => {
+                let revision = i64::try_from(revision).unwrap_or(i64::MAX);
+                let reading = async { self.connect(url).await?.fingerprints(from, revision).await };
+                Box::pin(reading).await.map_err(Failure::undecided(DOING))
+            }
+            (Self::Members { .. }, Address::Id | Address::Role { .. }) => {
+                Err(Failure::Undecided(format!("{DOING}: {} has no URL", witness.member.name)))
             }
         }
-        Err(failure)
     }
+
+    async fn connect(&self, url: &str) -> Result<MemberClient, etcd::Error> {
+        let (tls, user) = match self {
+            Self::Members { tls, user, .. } => (tls.as_ref(), user.as_ref()),
+            Self::Sidecar(_) => (None, None),
+        };
+        let endpoint = Endpoint { url: url.to_owned(), server_name: None };
+        MemberClient::open(&endpoint, tls, user, Window::Large, &TIMEOUTS).await
+    }
+}
+
+async fn of_sidecar(client: &SidecarClient) -> Result<Vec<Witness>, Failure> {
+    let Some(members) = retry(|| client.live_members()).await? else {
+        let by_role = |(name, is_leader)| Witness {
+            member: NamedMember::new(0, name),
+            address: Address::Role { is_leader },
+        };
+        return Ok([("a follower", false), ("the leader", true)].map(by_role).into());
+    };
+    Ok(members.into_iter().map(|member| Witness { member, address: Address::Id }).collect())
+}
+
+/// A change of the leader must not cost a whole drill.
+async fn retry<T, F>(call: impl Fn() -> F) -> Result<T, Failure>
+where
+    F: Future<Output = Result<T, SidecarError>>,
+{
+    let call =
+        || async { call().await.map_err(|error| archive::Error::Unavailable(error.to_string())) };
+    archive::download::retry(call).await.map_err(|error| match error {
+        archive::Error::Unavailable(why) => Failure::undecided(DOING)(why),
+        other => Failure::undecided(DOING)(other),
+    })
 }

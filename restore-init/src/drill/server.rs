@@ -9,7 +9,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use api::drill::Blame;
-use etcd::{Endpoint, Error, MemberClient, Timeouts};
+use etcd::{AlarmKind, Endpoint, Error, MemberClient, Timeouts};
 use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -67,7 +67,6 @@ impl Server {
         folder: &Path,
         data_dir: &Path,
         ports: Ports,
-        quota: i64,
     ) -> anyhow::Result<Self> {
         let (certificates, log) = (certificates::create(folder)?, folder.join("etcd.log"));
         let (client_url, peer_url) = (ports.client_url.clone(), ports.peer_url.clone());
@@ -78,7 +77,8 @@ impl Server {
             format!("--advertise-client-urls={client_url}"),
             format!("--listen-peer-urls={peer_url}"),
             format!("--initial-advertise-peer-urls={peer_url}"),
-            format!("--quota-backend-bytes={quota}"),
+            // A backup of a full database is as good as any other.
+            "--quota-backend-bytes=-1".to_owned(),
             "--enable-grpc-gateway=false".to_owned(),
             "--log-level=warn".to_owned(),
         ]);
@@ -116,7 +116,7 @@ impl Server {
                         "the restored etcd did not return a key that it had accepted",
                     ));
                 }
-                Err(error @ (Error::NoSpace | Error::Corrupt | Error::AuthRequired(_))) => {
+                Err(error @ (Error::Corrupt | Error::AuthRequired(_))) => {
                     return Err(disproven(&format!("the restored etcd refuses writes: {error}")));
                 }
                 Err(error) => error,
@@ -135,8 +135,12 @@ impl Server {
         let client =
             MemberClient::connect_tls(&self.endpoint, &self.certificates.client, &TIMEOUTS).await?;
         // A write without a leader would wait for etcd's own timeout, and distort the time.
-        if client.status().await?.leader.is_none() {
+        let status = client.status().await?;
+        if status.leader.is_none() {
             return Err(Error::NoLeader);
+        }
+        for alarm in status.alarms().filter(|alarm| alarm.kind == AlarmKind::NoSpace) {
+            client.disarm(alarm).await?;
         }
         client.put(key, key).await?;
         Ok(client.get(key).await?.is_some_and(|read| read.value == key).then_some(client))

@@ -15,10 +15,10 @@ on_each_version!(
     an_etcd_that_was_frozen_has_every_write_and_takes_new_ones,
 );
 
-const QUOTA: &str = "16000000";
+pub(crate) const QUOTA: &str = "16000000";
 
 /// An etcd that refuses writes because of its full database of 16 MB, of which little is in use.
-async fn full(version: Version) -> Original {
+pub(crate) async fn full(version: Version) -> Original {
     let cluster = Cluster::start_with(version, 1, &["--quota-backend-bytes", QUOTA]).await;
     let client = cluster.client(0).await;
     until("the database is full", async || {

@@ -14,7 +14,7 @@ const V: Version = Version::V3_6;
 
 on_each_version!(a_backup_with_its_log_is_proven, one_wrong_value_is_found);
 
-fn command(backup: &Stored, original: &Original) -> Command {
+pub(crate) fn command(backup: &Stored, original: &Original) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_etcd-restore-init"));
     command.args([
         "drill",
@@ -31,7 +31,7 @@ fn command(backup: &Stored, original: &Original) -> Command {
 }
 
 /// Runs a drill that must end with this result and leave no file.
-async fn run(command: &mut Command, expected: DrillResult) -> DrillReport {
+pub(crate) async fn run(command: &mut Command, expected: DrillResult) -> DrillReport {
     let folder = tempfile::tempdir().unwrap();
     let output =
         within("the drill exits", command.env("TMPDIR", folder.path()).output()).await.unwrap();

@@ -37,3 +37,4 @@ mod space;
 mod tokens;
 mod versions;
 mod whole;
+mod witnesses;

@@ -1,5 +1,6 @@
 //! What restore drills need: the keys of the running etcd, and a place for their results.
 
+use api::corruption::NamedMember;
 use api::drill::Verdict;
 use archive::layout::BackupId;
 use axum::body::Body;
@@ -8,10 +9,17 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use etcd::Window;
 
-use super::{answers::json, failure::Failure, parameters::Parameters, requests, state::Api};
+use super::{
+    answers::json,
+    failure::Failure,
+    parameters::Parameters,
+    requests,
+    state::{Api, LiveEtcd},
+};
 use crate::backup::{pipeline::RateLimiter, verification};
 use crate::clock::now;
 use crate::members::choice::{self, Purpose};
+use crate::members::source::ReachableMember;
 use crate::scheduler::{Command, Refusal};
 
 /// The fingerprints of some keys of the running etcd.
@@ -27,17 +35,39 @@ pub(super) async fn live(
     let from =
         from.ok_or_else(|| Failure::bad("invalid from; use the key's bytes in hexadecimal"))?;
     let _permit = api.permit()?;
-    let cluster = live.cluster_info.read().await.etcd_cluster_id;
-    let all = live.members.find(cluster, Window::Small).await;
-    let all = all.map_err(|problem| Failure::later(problem.reason, problem))?;
-    let follower = choice::choose(&all, Purpose::Regular, None);
-    let follower = follower.map_err(|error| Failure::later(error.reason(), error))?;
-    let leader = choice::by_preference(follower, &all).pop();
-    let member = if parameters.flag("leader")? { leader.unwrap_or(follower) } else { follower };
+    let all = reachable(live).await?;
+    let member = if let Some(id) = parameters.text("member") {
+        let found = all.iter().find(|one| one.status.member_id.to_string() == id);
+        found
+            .ok_or_else(|| Failure::later("Unreachable", format!("member {id} does not answer")))?
+    } else {
+        let follower = choice::choose(&all, Purpose::Regular, None);
+        let follower = follower.map_err(|error| Failure::later(error.reason(), error))?;
+        let leader = choice::by_preference(follower, &all).pop();
+        if parameters.flag("leader")? { leader.unwrap_or(follower) } else { follower }
+    };
     let read = member.client.fingerprints(&from, revision).await;
     let read = read.map_err(|error| Failure::later(error.reason(), error))?;
     RateLimiter::new(live.rate).wait(read.bytes).await;
     json(StatusCode::OK, &read)
+}
+
+/// The voters that answer.
+pub(super) async fn members(State(api): State<Api>) -> Result<Response, Failure> {
+    let all = reachable(api.live.as_ref().ok_or(Refusal::ReadOnly)?).await?;
+    let voters = all.iter().filter(|one| !one.status.is_learner);
+    let mut voters: Vec<_> =
+        voters.map(|one| NamedMember::new(one.status.member_id.0, &one.name())).collect();
+    // A member may answer at several addresses.
+    voters.sort_by(|one, other| one.id.cmp(&other.id));
+    voters.dedup_by(|one, other| one.id == other.id);
+    json(StatusCode::OK, &voters)
+}
+
+async fn reachable(live: &LiveEtcd) -> Result<Vec<ReachableMember>, Failure> {
+    let cluster = live.cluster_info.read().await.etcd_cluster_id;
+    let all = live.members.find(cluster, Window::Small).await;
+    all.map_err(|problem| Failure::later(problem.reason, problem))
 }
 
 /// Records what a drill has found out about a backup.

@@ -113,3 +113,15 @@ fn the_condition_shows_the_worst_finding() {
     let (then, _) = record(Some(&failed), ended(25, "3", DrillResult::Undecided, None));
     assert_eq!(condition(&drills, &[&then], 26), is("False", "DrillFailed"));
 }
+
+#[test]
+fn members_that_differ_end_the_proof_without_blaming_the_backup() {
+    let (proven, _) = record(None, ended(0, "1", DrillResult::Proven, None));
+    let mut differing = ended(24, "2", DrillResult::Undecided, None);
+    differing.report.members_differ = true;
+    let (row, verdicts) = record(Some(&proven), differing);
+    assert!(verdicts.is_empty());
+    assert_eq!(condition(&daily(&[FIRST]), &[&row], 25), ("False".into(), "DrillFailed".into()));
+    let (healed, _) = record(Some(&row), ended(25, "3", DrillResult::Proven, None));
+    assert_eq!(condition(&daily(&[FIRST]), &[&healed], 26).1, "Proven");
+}
