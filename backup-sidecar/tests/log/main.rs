@@ -20,6 +20,7 @@ mod restores;
 mod scene;
 mod served;
 mod store;
+mod suspects;
 mod users;
 mod writer;
 

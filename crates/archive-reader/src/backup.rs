@@ -24,6 +24,8 @@ pub struct Backup {
     pub id: BackupId,
     /// As the API and `--json` show it.
     pub stored: StoredBackup,
+    /// The member that it was taken from, if its manifest was read from a store.
+    pub source_member: Option<EtcdId>,
     /// Its objects, if they were listed in a store.
     pub listed: Option<Listed>,
     /// Its keys, if its manifest was read from a store and it is encrypted.
@@ -74,6 +76,7 @@ impl Backup {
             archive: archive.clone(),
             id: manifest.id,
             stored,
+            source_member: Some(manifest.source.member_id),
             listed: None,
             encryption: manifest.encryption(),
             follows: manifest.follows(),
@@ -100,6 +103,7 @@ impl Backup {
             archive,
             id,
             stored,
+            source_member: None,
             listed: Some(listed),
             encryption: None,
             follows: None,
@@ -130,6 +134,7 @@ impl Backup {
             archive,
             id,
             stored,
+            source_member: None,
             listed: None,
             encryption: None,
             follows: None,

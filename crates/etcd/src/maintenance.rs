@@ -22,6 +22,18 @@ impl MemberClient {
         Ok(answer.alarms().iter().filter_map(alarm).collect())
     }
 
+    /// Raises an alarm. Succeeds if it is active already.
+    pub async fn raise(&self, alarm: Alarm) -> Result<(), Error> {
+        let mut client = self.with_leader.maintenance_client();
+        let mut of = AlarmOptions::new();
+        of.with_member(alarm.member_id.0);
+        let asking = client.alarm(AlarmAction::Activate, alarm.kind.written(), Some(of));
+        self.call("alarm activate", self.timeouts.change, asking)
+            .await
+            .map_err(note_unknown_outcome)?;
+        Ok(())
+    }
+
     /// Disarms an alarm. Succeeds if there is none.
     pub async fn disarm(&self, alarm: Alarm) -> Result<(), Error> {
         let mut client = self.with_leader.maintenance_client();

@@ -37,8 +37,9 @@ pub(crate) fn message(archive: &Archive, than: Option<&BackupRef>) -> String {
 pub(crate) fn unread(archive: &Archive, than: Option<&BackupRef>) -> Option<String> {
     let one = newer_unusable(archive, than).find(|one| one.is_unread)?;
     Some(format!(
-        "nothing older is restored in place of backup {}, which may be intact ({}); make it readable, \
-         or remove it",
+        "nothing older is restored in place of backup {}, which may be intact ({}); make it readable: \
+         add its key, revert a change of spec.backup.encryption, or upgrade the operator; an older backup is restored \
+         only if you move this one out of the store",
         one.id, one.why
     ))
 }

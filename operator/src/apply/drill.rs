@@ -16,6 +16,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::Phase;
 
+use crate::apply::corrupt_members;
 use crate::apply::create_pod::create;
 use crate::apply::sidecar::BackupContext;
 use crate::clock::now;
@@ -26,6 +27,7 @@ use crate::k8s::{is_unacceptable, message};
 use crate::observe::{drill, state::ClusterState};
 use crate::resources::compute::MEMBER;
 use crate::resources::drill::{DrillRun, pod, with_disk_space};
+use crate::sidecar::log_size;
 use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::drill::{Drills, validate};
@@ -104,6 +106,7 @@ impl DrillRunner<'_> {
             return self.delete(pod).await;
         }
         let Some(report) = drill::report(pod, now()) else { return Ok(()) };
+        corrupt_members::note(self.at.client, &self.current.cluster, &report.outvoted).await?;
         let request = pod.annotations().get(annotations::DRILL).cloned();
         self.record(Ended { store: store.clone(), time: time.0, request, report }, rows).await
     }
@@ -201,10 +204,11 @@ impl DrillRunner<'_> {
         let members = self.current.cluster.status.iter().flat_map(|it| &it.member_statuses);
         let database =
             members.filter_map(|it| it.db_size_bytes).max().unwrap_or_default().unsigned_abs();
+        let log = self.log_size(backup, run.store).await.unwrap_or_default();
         let (pods, pod) = (self.pods(), pod(self.at.cluster, backup, run));
         let created = match create(
             &pods,
-            &with_disk_space(MEMBER.add_to(&pod), backup, database),
+            &with_disk_space(MEMBER.add_to(&pod), backup, database, log),
             MEMBER,
             false,
         )
@@ -222,6 +226,13 @@ impl DrillRunner<'_> {
             )))),
             created => created.map(|()| None),
         }
+    }
+
+    /// The stored bytes of the change log that a drill from this store would read.
+    async fn log_size(&self, backup: &ValidatedBackup, store: &str) -> Option<u64> {
+        backup.policy.change_log.as_ref()?;
+        let sidecar = self.at.sidecar().await.ok()??;
+        log_size::after(&sidecar.as_ref().clone().in_store(store), self.newest(store)?).await
     }
 
     async fn delete(&self, pod: &Pod) -> Result<(), Error> {

@@ -12,6 +12,7 @@ use planner::{Archive, BackupRef, OrderState, UnusableBackup};
 use crate::error::SidecarError;
 use crate::k8s::watches::ReadFrom;
 use crate::observe::state::ClusterState;
+use crate::observe::suspects;
 use crate::record::restore;
 use crate::sidecar::client::SidecarClient;
 use crate::sidecar::watch::{SidecarReport, SidecarWatches};
@@ -31,6 +32,12 @@ pub async fn archive(current: &ClusterState, watches: &SidecarWatches, from: Rea
         }
         _ => reported.map(|own| (OrderState::None, own)),
     };
+    let archive = match (archive, watches.client(&uid)) {
+        (Ok((order, own)), Some(sidecar)) if chooses_a_backup(current) => {
+            without_suspects(own, current, &sidecar).await.map(|own| (order, own))
+        }
+        (archive, _) => archive,
+    };
     match archive {
         Ok((order, OwnBackups { backups, unusable })) => {
             let undone = current.cluster.status.as_ref().and_then(in_place::undone);
@@ -38,6 +45,24 @@ pub async fn archive(current: &ClusterState, watches: &SidecarWatches, from: Rea
         }
         Err(why) => Archive::Unknown(why),
     }
+}
+
+/// The planner may change its choice until a restore is finished.
+fn chooses_a_backup(current: &ClusterState) -> bool {
+    current.observed.has_served()
+        && (current.members().is_none() || current.observed.record.restore.is_some())
+}
+
+/// Leaves out the backups of corrupt members whose writes are also stored elsewhere. They are not listed as unusable,
+/// because the planner would never return to them.
+async fn without_suspects(
+    mut own: OwnBackups,
+    current: &ClusterState,
+    sidecar: &SidecarClient,
+) -> Result<OwnBackups, String> {
+    let suspects = suspects::ask(current, sidecar).await.map_err(|error| error.to_string())?;
+    own.backups.retain(|backup| !suspects.iter().any(|it| it.is_skipped && it.id == backup.id));
+    Ok(own)
 }
 
 /// Whether the last report is not enough. That is so before a change without a quorum, during a

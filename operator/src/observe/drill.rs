@@ -14,9 +14,17 @@ const QUOTED: usize = 500;
 
 /// Whether this is the pod of a drill that has not ended.
 pub fn is_running(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
     pod.labels().get(labels::COMPONENT).is_some_and(|it| it == labels::COMPONENT_DRILL)
-        && !matches!(phase, Some("Succeeded" | "Failed"))
+        && !pod.status.as_ref().is_some_and(has_ended)
+}
+
+/// An injected proxy keeps the pod running after the drill's container has exited.
+fn has_ended(status: &PodStatus) -> bool {
+    let has_exited = |it: &ContainerStatus| {
+        it.name == DRILL_CONTAINER && it.state.as_ref().is_some_and(|it| it.terminated.is_some())
+    };
+    matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"))
+        || containers(status).any(has_exited)
 }
 
 /// The result; `None` while the drill runs. A pod that ends without a report decides nothing.
@@ -31,7 +39,7 @@ pub fn report(pod: &Pod, now: Timestamp) -> Option<DrillReport> {
     }
     let created = pod.creation_timestamp().map_or(now, |time| time.0);
     let what = match status.phase.as_deref() {
-        Some("Succeeded" | "Failed") => "ended without a result",
+        _ if has_ended(&status) => "ended without a result",
         Some("Running") => return None,
         _ if now.duration_since(created) > START_TIMEOUT => "did not start within five minutes",
         _ => return None,
@@ -70,4 +78,31 @@ fn cause(status: &PodStatus) -> Option<String> {
         })
     };
     status.message.clone().or_else(|| unscheduled?.message.clone()).or_else(of_container)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_drill_ends_with_its_container_although_a_proxy_runs_on() {
+        let pod = |state: Value| -> Pod {
+            let container = |name: &str, state: Value| json!({"name": name, "state": state, "image": "", "imageID": "", "ready": false, "restartCount": 0});
+            let both =
+                [container("proxy", json!({"running": {}})), container(DRILL_CONTAINER, state)];
+            serde_json::from_value(json!({
+                "metadata": {"name": "kv-drill", "labels": {labels::COMPONENT: labels::COMPONENT_DRILL}},
+                "status": {"phase": "Running", "containerStatuses": both},
+            }))
+            .unwrap()
+        };
+        let running = pod(json!({"running": {}}));
+        assert!(is_running(&running) && report(&running, Timestamp::UNIX_EPOCH).is_none());
+        let killed = pod(json!({"terminated": {"exitCode": 137, "reason": "OOMKilled"}}));
+        assert!(!is_running(&killed));
+        let message = report(&killed, Timestamp::UNIX_EPOCH).unwrap().message;
+        assert_eq!(message, "pod kv-drill ended without a result: OOMKilled");
+    }
 }

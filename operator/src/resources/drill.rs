@@ -23,6 +23,8 @@ const DEADLINE_SECONDS: i64 = 3 * 3600;
 const BASE_BYTES: u64 = 256 << 20;
 /// The sidecar takes a backup before a restore would read more of the change log than this.
 const LOG_BYTES: u64 = 4 << 30;
+/// By how much a change log typically shrinks in the store.
+const COMPRESSION: u64 = 4;
 
 /// One drill.
 pub struct DrillRun<'a> {
@@ -68,13 +70,18 @@ pub fn pod(cluster: &ValidatedCluster, backup: &ValidatedBackup, run: &DrillRun<
     Pod { metadata: meta, spec: Some(spec), status: None }
 }
 
-/// Requests and limits the disk space for a database of this size. A restore needs it twice if it rebuilds the database or
-/// goes through etcdutl, which the operator cannot foresee.
-pub fn with_disk_space(mut pod: Pod, backup: &ValidatedBackup, database: u64) -> Pod {
-    let request = database.saturating_mul(2).saturating_add(BASE_BYTES);
-    // The database may grow until the drill starts. The log is stored once and is in both databases.
-    let log = if backup.policy.change_log.is_some() { LOG_BYTES * 3 } else { 0 };
-    let limit = request.saturating_add(database).saturating_add(log);
+/// Requests and limits the disk space for a database of this size, and `log` stored bytes of the change log. A restore
+/// needs the database twice if it rebuilds it or goes through etcdutl, which the operator cannot foresee.
+///
+/// The request must be enough by itself, because some platforms lower the limit to it.
+pub fn with_disk_space(mut pod: Pod, backup: &ValidatedBackup, database: u64, log: u64) -> Pod {
+    // The log is stored once and is in both databases.
+    let most_log = if backup.policy.change_log.is_some() { LOG_BYTES * 3 } else { 0 };
+    let log = log.saturating_mul(1 + 2 * COMPRESSION).min(most_log);
+    let without_log = database.saturating_mul(2).saturating_add(BASE_BYTES);
+    let request = without_log.saturating_add(log);
+    // The database and the log may grow until the drill starts.
+    let limit = without_log.saturating_add(database).saturating_add(most_log);
     for container in pod.spec.iter_mut().flat_map(|spec| &mut spec.containers) {
         let resources = container.resources.get_or_insert_default();
         for (amounts, bytes) in [(&mut resources.requests, request), (&mut resources.limits, limit)]

@@ -124,7 +124,8 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     );
     ensure!(
         !logs.contains(&LogState::Failed),
-        "the change log failed verification; take a new backup, and run `list` to see what can be restored"
+        "the change log failed verification, or contradicts a backup; take a new backup, and run `list` to see what \
+         can be restored"
     );
     ensure!(
         !logs.contains(&LogState::Unknown),

@@ -3,6 +3,7 @@
 //! Calls go to the member that gave the linearizable list, or to the leader. A timeout is an error, and the next reconcile reads
 //! whether etcd has made the change.
 
+use api::corruption::NamedMember;
 use etcd::{MemberClient, MemberId};
 
 use crate::apply::end_members;
@@ -26,7 +27,16 @@ impl StepRunner<'_> {
         outcome(what, promoted, |error| matches!(error, etcd::Error::NotLearner))
     }
 
-    pub(crate) async fn remove_member(&self, id: u64, number: u32) -> Result<StepOutcome, Error> {
+    pub(crate) async fn remove_member(
+        &mut self,
+        id: u64,
+        number: u32,
+    ) -> Result<StepOutcome, Error> {
+        Box::pin(self.try_successor(number)).await?;
+        let alarm = planner::Alarm { member: id, kind: planner::AlarmKind::Corrupt };
+        if self.current.observed.space.alarms.contains(&alarm) {
+            self.note_corrupt(NamedMember::new(id, &self.cluster.name.member(number))).await?;
+        }
         let what = "removing a member";
         let removed = self.reader(what)?.remove(MemberId(id)).await;
         let outcome = outcome(what, removed, |error| matches!(error, etcd::Error::MemberNotFound))?;

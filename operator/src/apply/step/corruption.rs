@@ -1,0 +1,168 @@
+//! What steps do about corrupt members, and about the alarms and doubts that come back with a backup.
+
+use std::sync::Arc;
+
+use api::corruption::{NamedMember, SuspectBackup};
+use etcd::{Alarm, AlarmKind, FREEZE, MemberId};
+
+use crate::apply::corrupt_members;
+use crate::apply::step::StepRunner;
+use crate::error::Error;
+use crate::observe::databases::database;
+use crate::observe::suspects;
+use crate::record::corrupt_members::{CorruptMember, read};
+
+/// For users who remember that etcd refused writes when the backup was taken.
+const WAS_FULL: &str =
+    "the source etcd was full; its NOSPACE alarm was restored with the data and has been cleared";
+const IS_FULL: &str = "the source etcd was full (alarm NOSPACE), and so is the restored one: raise \
+                       spec.etcd.quotaBackendBytes, or delete keys";
+const IS_DOUBTED: &str = "the data has a CORRUPT alarm and may be wrong, so etcd serves no clients: restore other data, \
+                          or accept this with `etcdctl alarm disarm`";
+/// etcd's own form for data that may be wrong on any member. The planner never clears it.
+const OF_UNKNOWN_MEMBER: Alarm = Alarm { member_id: MemberId(0), kind: AlarmKind::Corrupt };
+
+impl StepRunner<'_> {
+    /// Remembers a corrupt member. etcd serves nobody until the step is taken, so a refusal does not hold it up.
+    pub(crate) async fn note_corrupt(&mut self, member: NamedMember) -> Result<(), Error> {
+        match corrupt_members::note(self.client, &self.object, &[member]).await {
+            Ok(Some(changed)) => self.object = Arc::new(changed),
+            Ok(None) => {}
+            Err(conflict @ Error::Conflict { .. }) => return Err(conflict),
+            Err(error) => {
+                let name = &self.cluster.name.name;
+                tracing::warn!(name, error = error.message(), "a corrupt member was not recorded");
+            }
+        }
+        Ok(())
+    }
+
+    /// Deals with the alarms that restore-init has left in the data, and corrects its `remarks` about them.
+    ///
+    /// etcd raises NOSPACE again if it applies, so that is cleared. Nothing would raise CORRUPT again, so that stays.
+    pub async fn settle_restored_alarms(
+        &self,
+        number: u32,
+        remarks: &mut Vec<String>,
+    ) -> Result<(), Error> {
+        let what = "handling alarms that came back with the data";
+        let failed = |source| Error::Etcd { what, source };
+        // The planner finishes a restore only with a member list.
+        let Some((_, etcd)) = &self.current.etcd.list else { return Ok(()) };
+        let answer = self.current.etcd.answers.get(&number);
+        let status = answer.and_then(|answer| answer.status.as_ref().ok());
+        let pod = self.current.pods.get(&number).map(AsRef::as_ref);
+        let has_room = status.is_none_or(|status| database(pod, status).has_room());
+        let alarms = etcd.alarms().await.map_err(failed)?;
+        for &alarm in &alarms {
+            let is_own = status.is_some_and(|it| it.member_id == alarm.member_id);
+            let is_over = alarm.kind == AlarmKind::NoSpace && has_room;
+            if alarm == OF_UNKNOWN_MEMBER || is_own && !is_over {
+                continue;
+            }
+            // It names a member of the old cluster, and would be cleared as that of a removed member.
+            if is_doubt(alarm) {
+                etcd.raise(OF_UNKNOWN_MEMBER).await.map_err(failed)?;
+            }
+            etcd.disarm(alarm).await.map_err(failed)?;
+        }
+        correct(remarks, &alarms, has_room);
+        Ok(())
+    }
+
+    /// Says so if the restored backup was taken from a corrupt member, or if newer ones were skipped for that reason.
+    pub async fn doubt_about_backup(&self) -> Vec<String> {
+        let restore = self.current.cluster.status.as_ref().and_then(|it| it.restore.as_ref());
+        let (Some(backup), Some(sidecar)) =
+            (restore.and_then(|it| it.backup.as_ref()), &self.sidecar)
+        else {
+            return Vec::new();
+        };
+        match suspects::ask(self.current, sidecar).await {
+            Ok(suspects) => doubts(&backup.id, &suspects, &read(&self.current.cluster)),
+            Err(error) => {
+                vec![format!(
+                    "it is not known whether the backup was taken from a corrupt member: {error}"
+                )]
+            }
+        }
+    }
+}
+
+fn is_doubt(alarm: Alarm) -> bool {
+    alarm.kind == AlarmKind::Corrupt && alarm != FREEZE
+}
+
+/// restore-init advises users who run etcd themselves.
+fn correct(remarks: &mut Vec<String>, alarms: &[Alarm], has_room: bool) {
+    if alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace) {
+        remarks.retain(|remark| !remark.contains("alarm NOSPACE"));
+        remarks.push(if has_room { WAS_FULL } else { IS_FULL }.to_owned());
+    }
+    if alarms.iter().copied().any(is_doubt) {
+        remarks.retain(|remark| !remark.contains("alarm CORRUPT"));
+        remarks.push(IS_DOUBTED.to_owned());
+    }
+}
+
+fn doubts(restored: &str, suspects: &[SuspectBackup], corrupt: &[CorruptMember]) -> Vec<String> {
+    let name = |suspect: &SuspectBackup| {
+        let known = corrupt.iter().find(|one| one.member.id == suspect.member);
+        known.map_or(&suspect.member, |one| &one.member.name).clone()
+    };
+    let mut remarks = Vec::new();
+    if let Some(newest) = suspects.iter().find(|one| one.is_skipped && one.id.as_str() > restored) {
+        remarks.push(format!(
+            "newer backups up to {} were skipped, because they were taken from the corrupt member {}",
+            newest.id,
+            name(newest)
+        ));
+    }
+    if let Some(used) = suspects.iter().find(|one| one.id == restored) {
+        let state = if used.is_proven {
+            "but it has passed a drill"
+        } else {
+            "and no drill has checked it, so some values may be wrong"
+        };
+        remarks.push(format!(
+            "the restored backup was taken from {}, which was later found corrupt, {state}",
+            name(used)
+        ));
+    }
+    remarks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_remarks_about_alarms_say_what_the_operator_has_done() {
+        let corrected = |alarm: Alarm, has_room| {
+            let mut remarks = vec!["full (alarm NOSPACE): run `etcdctl alarm disarm`".to_owned()];
+            correct(&mut remarks, &[alarm], has_room);
+            remarks
+        };
+        let full = Alarm { member_id: MemberId(7), kind: AlarmKind::NoSpace };
+        assert_eq!(corrected(full, true), [WAS_FULL]);
+        assert_eq!(corrected(full, false), [IS_FULL]);
+        assert_eq!(corrected(Alarm { kind: AlarmKind::Corrupt, ..full }, true)[1], IS_DOUBTED);
+        assert_eq!(corrected(FREEZE, true).len(), 1);
+    }
+
+    #[test]
+    fn a_restore_names_the_corrupt_member_behind_its_backup() {
+        let suspect = |id: &str, is_skipped| {
+            let mut one = SuspectBackup::default();
+            (one.id, one.member, one.is_skipped) = (id.into(), "a".into(), is_skipped);
+            one
+        };
+        let suspects = [suspect("3", true), suspect("2", false)];
+        let corrupt = [CorruptMember { member: NamedMember::new(10, "kv-0001"), backed_up: false }];
+        let said = doubts("2", &suspects, &corrupt).join("; ");
+        for words in ["up to 3 were skipped", "taken from kv-0001", "may be wrong"] {
+            assert!(said.contains(words), "{said}");
+        }
+        assert!(doubts("4", &suspects, &corrupt).is_empty());
+    }
+}
