@@ -42,6 +42,7 @@ mod taking;
 mod tls;
 mod typing;
 mod ui;
+mod users;
 mod verifying;
 mod warnings;
 

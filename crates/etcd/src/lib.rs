@@ -12,6 +12,7 @@
 //!          (such as Snapshot)       (plain, or TLS)
 //! ```
 
+mod accounts;
 mod authentication;
 mod client;
 mod connection;
@@ -33,6 +34,7 @@ mod tls;
 mod user;
 mod watch;
 
+pub use accounts::Grant;
 pub use authentication::{Login, ROOT, Token};
 pub use client::MemberClient;
 pub use connection::Window;

@@ -3,9 +3,11 @@
 mod manifest;
 mod preview;
 mod source;
+mod users;
 
 use anyhow::{Result, bail};
 use api::condition;
+use api::users::UsersAndRoles;
 use api::v1beta1::{Cluster, EtcdRestore, EtcdRestorePhase, Phase};
 use kube::ResourceExt;
 
@@ -55,6 +57,8 @@ async fn in_place(
         }
         output::confirm(&format!("Restore {name}?"))?;
     }
+    let before =
+        if args.no_wait { None } else { Some(Box::pin(users::live(kubernetes, cluster)).await) };
     let mut request = kubernetes.create(&request).await?;
     output::note(&format!("created EtcdRestore {}", request.name_any()));
     if !args.no_wait {
@@ -68,11 +72,18 @@ async fn in_place(
     }
     let status = request.status.unwrap_or_default();
     let message = status.message.unwrap_or_default();
-    match status.phase {
-        _ if args.no_wait => Ok(()),
-        Some(EtcdRestorePhase::Succeeded) if args.following.output.is_some() => Ok(()),
-        Some(EtcdRestorePhase::Succeeded) => {
+    match (status.phase, before) {
+        (_, None) => Ok(()),
+        (Some(EtcdRestorePhase::Succeeded), Some(before)) => {
+            let changed = Box::pin(changed_users(kubernetes, cluster, before)).await;
+            if args.following.output.is_some() {
+                for line in &changed {
+                    output::note(line);
+                }
+                return Ok(());
+            }
             output::line(&output::plain(&message))?;
+            changed.iter().try_for_each(|line| output::line(&output::plain(line)))?;
             let undo = status.undo_backup.unwrap_or_default();
             output::line(&format!(
                 "To undo it: {} restore {name} --backup {undo}",
@@ -80,6 +91,32 @@ async fn in_place(
             ))
         }
         _ => bail!("{message}"),
+    }
+}
+
+/// The restore has succeeded, so a failure here is only a warning.
+async fn changed_users(
+    kubernetes: &Kubernetes,
+    cluster: &Cluster,
+    before: Result<UsersAndRoles>,
+) -> Vec<String> {
+    match (before, users::live(kubernetes, cluster).await) {
+        (Ok(before), Ok(after)) => {
+            users::lines("Users and roles that have changed:", &before, &after)
+        }
+        (Err(_), Ok(after)) => {
+            let mut none = UsersAndRoles::default();
+            none.auth_enabled = after.auth_enabled;
+            users::lines(
+                "The earlier users and roles are not known. These were restored:",
+                &none,
+                &after,
+            )
+        }
+        (_, Err(error)) => {
+            output::warn(&format!("it is not known which users and roles have changed: {error:#}"));
+            Vec::new()
+        }
     }
 }
 

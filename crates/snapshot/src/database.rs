@@ -1,5 +1,6 @@
 //! Reads a snapshot by random access, from files and objects that do not change.
 
+mod accounts;
 mod alarms;
 pub(crate) mod crc32c;
 mod difference;
@@ -17,6 +18,7 @@ use crate::{
     revision::{self, Revision},
 };
 pub(crate) use alarms::alarm;
+pub use accounts::{Accounts, Grant};
 pub use alarms::{Alarm, AlarmKind, Patch};
 use crc32c::Crc32c;
 use walk::Walk;

@@ -34,7 +34,7 @@ mod varint;
 
 pub use checker::{Checked, Checker};
 pub use contents::{Contents, Member};
-pub use database::{Alarm, AlarmKind, Database, Patch, Record, Status};
+pub use database::{Accounts, Alarm, AlarmKind, Database, Grant, Patch, Record, Status};
 pub use error::{Error, Flaw, MetaFlaw, Result};
 pub use file::{CheckedFile, FileReader};
 pub use source::ReadAt;

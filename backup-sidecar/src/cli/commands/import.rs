@@ -25,6 +25,10 @@ pub(crate) struct ImportArgs {
           default_value = archive::layout::OUTSIDE_KUBERNETES)]
     pub namespace: String,
 
+    /// For `kubectl etcd restore`: the name of the file that arrives on standard input
+    #[arg(long, value_name = "NAME", hide = true)]
+    pub file_name: Option<String>,
+
     #[command(flatten)]
     pub store: StoreArgs,
     #[command(flatten)]
@@ -42,7 +46,10 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<()> {
     if !args.encryption.no_encryption {
         refuse_unencrypted(&opened.store, &named).await?;
     }
-    let file = open_file(&args.file, opened.is_quiet).await?;
+    let mut file = open_file(&args.file, opened.is_quiet).await?;
+    if let Some(name) = &args.file_name {
+        file = file.named(name);
+    }
     let (archive, counts) = (archive(file.uid())?, Progress::default());
     warn_of_variables(&archive);
     let storing = import::run(&opened.store, &archive, &file, opened.location.lock(), &counts);

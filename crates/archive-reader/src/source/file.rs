@@ -50,6 +50,13 @@ impl FileSource {
         Ok(Self { file, archive, committed })
     }
 
+    /// The same file under another name, for one that came through standard input.
+    #[must_use]
+    pub fn named(mut self, name: &str) -> Self {
+        name.clone_into(&mut self.file.name);
+        self
+    }
+
     /// A UID that is derived from the database, so that it mixes with no other cluster's backups.
     pub fn uid(&self) -> &str {
         self.archive.uid()

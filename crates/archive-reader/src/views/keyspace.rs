@@ -60,6 +60,11 @@ impl Keyspace {
         Ok(last)
     }
 
+    /// The users and roles.
+    pub fn accounts(&self) -> Result<snapshot::Accounts> {
+        self.0.accounts().map_err(|error| unreadable(&error))
+    }
+
     /// Sorts the selected keys in temporary files.
     pub fn rows(&self, selection: &Selection, with_digests: bool) -> Result<Rows> {
         let mut sorter = Sorter::default();

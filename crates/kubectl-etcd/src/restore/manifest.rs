@@ -109,7 +109,8 @@ mod tests {
             },
             "status": {"currentVersion": "3.5.35"},
         }));
-        let source = Source { data: Data::Revision(8), description: String::new(), flags: None };
+        let selector = crate::restore::source::Selector::Flags(Vec::new());
+        let source = Source { data: Data::Revision(8), description: String::new(), selector };
         let spec = cluster(&old.unwrap(), "before", &source).unwrap().spec;
         assert_eq!(
             (spec.hibernated, spec.service, spec.version.as_deref()),

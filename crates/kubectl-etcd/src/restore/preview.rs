@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use api::v1beta1::Cluster;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer};
 use crate::kubernetes::Kubernetes;
 use crate::output;
 use crate::restore::source::Source;
+use crate::restore::users;
 use crate::sidecar::Sidecar;
 
 /// How many keys are listed.
@@ -41,13 +42,27 @@ pub(super) async fn show(kubernetes: &Kubernetes, cluster: &Cluster, source: &So
         Ok(changes) => changes.lines().iter().for_each(|line| output::note(line)),
         Err(error) => output::warn(&format!("it is not known which keys will change: {error:#}")),
     }
+    match Box::pin(compare_users(kubernetes, cluster, source)).await {
+        Ok(lines) => lines.iter().for_each(|line| output::note(line)),
+        Err(error) => output::warn(&format!(
+            "users, roles and passwords come from the backup, and it is not known which will change: {error:#}"
+        )),
+    }
 }
 
 async fn compare(kubernetes: &Kubernetes, cluster: &Cluster, source: &Source) -> Result<Changes> {
-    let flags = source.flags.as_ref().context("the file is not uploaded")?;
-    let put_back = ["put-back", "--prefix=", "--json"].map(str::to_owned);
     let sidecar = Sidecar::of(kubernetes, cluster).await?;
-    Ok(sidecar.json::<Preview>(&[&put_back[..], flags].concat(), None).await?.changes)
+    Ok(source.read::<Preview>(&sidecar, &["put-back", "--prefix=", "--json"]).await?.changes)
+}
+
+async fn compare_users(
+    kubernetes: &Kubernetes,
+    cluster: &Cluster,
+    source: &Source,
+) -> Result<Vec<String>> {
+    let before = users::live(kubernetes, cluster).await?;
+    let after = users::stored(kubernetes, cluster, source).await?;
+    Ok(users::lines("Users and roles that will change:", &before, &after))
 }
 
 impl Changes {

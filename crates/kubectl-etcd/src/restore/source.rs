@@ -1,6 +1,6 @@
 //! The data that a restore asks for.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use api::objects::CLUSTER_NAME_MAX;
@@ -8,11 +8,12 @@ use api::v1beta1::{Backup, Cluster};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
 use crate::args::RestoreArgs;
 use crate::kubernetes::Kubernetes;
 use crate::output;
-use crate::sidecar::{self, Sidecar};
+use crate::sidecar::{self, Exited, Sidecar};
 
 const IMPORTED: &str = "-imported";
 
@@ -20,8 +21,14 @@ pub(super) struct Source {
     pub data: Data,
     /// For the user.
     pub description: String,
-    /// The sidecar's flags that select the same data. None for a file that is not uploaded.
-    pub flags: Option<Vec<String>>,
+    pub selector: Selector,
+}
+
+/// How the sidecar's commands get at the same data.
+pub(super) enum Selector {
+    Flags(Vec<String>),
+    /// A local file that is not uploaded.
+    File(PathBuf),
 }
 
 pub(super) enum Data {
@@ -68,6 +75,28 @@ impl Source {
         }
     }
 
+    /// Runs a command of the sidecar on this data.
+    pub async fn read<T: DeserializeOwned>(
+        &self,
+        sidecar: &Sidecar<'_>,
+        command: &[&str],
+    ) -> Result<T> {
+        let mut args: Vec<String> = command.iter().map(ToString::to_string).collect();
+        match &self.selector {
+            Selector::Flags(flags) => {
+                args.extend_from_slice(flags);
+                sidecar.json(&args, None).await
+            }
+            Selector::File(path) => {
+                if !path.is_file() {
+                    bail!("a dry run reads the snapshot twice, so it needs a file and not a pipe");
+                }
+                args.push("--file=-".to_owned());
+                sidecar.json(&args, Some(sidecar::input(path).await?)).await
+            }
+        }
+    }
+
     /// A time becomes a revision here, so that exactly the previewed data is restored.
     async fn moment(
         kubernetes: &Kubernetes,
@@ -88,21 +117,23 @@ impl Source {
             Some(why) => bail!("{why}. To restore {description}, pass --allow-inexact"),
             None => {}
         }
-        let flags = Some(scope.into_iter().chain([format!("--at={revision}")]).collect());
-        Ok(Self { data: Data::Revision(revision), description, flags })
+        let flags = scope.into_iter().chain([format!("--at={revision}")]).collect();
+        Ok(Self { data: Data::Revision(revision), description, selector: Selector::Flags(flags) })
     }
 
     fn backup(backup: &Backup) -> Result<Self> {
         let (name, status) = (backup.name_any(), backup.status.clone().unwrap_or_default());
         let (id, uid) = status.id.zip(status.cluster_uid).with_context(|| {
-            format!("Backup {name} is not stored: {}", status.message.unwrap_or_default())
+            let why =
+                status.message.as_deref().unwrap_or("the operator has not reported on it yet");
+            format!("Backup {name} is not stored: {why}")
         })?;
         let (of, revision) = (&backup.spec.cluster_name, status.revision.unwrap_or_default());
         let time =
             status.finish_time.map(|time| format!(", taken at {}", time.0)).unwrap_or_default();
         Ok(Self {
             description: format!("Backup {name} of {of} (revision {revision}{time})"),
-            flags: Some(selecting(of, &backup.namespace().unwrap_or_default(), &uid, &id)),
+            selector: selecting(of, &backup.namespace().unwrap_or_default(), &uid, &id),
             data: Data::Backup(name),
         })
     }
@@ -120,7 +151,8 @@ impl Source {
                 "the file is not uploaded in a dry run, so the manifest does not refer to it yet",
             );
             let description = format!("the file {}", path.display());
-            return Ok(Self { data: Data::Imported { name, uid: None }, description, flags: None });
+            let selector = Selector::File(path.to_owned());
+            return Ok(Self { data: Data::Imported { name, uid: None }, description, selector });
         }
         let mut import = ["import", "-", "--json"].map(str::to_owned).to_vec();
         import.extend([format!("--cluster={name}"), format!("--namespace={namespace}")]);
@@ -130,20 +162,32 @@ impl Source {
         );
         output::note(&format!("uploading {}", path.display()));
         let sidecar = Sidecar::of(kubernetes, cluster).await?;
-        let Manifest { id, revision, cluster: Owner { uid } } =
-            sidecar.json(&import, Some(input)).await?;
+        let file_name = path.file_name().filter(|_| path.is_file());
+        let flag = file_name.map(|name| format!("--file-name={}", name.to_string_lossy()));
+        let named: Vec<String> = import.iter().cloned().chain(flag).collect();
+        let Manifest { id, revision, cluster: Owner { uid } } = match sidecar
+            .json(&named, Some(input))
+            .await
+        {
+            // A sidecar of an earlier release does not know the flag.
+            Err(error) if named != import && matches!(error.downcast_ref(), Some(Exited(2))) => {
+                output::note("trying again without the file's name");
+                sidecar.json(&import, Some(sidecar::input(path).await?)).await?
+            }
+            imported => imported?,
+        };
         output::note(&format!("stored it as backup {id} of {namespace}/{name}"));
         Ok(Self {
             description: format!("revision {revision} of the file {}", path.display()),
-            flags: Some(selecting(&name, namespace, &uid, &id)),
+            selector: selecting(&name, namespace, &uid, &id),
             data: Data::Imported { name, uid: Some(uid) },
         })
     }
 }
 
-fn selecting(cluster: &str, namespace: &str, uid: &str, id: &str) -> Vec<String> {
+fn selecting(cluster: &str, namespace: &str, uid: &str, id: &str) -> Selector {
     let flags = [("cluster", cluster), ("namespace", namespace), ("uid", uid), ("at", id)];
-    flags.iter().map(|(flag, value)| format!("--{flag}={value}")).collect()
+    Selector::Flags(flags.iter().map(|(flag, value)| format!("--{flag}={value}")).collect())
 }
 
 /// A file is stored under another name, or it would count as the cluster's newest backup.
