@@ -10,6 +10,7 @@
 
 pub(crate) mod compare;
 mod earlier;
+pub(crate) mod handling;
 pub(crate) mod import;
 pub(crate) mod job;
 mod manifest;

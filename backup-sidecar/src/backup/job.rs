@@ -32,8 +32,8 @@ pub trait BackupRunner: Send + Sync {
 /// Which backup to take.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupJob {
-    /// Only [`Reason::Scheduled`] may end as [`BackupOutcome::Unchanged`]. With [`Reason::BeforeUpgrade`] the backup is
-    /// read back before it counts as stored.
+    /// Only [`Reason::Scheduled`] may end as [`BackupOutcome::Unchanged`]. `Handling` has the rest of what a reason
+    /// means.
     pub reason: Reason,
     /// The ID of the order, for the manifest.
     pub request: Option<String>,

@@ -18,6 +18,7 @@ use jiff::{SignedDuration, Timestamp};
 use tokio_util::sync::CancellationToken;
 
 use super::earlier::{self, Search};
+use super::handling::Handling;
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use super::owner::Owner;
 use super::pipeline::{Rate, StreamError, Streamed};
@@ -97,13 +98,10 @@ impl BackupRunner for EtcdBackup {
         if has_no_operator {
             earlier::warn(&store, &archive, before, Some(&manifest)).await;
         }
-        // An upgrade puts the data at risk, and members that all stop may leave no other copy. So these wait until the
-        // backup was read back.
-        let verified = match job.reason {
-            Reason::BeforeUpgrade | Reason::BeforeHibernation | Reason::BeforeRestore => {
-                Some(read_back::run(&store, &archive, manifest.id, &progress).await?)
-            }
-            _ => None,
+        let verified = if Handling::of(job.reason).is_read_back {
+            Some(read_back::run(&store, &archive, manifest.id, &progress).await?)
+        } else {
+            None
         };
         Ok(BackupOutcome::Stored { manifest: Box::new(manifest), digest, verified })
     }
@@ -163,10 +161,8 @@ impl EtcdBackup {
         self.cluster_info.read().await.etcd_cluster_id
     }
 
-    /// No rate limit before a recovery and before the deletion of a cluster: the operator waits, and no client writes.
     fn rate(&self, job: &BackupJob) -> Option<Rate> {
-        let is_urgent = matches!(job.reason, Reason::BeforeRecovery | Reason::Final);
-        self.rate.filter(|_| !is_urgent)
+        if Handling::of(job.reason).is_rate_limited { self.rate } else { None }
     }
 
     /// Gives all members that answer, and the one to take the snapshot from. Leaves out the `failed` members.
@@ -187,12 +183,9 @@ impl EtcdBackup {
             BackupError { is_final, ..problem }
         })?;
         all.retain(|one| !failed.contains(&one.status.member_id));
-        let purpose = match (job.reason, &job.member) {
-            (Reason::BeforeRecovery, Some(_)) => Purpose::LastCopy,
-            (Reason::BeforeRecovery, None) | (Reason::Final, _) => Purpose::QuorumLost,
-            (_, Some(_)) => Purpose::NamedMember,
-            _ => Purpose::Regular,
-        };
+        let handling = Handling::of(job.reason);
+        let purpose =
+            if job.member.is_some() { handling.named_member } else { handling.any_member };
         let chosen = choice::choose(&all, purpose, job.member.as_deref()).map_err(|error| {
             match job.member {
                 // The caller has named this member, so no other member may take its place.

@@ -1,0 +1,61 @@
+//! How a backup is taken, by its reason.
+
+use archive::manifest::Reason;
+
+use crate::members::choice::Purpose;
+
+/// All that depends on the reason of a backup while it is taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Handling {
+    /// Whether etcd is read slowly, to spare its clients. That does not help clients who wait for the backup to end, or
+    /// whose etcd is about to stop.
+    pub is_rate_limited: bool,
+    /// Whether it counts as stored only after it was read back. An upgrade puts the data at risk, and members that all
+    /// stop may leave no other copy.
+    pub is_read_back: bool,
+    /// How a member is chosen if the order names none.
+    pub any_member: Purpose,
+    /// What is required of a member that the order names.
+    pub named_member: Purpose,
+}
+
+impl Handling {
+    pub(crate) fn of(reason: Reason) -> Self {
+        let regular = Self {
+            is_rate_limited: true,
+            is_read_back: false,
+            any_member: Purpose::Regular,
+            named_member: Purpose::NamedMember,
+        };
+        let urgent = Self { is_rate_limited: false, ..regular };
+        match reason {
+            Reason::Scheduled | Reason::OnDemand | Reason::Other => regular,
+            Reason::BeforeUpgrade => Self { is_read_back: true, ..regular },
+            Reason::BeforeHibernation | Reason::BeforeRestore => {
+                Self { is_read_back: true, ..urgent }
+            }
+            Reason::BeforeRecovery => {
+                Self { any_member: Purpose::QuorumLost, named_member: Purpose::LastCopy, ..urgent }
+            }
+            Reason::Final => Self {
+                any_member: Purpose::QuorumLost,
+                named_member: Purpose::QuorumLost,
+                ..urgent
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_of_a_frozen_etcd_is_taken_at_full_speed_and_read_back() {
+        for reason in [Reason::BeforeRestore, Reason::BeforeHibernation] {
+            let handling = Handling::of(reason);
+            assert!(!handling.is_rate_limited && handling.is_read_back, "{reason:?}");
+        }
+        assert!(Handling::of(Reason::BeforeUpgrade).is_rate_limited, "clients still write");
+    }
+}
