@@ -1,5 +1,7 @@
 //! The checked command line of `run`.
 
+mod drill;
+
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -65,13 +67,7 @@ impl TryFrom<RunArgs> for Config {
     type Error = RestoreError;
 
     fn try_from(args: RunArgs) -> Result<Self, RestoreError> {
-        let backup = match args.common.backup.as_str() {
-            LATEST => None,
-            id => Some(id.parse().map_err(usage)?),
-        };
-        if backup.is_none() && args.common.manifest_digest.is_some() {
-            return Err(usage("--manifest-digest applies to one backup; select it with --backup"));
-        }
+        let (backup, manifest_digest) = named_backup(&args.common)?;
         let moment = args.at.as_ref().or(args.to.as_ref());
         let to = moment.map(|text| input::moment(text)).transpose().map_err(usage)?;
         let mut target = to.unwrap_or_default();
@@ -82,7 +78,6 @@ impl TryFrom<RunArgs> for Config {
         // A relative time stays as it is written, so that a second run finds its own data directory.
         let at =
             moment.map(|to| to.parse().map_or_else(|_| to.clone(), |it: Moment| it.to_string()));
-        let manifest_digest = args.common.manifest_digest.as_deref().map(str::parse).transpose();
         let from = from(&args.common)?;
         // Another file at the same path is another restore.
         let file = if let From::File(path) = &from { path.metadata().ok() } else { None };
@@ -107,7 +102,7 @@ impl TryFrom<RunArgs> for Config {
             target,
             accepts_last_backup: args.to.is_some(),
             lone_backup: backup.filter(|_| moment.is_none()),
-            manifest_digest: manifest_digest.map_err(usage)?,
+            manifest_digest,
             data_dir: data_dir(&args.data_dir)?,
             member: MemberFlags::try_from(&args.member)?,
             quota: Quota::of(args.common.quota_backend_bytes),
@@ -121,6 +116,19 @@ impl TryFrom<RunArgs> for Config {
             pins: true,
         })
     }
+}
+
+/// `--backup` and `--manifest-digest`.
+fn named_backup(args: &CommonArgs) -> Result<(Option<BackupId>, Option<Digest>), RestoreError> {
+    let backup = match args.backup.as_str() {
+        LATEST => None,
+        id => Some(id.parse().map_err(usage)?),
+    };
+    if backup.is_none() && args.manifest_digest.is_some() {
+        return Err(usage("--manifest-digest applies to one backup; select it with --backup"));
+    }
+    let digest = args.manifest_digest.as_deref().map(str::parse).transpose();
+    Ok((backup, digest.map_err(usage)?))
 }
 
 /// The flags, apart from the source and the moment, that make another data directory.

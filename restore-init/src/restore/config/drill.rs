@@ -1,0 +1,50 @@
+//! The restore within a drill.
+
+use std::path::Path;
+
+use archive::timeline::Moment;
+use archive_reader::{RestorePlan, Target};
+
+use super::{CommonArgs, Config, MemberFlags, Quota, RestoreError, RestoreId};
+use crate::data_dir::member::MemberArgs;
+
+impl Config {
+    /// Restores as a recovery does: as far as the change log reaches, and with raised revisions. It pins nothing.
+    pub(crate) fn of_drill(
+        common: &CommonArgs,
+        data_dir: &Path,
+        member: &MemberArgs,
+    ) -> Result<Self, RestoreError> {
+        let (backup, manifest_digest) = super::named_backup(common)?;
+        let mut target = Target::new(backup, Some(Moment::Latest));
+        target.or_earlier = true;
+        Ok(Self {
+            from: super::from(common)?,
+            target,
+            accepts_last_backup: false,
+            lone_backup: None,
+            manifest_digest,
+            uid: common.uid.clone(),
+            data_dir: super::data_dir(data_dir)?,
+            member: MemberFlags::try_from(member)?,
+            bump: Some(api::restore::REVISION_JUMP),
+            without_passwords: false,
+            quota: Quota::of(common.quota_backend_bytes),
+            etcd: None,
+            etcdutl: common.etcdutl.clone(),
+            restore_id: RestoreId { id: "drill".to_owned(), flags: None },
+            key_file: common.key_file.clone(),
+            pins: false,
+            shared_flags: Vec::new(),
+        })
+    }
+
+    /// Restores the backup of this plan and no other. Without its log, the backup may lack later passwords.
+    pub(crate) fn follow(&mut self, plan: &RestorePlan, with_log: bool) {
+        self.target.backup = Some(plan.manifest.id);
+        self.target.moment = with_log.then_some(Moment::Latest);
+        self.manifest_digest = self.manifest_digest.or(Some(plan.digest));
+        self.uid = Some(plan.manifest.cluster.uid.clone());
+        self.without_passwords = !with_log;
+    }
+}
