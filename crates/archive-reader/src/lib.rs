@@ -31,6 +31,7 @@ mod order;
 mod plan;
 mod reader;
 mod resolve;
+mod select;
 mod settle;
 mod sort;
 mod source;

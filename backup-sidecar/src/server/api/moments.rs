@@ -2,7 +2,7 @@
 
 use api::sidecar::{CheckedPoint, RestorePoint};
 use archive::{compatibility, timeline::Moment};
-use archive_reader::{RestorePlan, input};
+use archive_reader::input;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -34,7 +34,7 @@ pub(super) async fn get(
     if matches!(target.moment, Some(Moment::Time(_))) && !plan.is_marked {
         return Err(archive::Error::NotFound("a change log of that time".into()).into());
     }
-    json(StatusCode::OK, &Answer { point: point(&plan), inexact: plan.inexact })
+    json(StatusCode::OK, &Answer { point: plan.point(), inexact: plan.inexact })
 }
 
 /// Reads all that a restore of the moment would read. Refuses an inexact moment unless `allowInexact` is set.
@@ -74,14 +74,5 @@ pub(super) async fn check(
     }
     let notes = plan.inexact.iter().chain(&plan.warnings).cloned();
     let message = std::iter::once(plan.to_string()).chain(notes).collect::<Vec<_>>().join("; ");
-    json(StatusCode::OK, &CheckedPoint::new(point(&plan), message))
-}
-
-fn point(plan: &RestorePlan) -> RestorePoint {
-    RestorePoint {
-        backup: plan.manifest.id.to_string(),
-        cluster_uid: plan.archive.uid().to_owned(),
-        revision: i64::try_from(plan.revision).unwrap_or(i64::MAX),
-        time: plan.time,
-    }
+    json(StatusCode::OK, &CheckedPoint::new(plan.point(), message))
 }
