@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use api::sidecar::StoredBackup;
+use api::selection::Purpose;
 use api::v1beta1::{Cluster, EtcdRestore, SelectedData};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use crate::apply::restore_source::{self, in_place::query, namesakes};
+use crate::apply::restore_source::selection::{self, Unselected};
+use crate::apply::restore_source::{self, in_place::query};
 use crate::apply::sidecar::BackupContext;
 use crate::error::SidecarError;
 use crate::observe::backups::reference;
@@ -54,6 +55,15 @@ impl From<SidecarError> for Unchecked {
     }
 }
 
+impl From<Unselected> for Unchecked {
+    fn from(unselected: Unselected) -> Self {
+        match unselected {
+            Unselected::Failed(error) => error.into(),
+            Unselected::Refused(why) => Self::Refused(in_place::own_fields(&why)),
+        }
+    }
+}
+
 /// The requested data, if it is intact and fits the cluster. It is not pruned for a day.
 pub async fn check(
     cluster: &Cluster,
@@ -68,20 +78,20 @@ pub async fn check(
     let own = at.sidecar().await.map_err(|error| Unchecked::Waiting(error.message()))?;
     let own = own.ok_or_else(|| Unchecked::Waiting("waiting for the backup sidecar".into()))?;
     let own_backups = own.backups().await?;
-    let has_passwords = own_backups.first().is_some_and(|newest| newest.auth_enabled)
+    let newest = own_backups.iter().find(|it| !it.is_unread);
+    let has_passwords = newest.is_some_and(|newest| newest.auth_enabled)
         || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
     let external = in_place::is_external(cluster, request, &query);
-    let (server, all) = if external {
-        Box::pin(listed_externally(&query, at)).await?
+    let server = if external {
+        Box::pin(restore_server(&query, at)).await?
     } else {
         // A store that fails shows in the check.
         drop(own.flush_log().await);
-        (own, own_backups)
+        own
     };
-    let uid = namesakes::meant(&query, &all);
-    let uid = uid.map_err(|why| Unchecked::Refused(in_place::own_fields(&why)))?;
-    let uid = uid.ok_or_else(|| Unchecked::Refused(nothing_stored(&query)))?;
-    let moment = query.id.clone().or(query.target.name()).unwrap_or_else(|| "latest".into());
+    let selected = selection::select(&server, &query, Purpose::InPlace).await?;
+    let stored = &selected.backup;
+    let (moment, uid) = (selection::moment(&query), &stored.cluster_uid);
     let version = cluster.status.as_ref().and_then(|status| status.current_version.as_deref());
     let version = version.unwrap_or(&at.cluster.version);
     let is_open = request.spec.without_passwords
@@ -95,9 +105,9 @@ pub async fn check(
             }
             checked => checked?,
         };
-    let is_it = |it: &&StoredBackup| it.id == checked.point.backup && it.cluster_uid == uid;
-    let unlisted = || Unchecked::Waiting("waiting until the backup is listed".into());
-    let stored = all.iter().find(is_it).ok_or_else(unlisted)?;
+    if checked.point.backup != stored.id {
+        return Err(Unchecked::Waiting("checking a backup that was stored meanwhile".into()));
+    }
     if has_passwords && !stored.auth_enabled && !request.spec.without_passwords {
         return Err(Unchecked::Refused(format!(
             "the cluster has authentication and backup {} has none, {UNPROTECTED}",
@@ -107,22 +117,26 @@ pub async fn check(
     let backup = reference(stored);
     pins::pin(&server, &backup).await.map_err(Unchecked::Waiting)?;
     let mut data = SelectedData::new(pinned(&backup), checked.point.revision, checked.message);
-    data.highest_revision = all.iter().map(|it| it.revision).fold(data.revision, i64::max);
+    data.highest_revision = if external {
+        data.revision.max(selected.highest_revision)
+    } else {
+        own_backups.iter().map(|it| it.revision).fold(data.revision, i64::max)
+    };
     data.external = external;
     Ok(data)
 }
 
-/// The restore server, which the cluster's reconcile starts, and its backups.
-async fn listed_externally(
+/// The restore server, which the cluster's reconcile starts.
+async fn restore_server(
     query: &BackupQuery,
     at: &BackupContext<'_>,
-) -> Result<(Arc<SidecarClient>, Vec<StoredBackup>), Unchecked> {
+) -> Result<Arc<SidecarClient>, Unchecked> {
     if let Some(problem) = restore_source::missing_volume(query, at).await {
         return Err(Unchecked::Refused(problem));
     }
     let access = at.with_restore_access(&query.place).await;
     access.map_err(|error| Unchecked::Waiting(error.message()))?;
-    restore_source::list(query, at).await.map_err(Unchecked::Waiting)
+    restore_source::server_for(query, at).await.map_err(Unchecked::Waiting)
 }
 
 /// A time in the future is usually a local time written as UTC.
@@ -142,11 +156,4 @@ fn refuse_future(request: &EtcdRestore, target: BackupTarget) -> Result<(), Unch
 fn may_be_logged_soon(cluster: &Cluster, query: &BackupQuery, now: Timestamp) -> bool {
     let has_log = cluster.spec.backup.as_ref().is_some_and(|policy| policy.change_log.is_some());
     has_log && matches!(query.target, BackupTarget::Time(time) if now.duration_since(time) < LATE)
-}
-
-fn nothing_stored(query: &BackupQuery) -> String {
-    format!(
-        "there is no backup of {}/{} in that location: check the names and the location",
-        query.namespace, query.cluster
-    )
 }

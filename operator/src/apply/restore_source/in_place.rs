@@ -3,10 +3,11 @@
 
 use api::v1beta1::{Backup, Cluster, EtcdRestore, InPlaceRestoreStatus};
 use kube::runtime::reflector::ObjectRef;
-use planner::{Archive, RestoreSource, RestoreStage, is_all_lost};
+use planner::{RestoreSource, is_all_lost};
 
 use crate::apply::sidecar::BackupContext;
 use crate::observe::in_place::is_open;
+use crate::observe::restore_kind::{RestoreKind, Server};
 use crate::observe::state::{ClusterState, SelectedBackup};
 use crate::record::restore::backup;
 use crate::spec::in_place;
@@ -29,65 +30,49 @@ pub fn query(
 }
 
 /// What the restore server must serve for an `EtcdRestore`, if anything.
-pub(super) fn served(current: &ClusterState, at: &BackupContext<'_>) -> Option<BackupQuery> {
+pub(super) fn served(
+    current: &ClusterState,
+    kind: RestoreKind<'_>,
+    at: &BackupContext<'_>,
+) -> Option<BackupQuery> {
     let (cluster, request) = (&current.cluster, current.restore_request.as_deref()?);
     let is_needed = match in_place::row(cluster, request) {
         None => is_open(request, cluster),
-        Some(row) => row.finished.is_none() || origin(current).is_some() || is_read(current),
+        Some(row) => row.finished.is_none() || kind.server() == Server::ForRequest,
     };
     let query = is_needed.then(|| query(cluster, request, at).ok())??;
     in_place::is_external(cluster, request, &query).then_some(query)
 }
 
-/// Whether the recorded restore reads the external data of an `EtcdRestore`.
-pub(super) fn is_read(current: &ClusterState) -> bool {
-    let stage = current.observed.record.restore.as_ref().map(|restore| &restore.stage);
-    let Some(RestoreStage::Restoring { backup: read, .. }) = stage else { return false };
-    let cluster = &current.cluster;
-    let row = in_place::running(cluster).or(in_place::last_succeeded(cluster));
-    row.is_some_and(|row| row.selected.external && backup(&row.selected.backup) == *read)
-}
-
-/// The source of a cluster that is or was restored in place. `None` for other clusters.
-pub(super) fn find(current: &ClusterState) -> Option<(RestoreSource, Option<SelectedBackup>)> {
-    if let Some(row) = in_place::running(&current.cluster).filter(|row| row.failure.is_none()) {
-        // Until the present data is stored, a restore that is recorded is a recovery, and goes up to the newest change.
-        let is_saved = current.observed.record.hibernation.as_ref().map(|it| it.backup.is_some());
-        return Some((RestoreSource::None, (is_saved == Some(true)).then(|| selected(row))));
-    }
-    let last = in_place::last_succeeded(&current.cluster)?;
-    let source = match origin(current) {
-        None if is_all_lost(&current.observed) => RestoreSource::Missing(format!(
-            "backups from before EtcdRestore {} are not used, because they have the changes that it undid",
-            last.name
-        )),
-        None => RestoreSource::None,
-        Some(row) if row.selected.external && current.restore_request.is_none() => {
-            RestoreSource::Missing(format!(
-                "its data came from {}, which cannot be read since EtcdRestore {} was deleted",
-                row.selected.backup.location, row.name
-            ))
-        }
-        Some(row) => {
-            let found = RestoreSource::Found { backup: backup(&row.selected.backup) };
-            return Some((found, Some(selected(row))));
-        }
-    };
-    Some((source, None))
-}
-
-fn selected(row: &InPlaceRestoreStatus) -> SelectedBackup {
+/// The data that was checked before the restore began.
+pub(super) fn selected(row: &InPlaceRestoreStatus) -> SelectedBackup {
     let data = &row.selected;
     let (message, highest) = (data.message.clone(), data.highest_revision);
     SelectedBackup { message, highest, asked: None, revision: Some(data.revision) }
 }
 
-/// The restore that the data came from, if everything is lost and no backup was stored since.
-fn origin(current: &ClusterState) -> Option<&InPlaceRestoreStatus> {
-    let status = current.cluster.status.as_ref()?;
-    let was_never_stored = status.last_restore.as_ref().is_some_and(|last| !last.backed_up);
-    let has_none =
-        matches!(&current.observed.archive, Archive::Known { backups, .. } if backups.is_empty());
-    let is_it = was_never_stored && has_none && status.restore.is_none();
-    in_place::last_succeeded(&current.cluster).filter(|_| is_it && is_all_lost(&current.observed))
+/// The same data once more.
+pub(super) fn again(
+    current: &ClusterState,
+    row: &InPlaceRestoreStatus,
+) -> (RestoreSource, Option<SelectedBackup>) {
+    if row.selected.external && current.restore_request.is_none() {
+        let why = format!(
+            "its data came from {}, which cannot be read since EtcdRestore {} was deleted",
+            row.selected.backup.location, row.name
+        );
+        return (RestoreSource::Missing(why), None);
+    }
+    (RestoreSource::Found { backup: backup(&row.selected.backup) }, Some(selected(row)))
+}
+
+/// For a recovery that finds no backup: why those from before a restore in place do not count.
+pub(super) fn undone(current: &ClusterState) -> RestoreSource {
+    match in_place::last_succeeded(&current.cluster) {
+        Some(last) if is_all_lost(&current.observed) => RestoreSource::Missing(format!(
+            "backups from before EtcdRestore {} are not used, because they have the changes that it undid",
+            last.name
+        )),
+        Some(_) | None => RestoreSource::None,
+    }
 }

@@ -1,8 +1,8 @@
-//! `spec.restore`: which backup a new cluster starts from. The cluster starts from it once more if it loses everything
-//! before it has stored a backup of its own.
+//! Finds the data of each [`RestoreKind`] that does not simply use the cluster's newest backup, and runs the restore
+//! server for it.
 //!
 //! ```text
-//! spec.restore ──> query ──> restore server ──> its list ──> selection ──> RestoreSource
+//! spec.restore ──> query ──> restore server ──> its selection ──> RestoreSource
 //!                                └── the first member's restore-init downloads the backup from it
 //! ```
 //!
@@ -12,69 +12,34 @@
 pub mod check;
 mod copy;
 pub mod in_place;
-mod namesakes;
-pub mod selection;
+mod repeat;
+mod selection;
 
 use std::sync::Arc;
 
 use api::labels;
-use api::sidecar::StoredBackup;
+use api::selection::Purpose;
 use api::v1beta1::{Cluster, LastRestoreStatus, PinnedBackup, RestoreCause};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt};
-use planner::{Archive, BackupRef, RestoreSource, is_all_lost};
+use planner::{BackupRef, RestoreSource};
 
 use crate::apply::restore_server::RestoreServer;
-use crate::apply::restore_source::selection::{BackupSelection, choose, same};
+use crate::apply::restore_source::selection::Unselected;
 use crate::apply::sidecar::BackupContext;
 use crate::clock;
-use crate::error::Error;
+use crate::error::{Error, SidecarError};
 use crate::k8s::with_timeout;
+use crate::observe::backups::reference;
+use crate::observe::restore_kind::{Origin, RestoreKind, Server};
 use crate::observe::state::{ClusterState, SelectedBackup};
 use crate::sidecar::client::SidecarClient;
 use crate::sidecar::pins;
-use crate::sidecar::pins::{BackupPin, uid_in};
+use crate::sidecar::pins::BackupPin;
 use crate::spec::backup_defaults::BackupDefaults;
 use crate::spec::restore;
-use crate::spec::restore::{BackupQuery, BackupTarget};
-
-/// Whether the cluster still needs data from what `spec.restore` names.
-pub fn is_wanted(current: &ClusterState) -> bool {
-    let is_new = !current.observed.has_served();
-    let wants = || is_new || is_read(current) || origin(current).is_some();
-    let spec = &current.cluster.spec;
-    if in_place::find(current).is_some() {
-        return false;
-    }
-    let is_copied = is_new && spec.copied().is_some();
-    is_copied || spec.restore.is_some() && wants()
-}
-
-/// Whether a backup is of another cluster than the one with this UID.
-pub fn is_of_another(location: &str, uid: &str) -> bool {
-    uid_in(location).is_some_and(|other| other != uid)
-}
-
-/// Whether the current restore reads from the restore server.
-pub fn is_read(current: &ClusterState) -> bool {
-    let stage = current.observed.record.restore.as_ref().map(|restore| &restore.stage);
-    let uid = current.cluster.metadata.uid.as_deref().unwrap_or_default();
-    matches!(stage, Some(planner::RestoreStage::Restoring { backup, .. }) if is_of_another(&backup.location, uid))
-        || in_place::is_read(current)
-}
-
-/// The backup that this cluster started from, if everything is lost and the cluster never stored a backup of its own.
-/// An empty archive does not prove the latter, since a user may have moved the backups.
-fn origin(current: &ClusterState) -> Option<&LastRestoreStatus> {
-    let status = current.cluster.status.as_ref()?;
-    let last = status.last_restore.as_ref().filter(|last| !last.backed_up)?;
-    let uid = current.cluster.metadata.uid.as_deref()?;
-    let has_none =
-        matches!(&current.observed.archive, Archive::Known { backups, .. } if backups.is_empty());
-    let is_it = has_none && is_of_another(&last.backup.location, uid);
-    (is_it && status.restore.is_none() && is_all_lost(&current.observed)).then_some(last)
-}
+use crate::spec::restore::BackupQuery;
 
 /// The backup to restore, and how it was selected. Once a backup is recorded, this only keeps it from being pruned, unless
 /// the spec asks for another one.
@@ -83,43 +48,71 @@ pub async fn find(
     backups: &BackupContext<'_>,
     pinned: &mut BackupPin,
 ) -> (RestoreSource, Option<SelectedBackup>) {
-    if let Some(found) = in_place::find(current) {
-        return found;
+    let is_recorded = current.observed.record.restore.is_some();
+    match RestoreKind::of(current) {
+        RestoreKind::Requested | RestoreKind::Copy => {
+            Box::pin(for_new_cluster(current, backups, pinned)).await
+        }
+        RestoreKind::Repeat(Origin::Requested(_)) if is_recorded => {
+            (keep_recorded(current, backups, pinned).await, None)
+        }
+        RestoreKind::Repeat(Origin::Requested(origin)) => {
+            Box::pin(from_spec(current, Some(origin), backups, pinned)).await
+        }
+        RestoreKind::InPlace(row) => (RestoreSource::None, Some(in_place::selected(row))),
+        RestoreKind::Repeat(Origin::InPlace(row)) if !is_recorded => in_place::again(current, row),
+        RestoreKind::Repeat(Origin::InPlace(_))
+        | RestoreKind::GivenUp(_)
+        | RestoreKind::Waking
+        | RestoreKind::Recovery => (in_place::undone(current), None),
     }
-    let defaults = &backups.memory.defaults;
+}
+
+async fn for_new_cluster(
+    current: &ClusterState,
+    backups: &BackupContext<'_>,
+    pinned: &mut BackupPin,
+) -> (RestoreSource, Option<SelectedBackup>) {
     let asks_for_another = !current.observed.has_served()
-        && (asks_for_another(&current.cluster, defaults)
+        && (asks_for_another(&current.cluster, &backups.memory.defaults)
             || copy::to_freeze(current) == Some(true)
             || has_lost_copy(current, backups).await);
-    let is_open = current.observed.record.restore.is_none() || asks_for_another;
-    if let Some(is_frozen) = copy::to_freeze(current).filter(|_| is_open) {
-        return (RestoreSource::ToFreeze(is_frozen), None);
-    }
     if current.observed.record.restore.is_some() && !asks_for_another {
         return (keep_recorded(current, backups, pinned).await, None);
     }
-    let origin = origin(current).cloned();
-    if origin.is_none() && !is_wanted(current) {
+    if let Some(is_frozen) = copy::to_freeze(current) {
+        return (RestoreSource::ToFreeze(is_frozen), None);
+    }
+    let spec = &current.cluster.spec;
+    if spec.restore.is_none() && spec.copied().is_none() {
         return (RestoreSource::None, None);
     }
-    let selection = match query(current, backups) {
-        Err(problem) => Ok(BackupSelection::None(problem)),
-        Ok(query) => select(&query, origin.as_ref(), backups).await,
-    };
-    let asked = restore::asked(&current.cluster, defaults);
-    match (selection, origin) {
-        (Err(why), _) => (RestoreSource::Unresolved(why), None),
-        (Ok(BackupSelection::None(problem)), None) => (RestoreSource::Missing(problem), None),
-        (Ok(BackupSelection::None(problem)), Some(origin)) => {
-            (RestoreSource::Missing(origin_problem(&origin, &problem)), None)
-        }
-        (Ok(BackupSelection::One { backup, before, message, highest, revision, .. }), _) => {
-            pinned.pinned(&backup.id, before, clock::now());
-            let message = copy::message(current, &backup).unwrap_or(message);
-            let selected = SelectedBackup { message, highest, asked, revision };
-            (RestoreSource::Found { backup: *backup }, Some(selected))
+    from_spec(current, None, backups, pinned).await
+}
+
+/// What the spec names, or else the data of `origin` in the same place.
+async fn from_spec(
+    current: &ClusterState,
+    origin: Option<&LastRestoreStatus>,
+    at: &BackupContext<'_>,
+    pinned: &mut BackupPin,
+) -> (RestoreSource, Option<SelectedBackup>) {
+    match (Box::pin(select(current, origin, at, pinned)).await, origin) {
+        (Ok((backup, selected)), _) => (RestoreSource::Found { backup }, Some(selected)),
+        (Err(NoData::Yet(why)), _) => (RestoreSource::Unresolved(why), None),
+        (Err(NoData::Missing(why)), None) => (RestoreSource::Missing(why), None),
+        (Err(NoData::Missing(why)), Some(origin)) => {
+            (RestoreSource::Missing(origin_problem(origin, &why)), None)
         }
     }
+}
+
+/// Why there is nothing to restore.
+enum NoData {
+    /// The restore waits for this.
+    Yet(String),
+    /// The user must act.
+    Missing(String),
 }
 
 /// Whether the copy of a running etcd that is recorded is gone with the pod that had it.
@@ -130,8 +123,9 @@ async fn has_lost_copy(current: &ClusterState, at: &BackupContext<'_>) -> bool {
     if query.copied.is_none() {
         return false;
     }
-    let listed = list(&query, at).await;
-    listed.is_ok_and(|(_, all)| !all.is_empty() && all.iter().all(|it| it.id != backup.id))
+    let Ok(server) = server_for(&query, at).await else { return false };
+    let Ok(all) = server.all_backups().await else { return false };
+    !all.backups.is_empty() && all.backups.iter().all(|it| it.id != backup.id)
 }
 
 /// Whether the spec asks for something else than what is recorded. A backup can be exchanged until clients reach the
@@ -143,62 +137,47 @@ fn asks_for_another(cluster: &Cluster, defaults: &BackupDefaults) -> bool {
     restore::asked(cluster, defaults).is_some_and(|asked| asked != *recorded)
 }
 
-/// Selects a backup, which from now on is not pruned. An error says what the restore waits for.
+/// Selects a backup, which from now on is not pruned.
 async fn select(
-    query: &BackupQuery,
+    current: &ClusterState,
     origin: Option<&LastRestoreStatus>,
     at: &BackupContext<'_>,
-) -> Result<BackupSelection, String> {
-    if let Some(problem) = missing_volume(query, at).await {
-        return Ok(BackupSelection::None(problem));
+    pinned: &mut BackupPin,
+) -> Result<(BackupRef, SelectedBackup), NoData> {
+    let query = query(current, at).map_err(NoData::Missing)?;
+    if let Some(problem) = missing_volume(&query, at).await {
+        return Err(NoData::Missing(problem));
     }
-    let (server, all) = list(query, at).await?;
-    let selection = match origin {
-        Some(origin) => again(query, origin, &server, &all).await?,
-        None => match exactly(query, &server, &all).await? {
-            Some(exact) => exact,
-            None => choose(query, &all),
-        },
-    };
-    if let BackupSelection::One { backup, .. } = &selection {
-        pins::pin(&server, backup).await?;
-    }
-    Ok(selection)
-}
-
-/// The backup that leads exactly to the wanted revision or time. `None` if there is none: then the last backup before
-/// that moment is taken.
-async fn exactly(
-    query: &BackupQuery,
-    server: &SidecarClient,
-    all: &[StoredBackup],
-) -> Result<Option<BackupSelection>, String> {
-    let uid = namesakes::meant(query, all).ok().flatten();
-    let (Some(to), Some(uid)) = (query.target.name(), uid) else { return Ok(None) };
-    let point = server.restore_point(&to, uid).await.map_err(|error| error.to_string())?;
-    Ok(point.and_then(|point| selection::exact(query, &point, all)))
-}
-
-/// The data with which the cluster began. What the change log had of it may be deleted by now; then the backup alone comes
-/// back.
-async fn again(
-    query: &BackupQuery,
-    origin: &LastRestoreStatus,
-    server: &SidecarClient,
-    all: &[StoredBackup],
-) -> Result<BackupSelection, String> {
-    let last = origin.backup.revision;
-    let up_to = origin.up_to.unwrap_or(last);
-    if up_to > last {
-        let uid = uid_in(&origin.backup.location);
-        let query = BackupQuery { target: BackupTarget::Revision(up_to), uid, ..query.clone() };
-        if let Some(exact) = exactly(&query, server, all).await?
-            && matches!(exact, BackupSelection::One { revision, .. } if revision == Some(up_to))
+    let server = server_for(&query, at).await.map_err(NoData::Yet)?;
+    let no_data = |unselected| match unselected {
+        Unselected::Refused(why) => NoData::Missing(why),
+        Unselected::Failed(SidecarError::Refused { reason, message, .. })
+            if reason != "NoRoute" =>
         {
-            return Ok(exact);
+            NoData::Yet(message)
         }
-    }
-    Ok(same(query, origin, up_to.min(last), all))
+        // It does not answer, or is of an earlier release and is being replaced.
+        Unselected::Failed(error) => {
+            NoData::Yet(RestoreServer { backups: at }.problem(&error.to_string()))
+        }
+    };
+    let (selected, revision, message) = if let Some(origin) = origin {
+        let repeated = Box::pin(repeat::select(&server, &query, origin)).await;
+        let (selected, revision, message) = repeated.map_err(no_data)?;
+        (selected, Some(revision), message)
+    } else {
+        let selected = selection::select(&server, &query, Purpose::NewCluster).await;
+        let selected = selected.map_err(no_data)?;
+        let revision = selection::last_revision(&query, &selected);
+        let message = selection::message(&query, &selected);
+        (selected, revision, message)
+    };
+    let backup = reference(&selected.backup);
+    pins::pin(&server, &backup).await.map_err(NoData::Yet)?;
+    pinned.pinned(&backup.id, selected.previous, clock::now());
+    let message = copy::message(current, &backup).unwrap_or(message);
+    let asked = restore::asked(&current.cluster, &at.memory.defaults);
+    Ok((backup, SelectedBackup { message, highest: selected.highest_revision, asked, revision }))
 }
 
 /// Pins the recorded backup again and again until it is read.
@@ -208,9 +187,7 @@ async fn keep_recorded(
     pinned: &mut BackupPin,
 ) -> RestoreSource {
     let stage = current.observed.record.restore.as_ref().map(|restore| &restore.stage);
-    let Some(planner::RestoreStage::Restoring { backup, .. }) =
-        stage.filter(|_| is_under_way(current))
-    else {
+    let Some(planner::RestoreStage::Restoring { backup, .. }) = stage else {
         return RestoreSource::None;
     };
     let now = clock::now();
@@ -237,13 +214,6 @@ async fn pin_recorded(
     Ok(pins::before(backup, &all.backups))
 }
 
-/// Whether a restore is under way that reads what `spec.restore` named when it began.
-fn is_under_way(current: &ClusterState) -> bool {
-    let restore = current.observed.record.restore.as_ref();
-    restore.is_some_and(|restore| restore.cause == planner::RestoreCause::Manual)
-        || is_read(current)
-}
-
 fn origin_problem(origin: &LastRestoreStatus, why: &str) -> String {
     let PinnedBackup { id, location, .. } = &origin.backup;
     format!(
@@ -254,19 +224,38 @@ fn origin_problem(origin: &LastRestoreStatus, why: &str) -> String {
 /// Creates the restore server when the cluster needs it, and deletes it afterwards.
 pub async fn apply(current: &ClusterState, backups: &BackupContext<'_>) -> Result<(), Error> {
     let server = RestoreServer { backups };
-    if let Some(query) = in_place::served(current, backups) {
-        let is_missing = missing_volume(&query, backups).await.is_some();
-        return if is_missing { Ok(()) } else { Box::pin(server.apply(&query)).await };
+    let kind = RestoreKind::of(current);
+    let query = match in_place::served(current, kind, backups) {
+        Some(query) => query,
+        None if is_named_in_spec(current, kind) => match query(current, backups) {
+            Ok(query) => query,
+            // The status says what is wrong with the spec.
+            Err(_) => return Ok(()),
+        },
+        // If its source was removed in the middle of a restore, the present server can still finish it.
+        None if kind.server() != Server::Sidecar && current.observed.record.restore.is_some() => {
+            return Ok(());
+        }
+        None => return server.remove().await,
+    };
+    if missing_volume(&query, backups).await.is_some() {
+        return Ok(());
     }
-    if !is_wanted(current) {
-        // If spec.restore was removed in the middle of a restore, the present server can still finish it.
-        return if is_under_way(current) { Ok(()) } else { server.remove().await };
-    }
-    match query(current, backups) {
-        Ok(query) if missing_volume(&query, backups).await.is_some() => Ok(()),
-        Ok(query) => Box::pin(server.apply(&query)).await,
-        // The status says what is wrong with the spec.
-        Err(_) => Ok(()),
+    Box::pin(server.apply(&query)).await
+}
+
+/// Whether the Cluster's spec names the data of this restore.
+fn is_named_in_spec(current: &ClusterState, kind: RestoreKind<'_>) -> bool {
+    match kind {
+        RestoreKind::Copy => !current.observed.has_served(),
+        RestoreKind::Requested | RestoreKind::Repeat(Origin::Requested(_)) => {
+            current.cluster.spec.restore.is_some()
+        }
+        RestoreKind::InPlace(_)
+        | RestoreKind::GivenUp(_)
+        | RestoreKind::Waking
+        | RestoreKind::Recovery
+        | RestoreKind::Repeat(Origin::InPlace(_)) => false,
     }
 }
 
@@ -310,18 +299,16 @@ async fn missing_volume(query: &BackupQuery, at: &BackupContext<'_>) -> Option<S
     ))
 }
 
-/// The client of the restore server, and the backups that it lists.
-async fn list(
+/// The client of the restore server, once that serves this query.
+async fn server_for(
     query: &BackupQuery,
     at: &BackupContext<'_>,
-) -> Result<(Arc<SidecarClient>, Vec<StoredBackup>), String> {
+) -> Result<Arc<SidecarClient>, String> {
     let server = RestoreServer { backups: at };
     if !server.serves(query) {
         return Err(server.problem("it starts"));
     }
-    let client = client(at).await?;
-    let all = client.all_backups().await.map_err(|error| server.problem(&error.to_string()))?;
-    Ok((client, all.backups))
+    client(at).await
 }
 
 async fn client(at: &BackupContext<'_>) -> Result<Arc<SidecarClient>, String> {

@@ -11,12 +11,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use planner::{BackupRef, Restore};
 
-use crate::apply::restore_source;
 use crate::apply::step::{StepRunner, in_place};
 use crate::clock;
 use crate::error::Error;
 use crate::observe::copy_source::frozen;
 use crate::observe::pods::restore::report_of;
+use crate::observe::restore_kind::{RestoreKind, Server};
 use crate::observe::state::ClusterState;
 use crate::record::restore;
 use crate::resources::member_start::{MemberStart, RestoreOrigin};
@@ -24,10 +24,6 @@ use crate::sidecar::pins;
 use crate::spec;
 use crate::status::members;
 use crate::status::outcome::StepOutcome;
-
-/// For users who remember that etcd refused writes when the backup was taken.
-const WAS_FULL: &str =
-    "the source etcd was full; its NOSPACE alarm was restored with the data and has been cleared";
 
 impl StepRunner<'_> {
     /// Replaces the record whole.
@@ -75,17 +71,28 @@ impl StepRunner<'_> {
         let recorded = self.current.cluster.status.as_ref().and_then(|it| it.restore.as_ref());
         let raised_by = recorded.and_then(|restore| restore.raised_by);
         let up_to = recorded.and_then(|restore| restore.revision);
-        let is_manual = recorded.is_some_and(|restore| restore.cause == RestoreCause::Manual);
-        let origin = if is_manual || restore_source::is_read(self.current) {
-            self.by_restore_server(backup, raised_by)
-        } else {
-            self.flush_log().await;
-            self.by_sidecar(backup, raised_by)
+        let kind = RestoreKind::of(self.current);
+        let (name, namespace) = (&self.cluster.name.name, &self.cluster.name.namespace);
+        let (host, uid) = match kind.server() {
+            Server::Sidecar => {
+                self.flush_log().await;
+                (objects::backup_sidecar_host(name, namespace), None)
+            }
+            Server::ForSpec | Server::ForRequest => {
+                (objects::restore_reader_host(name, namespace), pins::uid_in(&backup.location))
+            }
         };
-        let request = self.current.restore_request.as_ref();
-        let without_passwords = origin.without_passwords
-            || request.is_some_and(|it| it.spec.without_passwords && up_to.is_some());
-        let origin = RestoreOrigin { up_to, without_passwords, ..origin };
+        let origin = RestoreOrigin {
+            backup: backup.id.clone(),
+            manifest_digest: backup.manifest_digest.clone(),
+            from: format!("https://{host}:{}", ports::SIDECAR),
+            uid,
+            tls_secret: objects::backup_client_tls(name),
+            key_secret: kind.key(self.current, self.cluster).map(|key| key.name),
+            raised_by,
+            up_to,
+            without_passwords: kind.accepts_missing_passwords(self.current),
+        };
         let begun = self.create_new_member(number, &MemberStart::Restored(origin)).await;
         self.unless_last_good_template(begun)
     }
@@ -100,42 +107,6 @@ impl StepRunner<'_> {
         }
     }
 
-    /// The restore server serves the backup of `spec.restore`. The backup's location names the UID of its cluster.
-    fn by_restore_server(&self, backup: &BackupRef, raised_by: Option<i64>) -> RestoreOrigin {
-        let (name, namespace) = (&self.cluster.name.name, &self.cluster.name.namespace);
-        let host = objects::restore_reader_host(name, namespace);
-        let from = format!("https://{host}:{}", ports::SIDECAR);
-        let uid = pins::uid_in(&backup.location);
-        let cluster = &self.current.cluster;
-        let key = match &self.current.restore_request {
-            Some(request) if spec::in_place::row(cluster, request).is_some() => {
-                spec::in_place::key_secret(cluster, request)
-            }
-            _ => spec::restore::key_secret(cluster),
-        };
-        let key_secret = key.map(|key| key.name);
-        RestoreOrigin { from, uid, key_secret, ..self.by_sidecar(backup, raised_by) }
-    }
-
-    /// The cluster's own sidecar serves its backups, wherever they are stored.
-    fn by_sidecar(&self, backup: &BackupRef, raised_by: Option<i64>) -> RestoreOrigin {
-        let (name, namespace) = (&self.cluster.name.name, &self.cluster.name.namespace);
-        let host = objects::backup_sidecar_host(name, namespace);
-        let auth = self.current.cluster.spec.auth.as_ref();
-        RestoreOrigin {
-            backup: backup.id.clone(),
-            manifest_digest: backup.manifest_digest.clone(),
-            from: format!("https://{host}:{}", ports::SIDECAR),
-            uid: None,
-            tls_secret: objects::backup_client_tls(name),
-            key_secret: crate::spec::backup::key_secret(&self.current.cluster).map(|key| key.name),
-            raised_by,
-            up_to: None,
-            // Not with `true`: clients reach the first member before authentication is switched on.
-            without_passwords: auth.is_some_and(|auth| auth.enabled == Some(false)),
-        }
-    }
-
     fn frozen_for(&self) -> Option<String> {
         frozen(&self.current.cluster).map(|frozen| pause(frozen, clock::now()))
     }
@@ -146,12 +117,12 @@ impl StepRunner<'_> {
         cluster_id: u64,
         number: u32,
     ) -> Result<StepOutcome, Error> {
-        let was_full = self.clear_restored_alarms(number).await?;
         let restored = self.current.pods.get(&number).map(|pod| report_of(pod));
         let mut restored = restored.unwrap_or_default();
-        restored.remarks.extend(was_full.then(|| WAS_FULL.to_owned()));
+        self.settle_restored_alarms(number, &mut restored.remarks).await?;
+        restored.remarks.extend(self.doubt_about_backup().await);
         restored.remarks.extend(self.frozen_for());
-        let is_copy = self.current.cluster.spec.copied().is_some();
+        let kind = RestoreKind::of(self.current);
         let requested = spec::restore::requested(&self.current.cluster);
         let name = self.cluster.name.member(number);
         let pod = self.current.pods.get(&number);
@@ -163,7 +134,7 @@ impl StepRunner<'_> {
             status.cluster_id = Some(etcd::ClusterId(cluster_id).to_string());
             status.member_statuses = vec![alone(name, node)];
             status.adoption = None;
-            conclude(status, &restored, is_copy, requested);
+            conclude(status, &restored, kind, requested);
         })
         .await?;
         // From the status on, a deletion of this Cluster does not let the copied etcd accept writes again.
@@ -203,11 +174,11 @@ fn alone(name: String, node: Option<String>) -> MemberStatus {
 fn conclude(
     status: &mut ClusterStatus,
     restored: &RestoreReport,
-    is_copy: bool,
+    kind: RestoreKind<'_>,
     requested: String,
 ) {
-    let has_slept = status.hibernation.take().is_some_and(|hibernation| hibernation.ending);
-    let in_place = in_place::finish(status);
+    status.hibernation = None;
+    in_place::finish(status);
     let Some(restore) = status.restore.take() else { return };
     let RestoreStatus { cause, backup, raised_by, refused, message, revision: up_to, .. } = restore;
     let Some(backup) = backup else { return };
@@ -225,17 +196,15 @@ fn conclude(
             backup.id, backup.revision, backup.finish_time.0, backup.location
         )
     });
-    let message = match (cause, in_place.filter(|_| has_slept)) {
-        (_, Some(row)) if row.has_succeeded() => spec::in_place::restored_by(&row.name) + &what,
-        (_, Some(row)) => {
+    let message = match kind {
+        RestoreKind::Requested => format!("restored, as spec.restore asks: {what}"),
+        RestoreKind::Copy => format!("copied, as spec.adopt asks: {what}"),
+        RestoreKind::InPlace(row) => spec::in_place::restored_by(&row.name) + &what,
+        RestoreKind::GivenUp(row) => {
             format!("back at the data from before EtcdRestore {}: {what}{refused}", row.name)
         }
-        (RestoreCause::Manual, _) if is_copy => format!("copied, as spec.adopt asks: {what}"),
-        (RestoreCause::Manual, _) => format!("restored, as spec.restore asks: {what}"),
-        (RestoreCause::Recovery, _) if has_slept => {
-            format!("back from hibernation: {what}{refused}")
-        }
-        (RestoreCause::Recovery, _) => {
+        RestoreKind::Waking => format!("back from hibernation: {what}{refused}"),
+        RestoreKind::Recovery | RestoreKind::Repeat(_) => {
             format!("restored, because a majority of members lost their data: {what}{refused}")
         }
     };
@@ -310,11 +279,11 @@ mod tests {
     #[test]
     fn a_restore_that_is_over_is_the_last_one_and_says_what_it_used_up() {
         let mut status = restoring(Some(1_000));
-        let remarks = vec![WAS_FULL.to_owned()];
+        let remarks = vec!["its NOSPACE alarm has been cleared".to_owned()];
         conclude(
             &mut status,
             &RestoreReport { remarks, ..RestoreReport::default() },
-            false,
+            RestoreKind::Recovery,
             String::new(),
         );
         assert_eq!(status.restore, None);
@@ -331,7 +300,7 @@ mod tests {
     fn revisions_that_were_kept_do_not_lower_what_is_known() {
         let mut status = restoring(None);
         let logged = RestoreReport { revision: Some(45), ..RestoreReport::default() };
-        conclude(&mut status, &logged, false, String::new());
+        conclude(&mut status, &logged, RestoreKind::Recovery, String::new());
         assert_eq!(status.highest_revision, Some(50));
         let last = status.last_restore.unwrap();
         assert_eq!(last.revision, 45);
