@@ -1,5 +1,8 @@
 //! The state of one cluster, as one reconcile has read it.
 
+#[cfg(test)]
+pub(crate) mod fixture;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,7 +18,7 @@ use crate::certificates::cache::Certificates;
 use crate::observe::copy_source::CopySource;
 use crate::observe::etcd::EtcdState;
 use crate::observe::volumes::{MemberVolumes, asks_for_another_size};
-use crate::observe::{containers, pods};
+use crate::observe::{containers, failed_restore, pods};
 use crate::resources::pod::template;
 use crate::spec::ValidatedCluster;
 use crate::spec::pod_template::template_hash;
@@ -42,6 +45,8 @@ pub struct ClusterState {
     pub chosen: Option<SelectedBackup>,
     /// The `EtcdRestore` that concerns the cluster now.
     pub restore_request: Option<Arc<EtcdRestore>>,
+    /// Whether members that stop could be created again.
+    pub way: planner::Way,
     /// How members are reached, and what is wrong with the certificates.
     pub certificates: Arc<Certificates>,
 }
@@ -96,7 +101,9 @@ impl ClusterState {
             let stays = policy != wanted && containers::was_ready(pod);
             let has_old_volume_size = !self.observed.has_served()
                 && self.claims.get(number).is_some_and(|it| asks_for_another_size(cluster, it));
+            let claim = self.claims.get(number).map(Arc::as_ref);
             let is_outdated = pods::is_outdated(pod, &template)
+                || failed_restore::is_outdated(pod, claim, cluster, &self.observed.record)
                 || has_old_volume_size
                 || has_volume && may_recreate && !stays && pods::is_down_since(pod, policy);
             if let Some(pod) = observed.get_mut(number).filter(|_| is_outdated) {

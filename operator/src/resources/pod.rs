@@ -119,8 +119,11 @@ fn annotations_of(
         MemberStart::Joiner { .. } => annotations::ROLE_JOINER,
     };
     let from = match start {
-        MemberStart::Restored(origin) => Some((annotations::RESTORED_FROM, origin.backup.clone())),
-        MemberStart::Seed | MemberStart::Joiner { .. } => None,
+        MemberStart::Restored(origin) => vec![
+            (annotations::RESTORED_FROM, origin.backup.clone()),
+            (annotations::RESTORE_SPEC, restore_container::spec_version(cluster)),
+        ],
+        MemberStart::Seed | MemberStart::Joiner { .. } => Vec::new(),
     };
     let all = [
         (annotations::ROLE, role.to_owned()),

@@ -11,6 +11,7 @@ use crate::resources::mounts::{DATA_DIR, DATA_MOUNT, DATA_VOLUME, container_secu
 use crate::resources::pod_settings::etcd_settings;
 use crate::resources::pre_stop;
 use crate::spec::ValidatedCluster;
+use crate::spec::held_encryption::HeldEncryption;
 
 const TLS_VOLUME: &str = "restore-tls";
 const TLS_MOUNT: &str = "/etc/etcd-restore/tls";
@@ -31,6 +32,12 @@ pub fn container(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin
         security_context: Some(container_security()),
         ..Container::default()
     }
+}
+
+/// The value of [`api::annotations::RESTORE_SPEC`]. Unlike a hash, it also differs after a change was reverted.
+pub fn spec_version(cluster: &ValidatedCluster) -> String {
+    let held = if cluster.held_encryption == HeldEncryption::No { "" } else { "-held" };
+    format!("{}{held}", cluster.generation)
 }
 
 /// The mounts of a container that restores.
