@@ -63,6 +63,14 @@ spec:
           annotations:
             summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} may not restore, or not in time."
             description: "A restore drill has failed, was too slow, or is overdue. The condition RestoreProven says which."
+        - alert: EtcdLaterData
+          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="LaterData",status="True"}) == 1
+          for: 1m
+          labels:
+            severity: critical
+          annotations:
+            summary: "{{ $labels.namespace }}/{{ $labels.name }} may serve old data, or none."
+            description: "An earlier cluster of this name has left later data. The condition LaterData has the commands to restore or to ignore it."
         - alert: EtcdChangeLogBehind
           # A sidecar that is down has no metrics, so its earlier ones show that the cluster has a change log. Nothing
           # is written while etcd does not serve.

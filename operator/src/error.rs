@@ -36,8 +36,8 @@ pub enum Error {
     },
     /// An object with a name that the cluster needs has another owner.
     #[error(
-        "{kind} {name} exists and does not belong to this cluster; give the cluster another \
-         name, or delete the object if it is not needed"
+        "{kind} {name} exists and does not belong to this cluster; give the cluster another name{}",
+        or_delete(.kind)
     )]
     Clash {
         /// The kind of the object.
@@ -128,6 +128,11 @@ pub enum Error {
         #[source]
         source: etcd::Error,
     },
+}
+
+/// A volume may hold the newest data, so nobody is advised to delete one.
+fn or_delete(kind: &str) -> &'static str {
+    if kind == "PersistentVolumeClaim" { "" } else { ", or delete the object if it is not needed" }
 }
 
 impl Error {

@@ -18,6 +18,10 @@ pub const NAMESPACE: &str = "etcd.coreos.com/namespace";
 /// cluster takes over.
 pub const TAKE_OVER: &str = "etcd.coreos.com/take-over";
 
+/// On a `Cluster`, set by users: its own UID, to acknowledge the condition `LaterData`. A value that stays in a manifest
+/// therefore silences no other cluster.
+pub const IGNORE_LATER_DATA: &str = "etcd.coreos.com/ignore-later-data";
+
 /// How the member is created: [`ROLE_SEED`] or [`ROLE_JOINER`].
 pub const ROLE: &str = "etcd.coreos.com/role";
 
@@ -29,6 +33,10 @@ pub const ROLE_JOINER: &str = "joiner";
 
 /// On a first member whose data comes from a backup: that backup's ID.
 pub const RESTORED_FROM: &str = "etcd.coreos.com/restored-from";
+
+/// On a first member whose data comes from a backup: the generation of the Cluster that it was made from. A pod that
+/// does not start is recreated when that changes.
+pub const RESTORE_SPEC: &str = "etcd.coreos.com/restore-spec";
 
 /// The value of `--initial-cluster` in the pod. If it no longer matches the members, the pod of a joiner is recreated.
 pub const INITIAL_CLUSTER: &str = "etcd.coreos.com/initial-cluster";
@@ -95,8 +103,16 @@ pub const PREFIX: &str = "etcd.coreos.com/";
 /// backup.
 pub const BACKUP_ID: &str = "etcd.coreos.com/backup-id";
 
+/// On a requested `Backup`, once it is stored: `CLUSTER-UID/BACKUP-ID`. An object that is recreated with it refers to
+/// the same data, and orders no backup.
+pub const STORED_AS: &str = "etcd.coreos.com/stored-as";
+
 /// On a `Cluster`, set by users: each new value requests a restore drill. On the pod of a drill: the value at its start.
 pub const DRILL: &str = "etcd.coreos.com/drill";
 
 /// On the pod of a drill: the store from which it restores.
 pub const DRILL_STORE: &str = "etcd.coreos.com/drill-store";
+
+/// On a `Cluster`, set by the operator: the last members whose data differed from the majority's, as JSON. A recovery
+/// avoids the backups that were taken from them.
+pub const CORRUPT_MEMBERS: &str = "etcd.coreos.com/corrupt-members";

@@ -59,6 +59,10 @@ pub const IGNORED_FIELD: &str = "IgnoredField";
 /// the same name. Absent otherwise.
 pub const STARTED_EMPTY: &str = "StartedEmpty";
 
+/// True if an earlier cluster of the same name has left later data than this one started with, until the user restores
+/// or ignores it. Unknown until a new cluster has been compared with its stores. Absent otherwise.
+pub const LATER_DATA: &str = "LaterData";
+
 /// Values of a condition's `status`.
 pub mod status {
     /// The condition holds.
@@ -146,6 +150,8 @@ pub mod reason {
     pub const SUSPENDED: &str = "Suspended";
     /// The newest backup is older than the policy allows.
     pub const BACKUP_TOO_OLD: &str = "BackupTooOld";
+    /// The newest backup has disappeared from the store, and no other has replaced it yet.
+    pub const BACKUPS_LOST: &str = "BackupsLost";
     /// Changes do not come into the store in time.
     pub const LOG_BEHIND: &str = "LogBehind";
     /// Two writers of the change log have stored different changes.
@@ -210,6 +216,10 @@ pub mod reason {
     pub const KUBERNETES_REFUSED: &str = "KubernetesRefused";
     /// The data is only in a backup, and `spec.backup` no longer says where that is.
     pub const NO_BACKUP_POLICY: &str = "NoBackupPolicy";
+    /// The data is only in a backup, and `spec.backup` names a store that lacks it.
+    pub const LAST_BACKUP_MISSING: &str = "LastBackupMissing";
+    /// A change of `spec.backup.encryption` waits, because it would make the backup with the data unreadable.
+    pub const ENCRYPTION_WAITS: &str = "EncryptionWaits";
     /// The requested volumes cannot hold a member's data.
     pub const VOLUME_TOO_SMALL: &str = "VolumeTooSmall";
     /// `spec.restore` or `spec.adopt` has no effect, because the cluster already has data.
@@ -218,4 +228,10 @@ pub mod reason {
     pub const OTHER_STORAGE_TYPE: &str = "OtherStorageType";
     /// The store holds backups of an earlier cluster of the same name.
     pub const EARLIER_BACKUPS: &str = "EarlierBackups";
+    /// A store holds later data than the cluster started with.
+    pub const LATER_BACKUPS: &str = "LaterBackups";
+    /// Volumes of an earlier cluster may hold later data than the cluster started with.
+    pub const LATER_VOLUMES: &str = "LaterVolumes";
+    /// The cluster's data has not been compared with its stores yet.
+    pub const NOT_COMPARED: &str = "NotCompared";
 }

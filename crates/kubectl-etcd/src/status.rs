@@ -17,7 +17,7 @@ use crate::kubernetes::Kubernetes;
 use crate::output::{self, plain, span};
 
 /// Conditions that report a problem when they are True.
-const BAD_IF_TRUE: [&str; 7] = [
+const BAD_IF_TRUE: [&str; 8] = [
     condition::UNRECOVERABLE,
     condition::DEGRADED,
     condition::STALLED,
@@ -25,7 +25,10 @@ const BAD_IF_TRUE: [&str; 7] = [
     condition::UNSUPPORTED_FIELD,
     condition::IGNORED_FIELD,
     condition::STARTED_EMPTY,
+    condition::LATER_DATA,
 ];
+/// While these are Unknown, nobody can say that the data is safe.
+const BAD_IF_UNKNOWN: [&str; 2] = [condition::BACKUP_HEALTHY, condition::LATER_DATA];
 const BAD_IF_FALSE: [&str; 6] = [
     condition::AVAILABLE,
     condition::BACKUP_HEALTHY,
@@ -209,7 +212,7 @@ fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
                 BAD_IF_TRUE.contains(&it.type_.as_str()) || it.reason == reason::CERTIFICATE_ENDING
             }
             "False" => BAD_IF_FALSE.contains(&it.type_.as_str()) && it.reason != reason::HIBERNATED,
-            _ => false,
+            _ => BAD_IF_UNKNOWN.contains(&it.type_.as_str()),
         };
         if is_bad && !said.contains(&it.message.as_str()) {
             said.push(&it.message);

@@ -20,6 +20,7 @@ use planner::names::ClusterName;
 use serde_json::Value;
 use serde_json::json;
 
+use crate::clock;
 use crate::error::Error;
 use crate::k8s::cluster_status;
 use crate::k8s::objects::Objects;
@@ -28,19 +29,24 @@ use crate::observe::earlier_cluster::EarlierCluster;
 use crate::resources::owner::owned_by;
 #[cfg(test)]
 use crate::spec::SpecProblem;
-use crate::spec::validate;
+use crate::spec::{origin, validate};
+use crate::status::later_data;
 
 /// Takes over what an earlier cluster has left, if the user has approved that. Returns whether
 /// anything was changed: the caches do not contain the changes yet.
 pub async fn carry_out(client: &Client, caches: &Caches, cluster: &Cluster) -> Result<bool, Error> {
-    if cluster.spec.paused || !cluster.annotations().contains_key(annotations::TAKE_OVER) {
+    let is_new = !cluster.status.as_ref().is_some_and(|status| status.served);
+    let is_restored = is_new && cluster.spec.restore.is_some();
+    let is_asked = cluster.annotations().contains_key(annotations::TAKE_OVER);
+    if cluster.spec.paused || !(is_asked || is_restored) {
         return Ok(false);
     }
     let Some(earlier) = EarlierCluster::find(caches, cluster) else { return Ok(false) };
     let may =
         earlier.is_approved(cluster) && earlier.fits(cluster) && earlier.home(cluster).is_none();
     if !may {
-        return Ok(false);
+        // A restored cluster starts beside the volumes, so its own need other names.
+        return Ok(is_restored && reserve(client, cluster, &earlier).await?);
     }
     reserve(client, cluster, &earlier).await?;
     let validated = validate(cluster);
@@ -62,12 +68,12 @@ pub async fn carry_out(client: &Client, caches: &Caches, cluster: &Cluster) -> R
     Ok(true)
 }
 
-/// Makes sure that no member of this cluster gets a number of the earlier cluster.
+/// Makes sure that no member of this cluster gets a number of the earlier cluster. Returns whether the status was written.
 async fn reserve(
     client: &Client,
     cluster: &Cluster,
     earlier: &EarlierCluster,
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     let name = ClusterName {
         namespace: cluster.namespace().unwrap_or_default(),
         name: cluster.name_any(),
@@ -77,12 +83,15 @@ async fn reserve(
     let used: BTreeSet<u32> =
         all.filter_map(|labels| name.number(labels.get(labels::NODE)?)).collect();
     let next = used.last().and_then(|last| i32::try_from(last.saturating_add(1)).ok());
-    let mut status = cluster.status.clone().unwrap_or_default();
-    match next.filter(|next| *next > status.next_member) {
-        None => Ok(()),
-        Some(next) => {
-            status.next_member = next;
-            cluster_status::write(client, cluster, status).await.map(drop)
-        }
+    let before = cluster.status.clone().unwrap_or_default();
+    let mut status = before.clone();
+    status.next_member = status.next_member.max(next.unwrap_or_default());
+    // With the volumes, the cluster counts as one that has served, and would not be compared with its stores.
+    if !status.served && origin::open_condition(cluster).is_none() {
+        status.conditions.extend(later_data::of_new_cluster(cluster, clock::now()));
     }
+    if status == before {
+        return Ok(false);
+    }
+    cluster_status::write(client, cluster, status).await.map(|_| true)
 }

@@ -3,15 +3,18 @@
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::Decision;
+use crate::controllers::deletion::namespace;
 use crate::error::Error;
 use crate::k8s::watches::GuardedCluster;
 use crate::k8s::{cluster_status, is_unacceptable};
+use crate::observe::later_data::LaterData;
 use crate::observe::state::ClusterState;
 use crate::sidecar::state::BackupState;
 use crate::spec::SpecProblem;
 use crate::status;
 use crate::status::backups::with_backups;
 use crate::status::drills::{self, DrillState, with_drills};
+use crate::status::later_data::{self, with_later_data};
 use crate::status::outcome::StepOutcome;
 use crate::status::pod_readiness::until_pods_are_ready;
 use crate::status::ready::with_ready;
@@ -29,10 +32,12 @@ pub async fn report(
     attempt: &StepAttempt,
     backups: &BackupState,
     drills: &DrillState,
+    later: &LaterData,
     ctx: &Context,
 ) -> Result<(), Error> {
     let Decision { current, cluster, plan } = decided;
-    let plan = &with_failure(until_pods_are_ready(plan.clone(), current), attempt);
+    let plan = with_failure(until_pods_are_ready(plan.clone(), current), attempt);
+    let plan = &Box::pin(namespace::as_reported(plan, current, &ctx.client)).await;
     let creates = plan.step.as_ref().is_some_and(Step::creates_member);
     let is_refused = creates && attempt.as_ref().is_err_and(is_unacceptable);
     count(current, ctx);
@@ -41,6 +46,9 @@ pub async fn report(
     let after = with_backups(after, &before, backups, now());
     let after = with_ready(after, &before, current.cluster.spec.size, now());
     let after = with_drills(after, &before, drills, now());
+    let has_served = current.observed.has_served();
+    let agreed = current.members().and(revision(current));
+    let after = with_later_data(after, &current.cluster, has_served, agreed, later, now());
     let (namespace, name) = (&current.name.namespace, &current.name.name);
     ctx.metrics.drills.set(namespace, name, &after.drills);
     let ended: Vec<_> = drills::new_rows(&before, &after).cloned().collect();
@@ -56,6 +64,7 @@ pub async fn report(
         .extend(attempt.as_ref().err().and_then(|e| events::name_clash_event(&before, &after, e)));
     new_events.extend(backups::event(&before, &after));
     new_events.extend(backups::protection::key_event(&before, &after));
+    new_events.extend(later_data::event(&before, &after));
     new_events.extend(ended.iter().map(drills::event));
     if let (Some(Step::FinishRestore { number, .. }), Some(StepOutcome::Done)) = (&plan.step, done)
     {

@@ -21,7 +21,7 @@ use crate::spec::SpecProblem;
 /// The volumes and pods of an earlier cluster of this name that may hold its data.
 #[derive(Debug, Default)]
 pub struct EarlierCluster {
-    uid: String,
+    pub(crate) uid: String,
     pub(crate) claims: Vec<Arc<PersistentVolumeClaim>>,
     pub(crate) pods: Vec<Arc<Pod>>,
 }
@@ -81,7 +81,7 @@ impl EarlierCluster {
     }
 
     /// The kinds and names of the objects.
-    fn names(&self) -> String {
+    pub fn names(&self) -> String {
         let names = |kind: &str, names: Vec<String>| match names.as_slice() {
             [] => None,
             [one] => Some(format!("{kind} {one}")),

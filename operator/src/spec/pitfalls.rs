@@ -86,8 +86,9 @@ fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
     let field = spec.restore.as_ref().map(|_| "restore").or(spec.copied().map(|_| "adopt"));
     let field = field.filter(|_| !is_carried_out)?;
     let message = format!(
-        "spec.{field} is ignored, because it only applies to a new cluster and this one already has data: to replace \
-         the data, delete the Cluster and create it again with this spec; otherwise remove spec.{field}"
+        "spec.{field} is ignored, because it only applies to a new cluster and this one already has data: remove \
+         spec.{field}. To get that data, create a Cluster with another name, or replace the present data with \
+         `kubectl etcd restore`"
     );
     Some(warning(condition::IGNORED_FIELD, reason::CLUSTER_HAS_DATA, message))
 }

@@ -14,6 +14,7 @@ use crate::spec::backup_defaults::BackupDefaults;
 use crate::spec::pod_template::hash;
 use crate::spec::store_access::StoreAccess;
 use crate::spec::store_url::volume as volume_store;
+use crate::spec::stored_backup::{self, StoredAs};
 use crate::spec::tls::TlsSettings;
 
 /// How far the clock of the user may be ahead of the operator's.
@@ -191,10 +192,12 @@ fn of_backup(
 ) -> Result<BackupQuery, String> {
     let name = backup.name_any();
     let status = backup.status.clone().unwrap_or_default();
-    let unknown =
-        || format!("Backup {name} is not stored: {}", status.message.clone().unwrap_or_default());
-    let id = status.id.clone().ok_or_else(unknown)?;
-    let location = status.location.clone().ok_or_else(unknown)?;
+    let Some((id, location)) = status.id.clone().zip(status.location.clone()) else {
+        let why = status.message.as_deref().unwrap_or("the operator has not reported on it yet");
+        let stored = stored_backup::recorded(backup);
+        let stored = stored.ok_or_else(|| format!("Backup {name} is not stored: {why}"))?;
+        return of_recreated(cluster, defaults, backup, stored);
+    };
     let source = &backup.spec.cluster_name;
     let (place, claim) = if location.starts_with(&volume_store()) {
         (on_volume(cluster), Some(objects::backup_claim(source)))
@@ -219,6 +222,27 @@ fn of_backup(
         target: BackupTarget::Latest,
         place,
         claim,
+        copied: None,
+    })
+}
+
+/// A `Backup` from an export has no location until a sidecar has looked it up, and a new cluster has no sidecar yet.
+fn of_recreated(
+    cluster: &Cluster,
+    defaults: &BackupDefaults,
+    backup: &Backup,
+    stored: StoredAs<'_>,
+) -> Result<BackupQuery, String> {
+    let source = &backup.spec.cluster_name;
+    let place = own_place(cluster, defaults)?;
+    Ok(BackupQuery {
+        namespace: cluster.namespace().unwrap_or_default(),
+        cluster: source.clone(),
+        uid: Some(stored.uid.to_owned()),
+        id: Some(stored.id.to_owned()),
+        target: BackupTarget::Latest,
+        claim: place.volume.is_some().then(|| objects::backup_claim(source)),
+        place,
         copied: None,
     })
 }

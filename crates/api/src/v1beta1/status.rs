@@ -139,8 +139,8 @@ pub struct ClusterStatus {
     #[cfg_attr(feature = "crd", schemars(with = "LastRestoreStatus"))]
     pub last_restore: Option<LastRestoreStatus>,
 
-    /// The highest revision known to have been used, as of the last restore. The next restore continues above it, so
-    /// that no revision is used for two changes.
+    /// The highest revision known to have been used, as of the last restore or takeover of volumes. The next restore
+    /// continues above it, so that no revision is used for two changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub highest_revision: Option<i64>,
 

@@ -76,3 +76,13 @@ fn a_status_that_nobody_updates_is_not_called_fine() {
     changed.metadata.generation = Some(2);
     assert!(attention(&changed, now()).concat().contains("has not seen the last change"));
 }
+
+#[test]
+fn later_data_and_backups_of_which_nothing_is_known_need_attention() {
+    for (type_, status) in
+        [("LaterData", "True"), ("LaterData", "Unknown"), ("BackupHealthy", "Unknown")]
+    {
+        let cluster = cluster(&json!([condition(type_, status, "details")]));
+        assert_eq!(attention(&cluster, now()), [format!("{type_} is {status} (Why): details")]);
+    }
+}

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use crate::k8s::seconds;
+use crate::spec::stored_backup::{StoredAs, recorded};
 use crate::status::backups::WERE_LOST;
 use crate::status::ready;
 
@@ -49,25 +50,31 @@ pub fn diff<'a>(
     existing: &'a [Arc<Backup>],
 ) -> ObjectDiff<'a> {
     let store = place.store;
-    let records: HashMap<&str, &Arc<Backup>> =
-        existing.iter().filter_map(|backup| Some((id_of(backup, uid)?, backup))).collect();
+    // A requested Backup that is recreated may find a record of its backup beside it.
+    let mut records: HashMap<&str, Vec<&Arc<Backup>>> = HashMap::new();
+    for backup in existing {
+        if let Some(id) = id_of(backup, uid) {
+            records.entry(id).or_default().push(backup);
+        }
+    }
+    let recreated: HashSet<_> = existing.iter().filter_map(|backup| recorded(backup)).collect();
     let ordered: HashSet<String> = existing.iter().filter_map(|backup| backup.uid()).collect();
     let mut diff = ObjectDiff::default();
     for one in stored.iter().filter(|one| one.cluster_uid == uid) {
         match records.get(one.id.as_str()) {
-            Some(record) => {
-                let status = place.with_stores(with_proven_phase(
-                    record,
-                    place.proven,
-                    status_in(store, one),
-                ));
-                if !ready::has_status(record, &status) {
-                    diff.refresh.push((record, status));
+            Some(records) => {
+                for &record in records {
+                    let status = with_proven_phase(record, place.proven, status_in(store, one));
+                    let status = place.with_stores(status);
+                    if !ready::has_status(record, &status) {
+                        diff.refresh.push((record, status));
+                    }
                 }
             }
             // The `Backup` object that ordered this one gets its status from the controller of
             // backups.
             None if one.request.as_ref().is_some_and(|order| ordered.contains(order)) => {}
+            None if recreated.contains(&StoredAs { uid, id: &one.id }) => {}
             None => diff.create.push(one),
         }
     }
@@ -78,7 +85,8 @@ pub fn diff<'a>(
             && record.metadata.deletion_timestamp.is_none()
             && lies_in(record, store)
     };
-    let gone = records.into_iter().filter(is_gone).map(|(_, record)| record);
+    let records = records.into_iter().flat_map(|(id, all)| all.into_iter().map(move |it| (id, it)));
+    let gone = records.filter(is_gone).map(|(_, record)| record);
     let (lost, removed): (Vec<_>, Vec<_>) = gone.partition(|record| place.has_lost(record));
     diff.refresh
         .extend(lost.into_iter().filter(|record| !is_lost(record)).map(|it| (it, lost_status(it))));
@@ -372,6 +380,23 @@ mod tests {
         );
         // Without the object that ordered it, the backup is recorded like any other.
         assert_eq!(compare(&[ordered], &[]), [vec!["b-1"], vec![], vec![]]);
+    }
+
+    #[test]
+    fn a_recreated_order_gets_no_second_record_and_is_not_deleted_for_lack_of_its_data() {
+        let none: [&str; 0] = [];
+        let metadata = json!({"annotations": {"etcd.coreos.com/stored-as": "u-1/b-1"}});
+        let recreated = [object("mine", metadata, Value::Null)];
+        assert_eq!(compare(&[stored("b-1", json!({}))], &recreated), [none; 3]);
+        assert_eq!(compare(&[], &recreated), [none; 3]);
+    }
+
+    #[test]
+    fn all_objects_of_one_backup_are_deleted_with_it() {
+        let one = stored("b-1", json!({}));
+        let mine = object("mine", json!({}), serde_json::to_value(status_of(&one)).unwrap());
+        let both = [record(&one, "u-1"), mine];
+        assert_eq!(compare(&[], &both), [vec![], vec![], vec!["b-1", "mine"]]);
     }
 
     #[test]

@@ -68,6 +68,24 @@ impl BackupObjects<'_> {
         self.carry_out(&todo).await
     }
 
+    /// Creates the missing objects for the backups of an earlier cluster of this name. Returns whether some are left.
+    pub async fn record_all_of(&self, uid: &str, sidecar: &SidecarClient) -> Result<bool, Error> {
+        let all = sidecar.all_backups().await;
+        let all = all.map_err(|source| Error::Sidecar { what: "listing the backups", source })?;
+        if all.store != self.store {
+            return Ok(true);
+        }
+        let existing = self.existing();
+        let place =
+            StoreLocation { store: &all.store, volume_created: None, proven: &[], copied: None };
+        let missing = diff(&self.cluster.name.name, uid, &place, &all.backups, &existing).create;
+        match self.carry_out(&ObjectDiff { create: missing, ..ObjectDiff::default() }).await {
+            // The controller of Backups has looked one up in the meantime.
+            Err(Error::Conflict { .. }) => Ok(true),
+            outcome => outcome,
+        }
+    }
+
     /// A message about the backups that were lost with an earlier volume.
     pub fn lost(&self) -> Option<String> {
         lost_backups(&self.cluster.uid, &self.existing())

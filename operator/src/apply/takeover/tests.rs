@@ -146,3 +146,24 @@ async fn a_cluster_with_data_of_its_own_takes_over_nothing_unless_it_is_the_same
         assert_eq!(refused, (!changes_something).then_some(true));
     }
 }
+
+#[tokio::test]
+async fn a_restored_cluster_leaves_the_volumes_alone_and_skips_their_numbers() {
+    let mut object = cluster(&json!({}), &json!({}));
+    object["spec"]["restore"] = json!({"backupClusterName": "old"});
+    let table = restored(object);
+    let (problem, changes) = reconcile(&table).await;
+    assert_eq!((problem, changes), (None, vec![format!("PUT {CLUSTERS}/kv/status")]));
+    assert_eq!(table.get(&format!("{CLUSTERS}/kv")).unwrap()["status"]["nextMember"], 2);
+    assert_eq!(reconcile(&table).await.1, Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn a_cluster_that_takes_over_volumes_is_to_be_compared_with_its_store() {
+    let mut object = cluster(&approval("old"), &json!({}));
+    object["spec"]["backup"] = json!({"pv": {"volumeSizeInMB": 64}});
+    let table = restored(object);
+    reconcile(&table).await;
+    let conditions = &table.get(&format!("{CLUSTERS}/kv")).unwrap()["status"]["conditions"];
+    assert_eq!(conditions[0]["reason"], "NotCompared");
+}

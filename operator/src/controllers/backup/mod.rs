@@ -2,18 +2,20 @@
 //! objects that the operator created for stored backups order nothing.
 
 pub mod next_step;
+pub mod recreated;
 pub mod unfinished;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::finalizers;
 use api::sidecar::{BackupOrder, BackupRequest, store_identity};
 use api::v1beta1::{Backup, BackupPhase, BackupStatus, Cluster, Phase};
+use api::{annotations, finalizers};
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, Resource, ResourceExt};
 use planner::{OrderRetry, OrderState, OrderStep};
+use serde_json::json;
 
 use crate::apply::backup_objects;
 use crate::apply::backup_objects::diff;
@@ -23,6 +25,7 @@ use crate::controllers::backup::next_step::{BackupSource, BackupStep, next};
 use crate::controllers::context::Context;
 use crate::error::{Error, SidecarError};
 use crate::k8s::events::ClusterEvent;
+use crate::k8s::objects::Objects;
 use crate::k8s::watches::GuardedBackup;
 use crate::k8s::{finalizer, is_namespace_ending, with_timeout};
 use crate::observe::backups;
@@ -52,11 +55,24 @@ pub async fn reconcile(guarded: Arc<GuardedBackup>, ctx: Arc<Context>) -> Result
     if next_step::is_done(cached) {
         return Ok(Action::await_change());
     }
+    if waits_for_a_sidecar(cached, &ctx) {
+        return Ok(Action::requeue(AGAIN));
+    }
     let namespace = cached.namespace().unwrap_or_default();
     if ctx.other_operators.cached_holder(&ctx.client, &namespace).await?.is_some() {
         return Ok(Action::requeue(AGAIN));
     }
     Box::pin(one_step(cached, &ctx)).await
+}
+
+/// Thousands of recreated objects may wait for a cluster that never comes back, so this reads only the caches.
+fn waits_for_a_sidecar(backup: &Backup, ctx: &Context) -> bool {
+    let key =
+        ObjectRef::new(&backup.spec.cluster_name).within(&backup.namespace().unwrap_or_default());
+    let uid = ctx.caches.clusters.get(&key).and_then(|cluster| cluster.uid());
+    backup.metadata.deletion_timestamp.is_none()
+        && ready::has_status(backup, &recreated::waiting(backup))
+        && uid.and_then(|uid| ctx.backup.watches.client(&uid)).is_none()
 }
 
 async fn one_step(cached: &Backup, ctx: &Context) -> Result<Action, Error> {
@@ -73,6 +89,8 @@ async fn one_step(cached: &Backup, ctx: &Context) -> Result<Action, Error> {
         }
         (BackupStep::Release(event), _) => release(&backup, event, ctx).await,
         (BackupStep::Report(status), _) => report(&backup, *status, ctx).await,
+        (BackupStep::Annotate(value), _) => annotate(&backup, &value, ctx).await,
+        (BackupStep::LookUp, sidecar) => look_up(&backup, sidecar.as_deref(), ctx).await,
         (BackupStep::Remove(id), _) if is_in_another_store(&backup, ctx) => {
             release(&backup, Some(next_step::in_another_store(&backup, &id)), ctx).await
         }
@@ -213,6 +231,25 @@ async fn report(backup: &Backup, status: BackupStatus, ctx: &Context) -> Result<
     };
     ctx.event_recorder.publish(backup, &[event]).await;
     Ok(Action::await_change())
+}
+
+async fn annotate(backup: &Backup, value: &str, ctx: &Context) -> Result<Action, Error> {
+    let change = json!({"metadata": {"annotations": {annotations::STORED_AS: value}}});
+    let backups = Objects::<Backup>::in_namespace_of(&ctx.client, backup);
+    backups.patch(backup, change, "noting which backup was stored").await?;
+    Ok(Action::requeue(AT_ONCE))
+}
+
+async fn look_up(
+    backup: &Backup,
+    sidecar: Option<&SidecarClient>,
+    ctx: &Context,
+) -> Result<Action, Error> {
+    let status = match next_step::to_look_up(backup).zip(sidecar) {
+        Some((stored, sidecar)) => recreated::look_up(stored, sidecar).await,
+        None => recreated::waiting(backup),
+    };
+    report(backup, status, ctx).await
 }
 
 /// Keeps the stored backup for good or ends that, and reports it.

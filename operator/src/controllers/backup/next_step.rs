@@ -7,6 +7,7 @@ use kube::ResourceExt;
 
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::finalizer;
+use crate::spec::stored_backup::{self, StoredAs};
 
 /// Time for the cluster and its policy to appear: a user may apply them together with the `Backup`, in any order.
 const GRACE: SignedDuration = SignedDuration::from_secs(60);
@@ -64,6 +65,10 @@ pub enum BackupStep {
     Remove(String),
     /// It orders the backup, or asks for the state of the order.
     Order,
+    /// It notes in an annotation with this value which backup was stored.
+    Annotate(String),
+    /// It looks up the stored backup that the metadata names.
+    LookUp,
     /// It keeps the stored backup for good, or leaves it to retention again.
     SetKept(bool),
     /// It writes this status.
@@ -80,6 +85,14 @@ pub fn is_done(backup: &Backup) -> bool {
         && orders_nothing(backup)
         && !is_behind(backup)
         && wants_kept(backup).is_none()
+        && stored_backup::missing_annotation(backup).is_none()
+        && to_look_up(backup).is_none()
+}
+
+/// The stored backup of an object that has lost its status.
+pub fn to_look_up(backup: &Backup) -> Option<StoredAs<'_>> {
+    let phase = backup.status.as_ref().and_then(|status| status.phase);
+    if phase.is_some_and(is_end) { None } else { stored_backup::recorded(backup) }
 }
 
 /// Whether the stored backup is to be kept for good, if that differs from what the status says.
@@ -129,6 +142,15 @@ pub fn next(
         (true, false) => return BackupStep::AddFinalizer,
         (false, true) => return BackupStep::Release(None),
         _ => {}
+    }
+    if let Some(value) = stored_backup::missing_annotation(backup) {
+        return BackupStep::Annotate(value);
+    }
+    if let Some(stored) = to_look_up(backup) {
+        // A cluster writes the status of its own records, just after it has created them.
+        let is_record = backup.annotations().contains_key(annotations::BACKUP_ID);
+        let is_own = is_record && source.uid() == Some(stored.uid);
+        return if is_own { BackupStep::None } else { BackupStep::LookUp };
     }
     if let Some(is_kept) = wants_kept(backup) {
         return BackupStep::SetKept(is_kept);
@@ -257,6 +279,9 @@ mod tests {
     fn backup(metadata: Value, policy: &str, status: Value) -> Backup {
         let mut meta = json!({"name": "now", "namespace": "shop", "uid": "o-1",
                               "creationTimestamp": at(0).to_string()});
+        if status.get("id").is_some() {
+            meta["annotations"] = json!({annotations::STORED_AS: "u-1/b-1"});
+        }
         meta.as_object_mut().unwrap().extend(metadata.as_object().unwrap().clone());
         serde_json::from_value(json!({
             "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Backup", "metadata": meta,

@@ -1,0 +1,20 @@
+//! Whether the stores hold later data than the cluster has started with.
+
+use api::later::Origin;
+use axum::body::Body;
+use axum::extract::{RawQuery, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+
+use super::{answers::json, failure::Failure, parameters::Parameters, requests, state::Api};
+use crate::cluster_archive::later::compare;
+
+pub(super) async fn post(
+    State(api): State<Api>,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, Failure> {
+    let origin: Origin = requests::read(&api, body, r#"{"revision": 0}"#).await?;
+    let stores = api.stores(&Parameters::of(query.as_deref()))?;
+    json(StatusCode::OK, &Box::pin(compare(stores, &origin)).await?)
+}

@@ -1,0 +1,68 @@
+//! Where the data of a new cluster came from, and whether it is still being compared with its stores. Pure.
+
+use api::later::Origin;
+use api::v1beta1::{Cluster, RestoreCause, RestorePolicy};
+use api::{annotations, condition};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt;
+
+/// The condition `LaterData`, unless the user has acknowledged it.
+pub fn open_condition(cluster: &Cluster) -> Option<&Condition> {
+    let mut conditions = cluster.status.as_ref()?.conditions.iter();
+    let found = conditions.find(|it| it.type_ == condition::LATER_DATA)?;
+    (!is_acknowledged(cluster)).then_some(found)
+}
+
+/// Whether the user has decided to do without later data.
+pub fn is_acknowledged(cluster: &Cluster) -> bool {
+    let value = cluster.annotations().get(annotations::IGNORE_LATER_DATA);
+    value.is_some() && value == cluster.metadata.uid.as_ref()
+}
+
+/// The UID of the cluster whose volumes this one was told to take over.
+pub fn predecessor(cluster: &Cluster) -> Option<&String> {
+    let uid = cluster.annotations().get(annotations::TAKE_OVER);
+    uid.filter(|uid| Some(*uid) != cluster.metadata.uid.as_ref())
+}
+
+/// What the status says about the data that a cluster has started with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// It does not serve yet.
+    NotYet,
+    /// It started with this data.
+    With(Box<Origin>),
+    /// A recovery or a restore in place has replaced the record.
+    Forgotten,
+}
+
+/// `uid_in` finds the UID in the location of a backup.
+pub fn start(cluster: &Cluster, uid_in: impl Fn(&str) -> Option<String>) -> Start {
+    let Some(status) = cluster.status.as_ref().filter(|status| status.served) else {
+        return Start::NotYet;
+    };
+    let mut origin = Origin::default();
+    match (&status.last_restore, predecessor(cluster)) {
+        (Some(last), _) if last.cause == RestoreCause::Manual => {
+            origin.cluster_uid = uid_in(&last.backup.location);
+            origin.backup = Some(last.backup.id.clone());
+            origin.revision = last.up_to.unwrap_or(last.backup.revision);
+            origin.chosen = cluster.spec.restore.clone().filter(is_chosen);
+        }
+        (Some(_), _) => return Start::Forgotten,
+        (None, _) if status.restore.is_some() => return Start::Forgotten,
+        (None, Some(uid)) => {
+            let Some(revision) = status.highest_revision else { return Start::NotYet };
+            origin.cluster_uid = Some(uid.clone());
+            origin.revision = revision;
+        }
+        (None, None) => {}
+    }
+    Start::With(Box::new(origin))
+}
+
+/// Whether the user has asked for particular data, and not for the newest.
+fn is_chosen(restore: &RestorePolicy) -> bool {
+    let has_uid = restore.location.as_ref().is_some_and(|location| location.uid.is_some());
+    has_uid || restore.target.is_some() || restore.backup.is_some()
+}

@@ -1,0 +1,219 @@
+//! The condition `LaterData`. Pure.
+//!
+//! A cluster gets it as Unknown before it first serves, so a cluster from an earlier release never has it. It is removed
+//! if nothing is later. Once True, it stays until the user restores that data or decides to do without it.
+
+#[cfg(test)]
+mod tests;
+
+use api::condition::{LATER_DATA, reason, status};
+use api::later::{Comparison, LaterArchive};
+use api::v1beta1::{
+    ClaimSource, Cluster, ClusterStatus, EtcdRestore, RestoreLocation, StorageType,
+};
+use api::{annotations, drill, objects};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{Resource, ResourceExt};
+use serde_json::json;
+
+use crate::k8s::events::ClusterEvent;
+use crate::observe::later_data::LaterData;
+use crate::sidecar::pins::uid_in;
+use crate::spec::{in_place, origin};
+use crate::status::conditions::since;
+
+const NOT_COMPARED: &str =
+    "it is not known yet whether an earlier cluster of this name has left later data";
+/// Keeps the message short if a name had many clusters.
+const MOST_NAMED: usize = 3;
+
+/// Status, reason and message.
+type Finding = (&'static str, &'static str, String);
+
+/// The condition for a cluster that has not served yet. `None` if it has nothing to be compared with, or gets the data of
+/// a running etcd.
+pub fn of_new_cluster(cluster: &Cluster, now: Timestamp) -> Option<Condition> {
+    let spec = &cluster.spec;
+    let has_source = spec.backup.is_some() || spec.restore.is_some();
+    let is_wanted = has_source && spec.adoption().is_none() && !origin::is_acknowledged(cluster);
+    is_wanted.then(|| condition(cluster, not_compared(None), now))
+}
+
+/// This status with the condition. `revision` is that of the members, if they have a quorum.
+#[must_use]
+pub fn with_later_data(
+    mut after: ClusterStatus,
+    cluster: &Cluster,
+    has_served: bool,
+    revision: Option<i64>,
+    found: &LaterData,
+    now: Timestamp,
+) -> ClusterStatus {
+    let Some(open) = origin::open_condition(cluster) else {
+        if !has_served && !after.served {
+            after.conditions.extend(of_new_cluster(cluster, now));
+        }
+        return after;
+    };
+    if origin::predecessor(cluster).is_some() && after.last_restore.is_none() {
+        // Only the first revision shows how old the volumes are, since clients soon add more.
+        after.highest_revision = after.highest_revision.or(revision);
+    }
+    if is_restored(cluster, open) {
+        return after;
+    }
+    let unchanged = Condition { observed_generation: cluster.metadata.generation, ..open.clone() };
+    let is_reported = open.status == status::TRUE;
+    let new = match &found.stores {
+        None => Some(unchanged),
+        Some(_) if is_reported && found.origin.is_none() => Some(unchanged),
+        Some(stores) => match finding(cluster, found, stores.as_ref()) {
+            Some(finding) if finding.0 == status::TRUE => Some(condition(cluster, finding, now)),
+            _ if is_reported => Some(unchanged),
+            finding => finding.map(|finding| condition(cluster, finding, now)),
+        },
+    };
+    after.conditions.extend(new);
+    after
+}
+
+/// The Event for later data that was just found.
+pub fn event(before: &ClusterStatus, after: &ClusterStatus) -> Option<ClusterEvent> {
+    let is_true = |it: &&Condition| it.type_ == LATER_DATA && it.status == status::TRUE;
+    let note = after.conditions.iter().find(is_true)?.message.clone();
+    let is_new = !before.conditions.iter().any(|it| is_true(&it));
+    is_new.then_some(ClusterEvent { warning: true, reason: LATER_DATA, note, pod: None })
+}
+
+/// Whether the user has restored data of a cluster that the condition names.
+fn is_restored(cluster: &Cluster, open: &Condition) -> bool {
+    let row = in_place::last_succeeded(cluster);
+    let uid = row.and_then(|row| uid_in(&row.selected.backup.location));
+    uid.is_some_and(|uid| open.message.contains(&named(&uid)))
+}
+
+fn named(uid: &str) -> String {
+    format!("(UID {uid},")
+}
+
+/// `None` if nothing is later.
+fn finding(
+    cluster: &Cluster,
+    found: &LaterData,
+    stores: Result<&Comparison, &String>,
+) -> Option<Finding> {
+    let stores = match stores {
+        Ok(stores) => stores,
+        Err(why) => return Some(not_compared(Some(why))),
+    };
+    if let Some(message) = in_stores(cluster, found, &stores.later) {
+        return Some((status::TRUE, reason::LATER_BACKUPS, message));
+    }
+    if let Some(why) = &stores.unlisted {
+        return Some(not_compared(Some(&format!("the copy cannot be listed: {why}"))));
+    }
+    // The stores have answered for the clusters that they know.
+    let (uid, names) = found.volumes.as_ref()?;
+    let source = found.origin.as_ref().and_then(|origin| origin.cluster_uid.as_ref());
+    if source == Some(uid) || stores.backed_up.contains(uid) {
+        return None;
+    }
+    let message = format!(
+        "this cluster was restored from a backup, but {names} of an earlier cluster {} ({uid}) may hold later data; to \
+         get it back, see docs/storage.md#later-data; {}",
+        cluster.name_any(),
+        how_to_ignore(cluster)
+    );
+    Some((status::TRUE, reason::LATER_VOLUMES, message))
+}
+
+fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Option<String> {
+    let newest = later.first()?;
+    let start = match &found.origin {
+        None => "this cluster may lack data".to_owned(),
+        Some(origin) if origin.backup.is_some() => {
+            format!("this cluster was restored to revision {}", origin.revision)
+        }
+        Some(origin) if origin.cluster_uid.is_some() => {
+            format!("this cluster took over volumes at revision {}", origin.revision)
+        }
+        Some(_) => "this cluster started empty".to_owned(),
+    };
+    let describe = |it: &LaterArchive| {
+        let store = if it.store == drill::COPY { "the copy" } else { "the store" };
+        format!("{} revision {}, in {store})", named(&it.cluster_uid), it.revision)
+    };
+    let (name, command) = (cluster.name_any(), restore_command(cluster, newest));
+    let mut parts = vec![
+        format!("{start}, but an earlier cluster {name} has left later data {}", describe(newest)),
+        format!("to replace the present data with it: `{command}`"),
+        how_to_ignore(cluster),
+    ];
+    parts.extend(newest.obstacle.iter().map(|why| format!("it cannot be read as it is: {why}")));
+    let others = later.iter().take(MOST_NAMED).skip(1);
+    parts.extend(others.map(|it| format!("so has another cluster {}", describe(it))));
+    let volumes = found.volumes.iter();
+    let volumes = volumes.filter(|(uid, _)| later.iter().any(|it| it.cluster_uid == *uid));
+    parts.extend(volumes.map(|(_, names)| format!("{names} may hold even later data")));
+    Some(parts.join("; "))
+}
+
+/// Creates an `EtcdRestore` of the archive's newest data, with its change log.
+fn restore_command(cluster: &Cluster, later: &LaterArchive) -> String {
+    let name = cluster.name_any();
+    let policy = cluster.spec.backup.clone().unwrap_or_default();
+    let mut location = RestoreLocation {
+        cluster_name: name.clone(),
+        uid: Some(later.cluster_uid.clone()),
+        ..RestoreLocation::default()
+    };
+    match (policy.copy, policy.storage_type) {
+        (Some(copy), _) if later.store == drill::COPY => {
+            location =
+                RestoreLocation { s3: copy.s3, gcs: copy.gcs, azure: copy.azure, ..location };
+        }
+        (_, StorageType::PersistentVolume) => {
+            location.pv = Some(ClaimSource { claim_name: objects::backup_claim(&name) });
+        }
+        (_, StorageType::S3) => location.s3 = Some(policy.s3.unwrap_or_default()),
+        (_, StorageType::Gcs) => location.gcs = policy.gcs,
+        (_, StorageType::Azure) => location.azure = policy.azure,
+    }
+    let request = json!({
+        "apiVersion": EtcdRestore::api_version(&()),
+        "kind": EtcdRestore::kind(&()),
+        "metadata": {"generateName": format!("{name}-later-")},
+        "spec": {"clusterName": name, "clusterUid": cluster.uid(), "location": location},
+    });
+    // In the shell, a single quote would end the string.
+    let request = request.to_string().replace('\'', r"'\''");
+    format!("echo '{request}' | kubectl -n {} create -f -", cluster.namespace().unwrap_or_default())
+}
+
+fn how_to_ignore(cluster: &Cluster) -> String {
+    format!(
+        "to keep the present data: `kubectl -n {} annotate --overwrite etcd/{} {}={}`",
+        cluster.namespace().unwrap_or_default(),
+        cluster.name_any(),
+        annotations::IGNORE_LATER_DATA,
+        cluster.uid().unwrap_or_default()
+    )
+}
+
+fn not_compared(why: Option<&str>) -> Finding {
+    let message = why.map_or_else(|| NOT_COMPARED.into(), |why| format!("{NOT_COMPARED}: {why}"));
+    (status::UNKNOWN, reason::NOT_COMPARED, message)
+}
+
+fn condition(cluster: &Cluster, (status, reason, message): Finding, now: Timestamp) -> Condition {
+    let before = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    Condition {
+        type_: LATER_DATA.into(),
+        status: status.into(),
+        reason: reason.into(),
+        message,
+        observed_generation: cluster.metadata.generation,
+        last_transition_time: since(LATER_DATA, status, before, now),
+    }
+}

@@ -1,0 +1,189 @@
+use api::later::Origin;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::spec::origin::{Start, start};
+
+const TIME: &str = "2026-11-24T03:00:00Z";
+
+fn new(spec: &Value) -> Cluster {
+    let mut cluster = json!({
+        "metadata": {"name": "kv", "namespace": "shop", "uid": "new", "generation": 1},
+        "spec": {"size": 1, "backup": {"pv": {"volumeSizeInMB": 64}}}, "status": {},
+    });
+    cluster["spec"].as_object_mut().unwrap().extend(spec.as_object().unwrap().clone());
+    serde_json::from_value(cluster).unwrap()
+}
+
+fn status_of(cluster: &mut Cluster) -> &mut ClusterStatus {
+    cluster.status.as_mut().unwrap()
+}
+
+/// One reconcile, in which the members are at this revision. Returns whether it had an Event.
+fn reconcile_at(cluster: &mut Cluster, revision: Option<i64>, found: &LaterData) -> bool {
+    let before = cluster.status.clone().unwrap();
+    let after = ClusterStatus { conditions: Vec::new(), ..before.clone() };
+    let now = TIME.parse().unwrap();
+    let after = with_later_data(after, cluster, before.served, revision, found, now);
+    let has_event = event(&before, &after).is_some();
+    cluster.status = Some(after);
+    has_event
+}
+
+fn reconcile(cluster: &mut Cluster, found: &LaterData) -> bool {
+    reconcile_at(cluster, None, found)
+}
+
+/// A cluster that has begun to serve under this release.
+fn started(spec: &Value) -> Cluster {
+    let mut cluster = new(spec);
+    reconcile(&mut cluster, &LaterData::default());
+    status_of(&mut cluster).served = true;
+    cluster
+}
+
+fn pinned(uid: &str) -> Value {
+    json!({"id": "b-1", "manifestDigest": "d", "revision": 2, "finishTime": TIME,
+           "location": format!("file:///b/v1/shop/old/{uid}/snapshots/b-1")})
+}
+
+fn restored(cluster: &mut Cluster, cause: &str) {
+    let last =
+        json!({"cause": cause, "backup": pinned("source"), "revision": 9, "upTo": 5, "time": TIME});
+    status_of(cluster).last_restore = serde_json::from_value(last).unwrap();
+}
+
+fn origin_of(cluster: &Cluster) -> Option<Origin> {
+    match start(cluster, uid_in) {
+        Start::With(origin) => Some(*origin),
+        Start::NotYet | Start::Forgotten => None,
+    }
+}
+
+fn answer(cluster: &Cluster, comparison: Value) -> LaterData {
+    let stores = Some(Ok(serde_json::from_value(comparison).unwrap()));
+    LaterData { origin: origin_of(cluster), stores, volumes: None }
+}
+
+fn later_in(store: &str) -> Value {
+    json!({"later": [{"clusterUid": "old", "store": store, "revision": 23}], "backedUp": ["old"]})
+}
+
+fn reason_of(cluster: &Cluster) -> Option<&str> {
+    cluster.status.as_ref()?.conditions.first().map(|it| it.reason.as_str())
+}
+
+fn message_of(cluster: &Cluster) -> &str {
+    &cluster.status.as_ref().unwrap().conditions[0].message
+}
+
+#[test]
+fn a_cluster_from_an_earlier_release_never_gets_the_condition() {
+    let mut cluster = new(&json!({}));
+    status_of(&mut cluster).served = true;
+    let found = answer(&cluster, later_in("first"));
+    reconcile(&mut cluster, &found);
+    assert_eq!(reason_of(&cluster), None);
+}
+
+#[test]
+fn it_is_unknown_until_all_stores_have_answered_and_then_gone_for_good() {
+    let mut cluster = started(&json!({}));
+    let failed = LaterData { stores: Some(Err("denied".into())), ..LaterData::default() };
+    for found in [LaterData::default(), failed, answer(&cluster, json!({"unlisted": "timed out"}))]
+    {
+        assert!(!reconcile(&mut cluster, &found));
+        assert_eq!(reason_of(&cluster), Some("NotCompared"));
+    }
+    for found in [answer(&cluster, json!({})), answer(&cluster, later_in("first"))] {
+        reconcile(&mut cluster, &found);
+        assert_eq!(reason_of(&cluster), None);
+    }
+}
+
+#[test]
+fn an_empty_cluster_names_the_copy_until_its_own_uid_acknowledges_that() {
+    let copy = json!({"s3": {"bucket": "far", "credentialsSecret": "keys"}});
+    let mut cluster = started(&json!({"backup": {"pv": {"volumeSizeInMB": 64}, "copy": copy}}));
+    let found = answer(&cluster, later_in("copy"));
+    assert!(reconcile(&mut cluster, &found));
+    assert!(!reconcile(&mut cluster, &found), "there is one Event");
+    let message = message_of(&cluster).to_owned();
+    assert!(message.starts_with("this cluster started empty"), "{message}");
+    assert!(message.len() < crate::k8s::events::LONGEST_NOTE, "{message}");
+    let request: EtcdRestore = serde_json::from_str(message.split('\'').nth(1).unwrap()).unwrap();
+    let location = request.spec.location.unwrap();
+    assert_eq!((location.uid.as_deref(), location.pv), (Some("old"), None));
+    assert_eq!(location.s3.unwrap().bucket.as_deref(), Some("far"));
+
+    let key = annotations::IGNORE_LATER_DATA;
+    cluster.annotations_mut().insert(key.into(), "old".into());
+    let nothing = answer(&cluster, json!({}));
+    restored(&mut cluster, "Recovery");
+    for found in [nothing, LaterData::default(), answer(&cluster, later_in("first"))] {
+        reconcile(&mut cluster, &found);
+        assert_eq!(message_of(&cluster), message);
+    }
+    cluster.annotations_mut().insert(key.into(), "new".into());
+    reconcile(&mut cluster, &found);
+    assert_eq!(reason_of(&cluster), None);
+}
+
+#[test]
+fn only_a_restore_of_the_later_data_ends_the_condition() {
+    for (uid, reason) in [("new", Some("LaterBackups")), ("old", None)] {
+        let mut cluster = started(&json!({}));
+        let found = answer(&cluster, later_in("first"));
+        reconcile(&mut cluster, &found);
+        let selected =
+            json!({"backup": pinned(uid), "revision": 2, "message": "", "highestRevision": 2});
+        let row = json!({"name": "back", "uid": "r-1", "asked": "", "selected": selected, "began": TIME,
+                         "finished": TIME, "undo": pinned("new")});
+        status_of(&mut cluster).in_place_restores = vec![serde_json::from_value(row).unwrap()];
+        reconcile(&mut cluster, &LaterData::default());
+        assert_eq!(reason_of(&cluster), reason, "{uid}");
+    }
+}
+
+#[test]
+fn volumes_are_compared_by_their_first_revision() {
+    let mut cluster = started(&json!({}));
+    cluster.annotations_mut().insert(annotations::TAKE_OVER.into(), "old".into());
+    assert_eq!(start(&cluster, uid_in), Start::NotYet);
+    for revision in [None, Some(2), Some(40)] {
+        reconcile_at(&mut cluster, revision, &LaterData::default());
+    }
+    let origin = origin_of(&cluster).unwrap();
+    assert_eq!((origin.cluster_uid.as_deref(), origin.revision), (Some("old"), 2));
+    let found = answer(&cluster, later_in("first"));
+    reconcile(&mut cluster, &found);
+    assert!(message_of(&cluster).contains(r#""pv":{"claimName":"kv-pvc"}"#));
+}
+
+#[test]
+fn a_restore_is_chosen_only_with_a_target_a_backup_or_a_uid() {
+    for (restore, is_chosen) in [
+        (json!({"backupClusterName": "old"}), false),
+        (json!({"location": {"clusterName": "old"}}), false),
+        (json!({"backupClusterName": "old", "target": {"revision": 5}}), true),
+        (json!({"backup": "one"}), true),
+        (json!({"location": {"clusterName": "old", "uid": "source"}}), true),
+    ] {
+        let mut cluster = started(&json!({"restore": restore}));
+        restored(&mut cluster, "Manual");
+        let origin = origin_of(&cluster).unwrap();
+        assert_eq!((origin.revision, origin.chosen.is_some()), (5, is_chosen), "{restore}");
+    }
+}
+
+#[test]
+fn kept_volumes_are_named_if_no_store_knows_their_cluster() {
+    for (uid, reason) in [("lone", Some("LaterVolumes")), ("source", None), ("known", None)] {
+        let mut cluster = started(&json!({"restore": {"backupClusterName": "old"}}));
+        restored(&mut cluster, "Manual");
+        let volumes = Some((uid.to_owned(), "PersistentVolumeClaim data-kv-0000".to_owned()));
+        let found = LaterData { volumes, ..answer(&cluster, json!({"backedUp": ["known"]})) };
+        reconcile(&mut cluster, &found);
+        assert_eq!(reason_of(&cluster), reason, "{uid}");
+    }
+}
