@@ -85,6 +85,28 @@ fn bad_specs_are_refused_with_one_sentence_that_says_what_to_write() {
     }
 }
 
+#[test]
+fn the_storage_class_can_be_changed_while_a_backup_is_being_restored() {
+    let of_class = |class: &str| {
+        let claim =
+            json!({"storageClassName": class, "resources": {"requests": {"storage": "1Gi"}}});
+        json!({
+            "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster", "metadata": {"name": "kv"},
+            "spec": {"size": 3, "storage": {"volumeClaimTemplate": {"spec": claim}}},
+        })
+    };
+    let saving = json!({"cause": "Recovery", "firstMember": 3, "stage": "Saving"});
+    let restoring =
+        json!({"cause": "Recovery", "firstMember": 3, "stage": "Restoring", "backup": {"id": "b"}});
+    for (restore, is_admitted) in [(saving, false), (restoring, true)] {
+        let mut old = of_class("retired");
+        old["status"] = json!({"nextMember": 3, "served": true, "restore": restore});
+        let verdict =
+            Validator::new().validate_with_defaults(&SCHEMA, &of_class("new"), Some(&old));
+        assert_eq!(verdict.is_ok(), is_admitted, "{verdict:?}");
+    }
+}
+
 /// etcd ends at once when a variable repeats one of its flags.
 #[test]
 fn what_the_operator_starts_etcd_with_cannot_be_said_again_by_a_variable() {

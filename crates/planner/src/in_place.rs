@@ -1,8 +1,9 @@
 //! A restore in place: a running cluster gets the data of an earlier moment.
 //!
 //! It is a hibernation that returns from another backup. etcd is frozen, a last backup stores everything, the members are
-//! deleted with their volumes, and a recovery restores the target. Until clients reach the new first member, the restore
-//! can be given up. Then the cluster returns as from any hibernation, with all of its data.
+//! stopped, and a recovery restores the target on a new volume. Until clients reach the new first member, the restore
+//! can be given up. Then the cluster returns as from any hibernation, with all of its data: on the old volumes if enough
+//! of them are left ([`kept_volumes`]), and otherwise from the last backup.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -11,11 +12,13 @@ use crate::cluster_view::ClusterView;
 use crate::create;
 use crate::desired::Desired;
 use crate::hibernation::{self, Purpose};
+use crate::kept_volumes;
 use crate::node::NodeState;
 use crate::observed::{Observed, PodRole, PodState};
 use crate::plan::{Phase, Plan, RecordChange, Step};
 use crate::record::{InPlaceRestore, Restore, RestoreStage};
 use crate::restore;
+use crate::way::Way;
 
 /// Clients cannot write while the present data is stored, so the restore does not wait longer for that to start.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
@@ -51,10 +54,12 @@ pub(crate) fn begin(
     desired: &Desired,
     observed: &Observed,
     requested: &InPlaceRestore,
+    way: &Way,
     now: Timestamp,
     usual: Plan,
 ) -> Plan {
-    match obstacle(desired, observed, now) {
+    // A refusal does not pass by itself, so the restore is recorded and fails before it changes anything.
+    match obstacle(desired, observed, now).or_else(|| way.failure.clone()) {
         None => record(Some(requested.clone()), "recording that the cluster is restored in place"),
         Some(_) if usual.step.is_some() => usual,
         Some(why) => Plan {
@@ -83,20 +88,20 @@ fn obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<St
         Archive::Unknown(why) => Some(format!("the backup sidecar does not answer: {why}")),
         Archive::Known { .. } => {
             hibernation::obstacle(&ClusterView { desired, observed, members, now })
-                .or_else(|| unreachable(desired, observed))
+                .or_else(|| unreachable(desired, observed, now))
         }
     }
 }
 
 /// A member that cannot be stopped. The cluster would be down until its node returns.
-fn unreachable(desired: &Desired, observed: &Observed) -> Option<String> {
+fn unreachable(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
     let pods = observed.pods.iter().map(|(number, pod)| (number, &pod.node));
     let mut all = pods.chain(observed.record.members.iter().map(|(number, it)| (number, &it.node)));
-    let (number, _) = all.find(|(_, node)| matches!(node, NodeState::Away(_)))?;
+    let (number, node) = all.find(|(_, node)| matches!(node, NodeState::Away(_)))?;
     Some(format!(
-        "{} cannot be stopped, because its node is not ready; if the node is permanently off, delete the Node or \
-         taint it node.kubernetes.io/out-of-service",
-        desired.cluster.member(*number)
+        "{} cannot be stopped, because its node is not ready{}",
+        desired.cluster.member(*number),
+        node.advice(now)
     ))
 }
 
@@ -105,23 +110,33 @@ pub(crate) fn plan(
     desired: &Desired,
     observed: &Observed,
     (in_place, it): (&InPlace, &InPlaceRestore),
+    way: &Way,
     now: Timestamp,
     usual: impl FnOnce() -> Plan,
 ) -> Plan {
     if it.failure.is_none()
-        && let Some(why) = failure(desired, observed, (in_place, it), now)
+        && let Some(why) = failure(desired, observed, (in_place, it), way, now)
     {
-        let message = format!("giving up the restore in place: {why}");
-        return record(Some(InPlaceRestore { failure: Some(why), ..it.clone() }), &message);
+        return give_up(it, why);
+    }
+    if it.failure.is_some()
+        && let Some(plan) = kept_volumes::go_back(desired, observed)
+    {
+        return plan;
     }
     if let Some(restore) = &observed.record.restore {
         let back = it.failure.as_ref().and_then(|_| go_back(observed, restore, it));
-        return back.unwrap_or_else(|| restore::plan(desired, observed, restore, now));
+        return back.unwrap_or_else(|| match saved(observed) {
+            Some(saved) => {
+                kept_volumes::restore_beside(desired, observed, (restore, saved), way, now)
+            }
+            None => restore::plan(desired, observed, restore, now),
+        });
     }
     if it.failure.is_some() && observed.record.hibernation.is_none() {
         return record(None, "recording that the restore in place has changed nothing");
     }
-    let plan = hibernation::plan(desired, observed, Purpose::Restore, now, usual);
+    let plan = hibernation::plan(desired, observed, Purpose::Restore, way, now, usual);
     let why = format!(
         "all members are stopped: restoring the requested data from backup {}",
         it.target.id
@@ -129,6 +144,12 @@ pub(crate) fn plan(
     let saved = saved(observed).filter(|_| plan.phase == Phase::Hibernated);
     let restoring = saved.and_then(|saved| hibernation::restore(observed, &it.target, saved, why));
     restoring.unwrap_or(plan)
+}
+
+/// Records why the restore has failed. The cluster then returns to the data that it had.
+pub(crate) fn give_up(it: &InPlaceRestore, why: String) -> Plan {
+    let message = format!("giving up the restore in place: {why}");
+    record(Some(InPlaceRestore { failure: Some(why), ..it.clone() }), &message)
 }
 
 /// The backup with all data that the cluster had before.
@@ -141,20 +162,32 @@ fn failure(
     desired: &Desired,
     observed: &Observed,
     (in_place, it): (&InPlace, &InPlaceRestore),
+    way: &Way,
     now: Timestamp,
 ) -> Option<String> {
     if in_place.requested.as_ref().is_none_or(|requested| requested.id != it.id) {
         return Some("its EtcdRestore was deleted".into());
     }
     match (&observed.record.restore, saved(observed)) {
-        (None, None) => unreachable(desired, observed)
+        (None, None) => unreachable(desired, observed, now)
+            .or_else(|| way.closed())
             .or_else(|| unsaved(observed, now.duration_since(it.began))),
+        (None, Some(_)) if observed.pods.values().any(|pod| !pod.terminating) => way.closed(),
         (None, Some(_)) => None,
         (Some(restore), Some(_)) if is_of_target(restore, it) => {
-            in_place.failing.clone().or_else(|| unusable(desired, observed, restore, it, now))
+            let why = in_place.failing.clone().or_else(|| without_member(observed, way));
+            why.or_else(|| unusable(desired, observed, restore, it, now))
         }
         (Some(_), _) => Some("the cluster has lost its quorum, and is recovered instead".into()),
     }
+}
+
+/// Why no first member can be created, if going back helps. A member with the data from before would fail in the same way.
+fn without_member(observed: &Observed, way: &Way) -> Option<String> {
+    if !kept_volumes::are_quorum(observed) {
+        return None;
+    }
+    way.closed().or_else(|| way.unbound.clone())
 }
 
 fn is_of_target(restore: &Restore, it: &InPlaceRestore) -> bool {

@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::core::v1::Pod;
 
+use crate::apply::quota::is_exceeded;
 use crate::error::Error;
 use crate::k8s::objects::Objects;
 use crate::k8s::{is_unacceptable, message};
@@ -19,6 +20,8 @@ pub async fn create(
     match post(pods, &complete, dry_run).await {
         Err(refusal) if complete != *pod && is_unacceptable(&refusal) => {
             match post(pods, pod, dry_run).await {
+                // Only room is missing, which a pod that leaves may make.
+                Err(error) if is_exceeded(&error) && !is_exceeded(&refusal) => Err(error),
                 // The namespace wants amounts, so what keeps the pod out is said of the pod that has them.
                 Err(error) if is_unacceptable(&error) && is_about_amounts(&error) => Err(refusal),
                 created => created,

@@ -130,6 +130,7 @@ mod tests {
             observed: Observed::default(),
             chosen: None,
             restore_request: None,
+            way: planner::Way::default(),
             certificates: Arc::default(),
         }
     }

@@ -171,7 +171,9 @@ fn pending(current: &ClusterState) -> Option<String> {
     let (_, claim) = current.claims.iter().find(|(number, claim)| waits(number, claim))?;
     let why = unbound(claim, clock::now())?;
     let has_served = current.observed.has_served();
-    let remedy = if has_served {
+    let remedy = if current.observed.record.restore.is_some() {
+        "; storageClassName can be changed until the restored member serves"
+    } else if has_served {
         ""
     } else {
         "; spec.storage can be changed until the cluster starts serving"

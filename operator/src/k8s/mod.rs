@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::core::Status;
 
 use crate::error::Error;
 
@@ -40,17 +41,25 @@ pub async fn with_timeout<T>(
 
 fn translate(what: &'static str, error: kube::Error) -> Error {
     match &error {
-        kube::Error::Api(status) if status.is_conflict() || status.is_already_exists() => {
+        kube::Error::Api(status)
+            if (status.is_conflict() || status.is_already_exists()) && !is_denial(status) =>
+        {
             Error::Conflict { what }
         }
         _ => Error::Kubernetes { what, source: Box::new(error) },
     }
 }
 
+/// Whether an admission webhook or a `ValidatingAdmissionPolicy` has denied the call. A webhook may name any code, and
+/// Kubernetes answers 400 if it names none, so only the words tell (`ToStatusErr` in `k8s.io/apiserver`).
+fn is_denial(status: &Status) -> bool {
+    ["denied the request", "denied request"].iter().any(|words| status.message.contains(words))
+}
+
 /// Whether the object does not exist.
 pub fn is_not_found(error: &Error) -> bool {
     let Error::Kubernetes { source, .. } = error else { return false };
-    matches!(source.as_ref(), kube::Error::Api(status) if status.is_not_found())
+    matches!(source.as_ref(), kube::Error::Api(status) if status.is_not_found() && !is_denial(status))
 }
 
 /// Whether the API server refuses this call for a lasting reason: a missing right, a policy or a validation rule.
@@ -58,21 +67,20 @@ pub fn is_refused(error: &Error) -> bool {
     let Error::Kubernetes { source, .. } = error else { return false };
     let passes = |code| matches!(code, 404 | 408 | 409 | 429);
     matches!(source.as_ref(), kube::Error::Api(status)
-        if (400..500).contains(&status.code) && !passes(status.code))
+        if (400..500).contains(&status.code) && !passes(status.code) || is_denial(status))
 }
 
 /// Whether the API server refuses the object itself: because of a quota, a policy or a validation rule.
 pub fn is_unacceptable(error: &Error) -> bool {
     let Error::Kubernetes { source, .. } = error else { return false };
-    let is_so =
-        matches!(source.as_ref(), kube::Error::Api(status) if matches!(status.code, 403 | 422));
-    is_so && !is_namespace_ending(error)
+    let kube::Error::Api(status) = source.as_ref() else { return false };
+    (matches!(status.code, 403 | 422) || is_denial(status)) && !is_namespace_ending(error)
 }
 
 /// Whether the API server refuses a change of an immutable field, such as the UID: another object has the name now.
 pub fn is_another(error: &Error) -> bool {
     let Error::Kubernetes { source, .. } = error else { return false };
-    matches!(source.as_ref(), kube::Error::Api(status) if status.code == 422)
+    matches!(source.as_ref(), kube::Error::Api(status) if status.code == 422 && !is_denial(status))
 }
 
 /// Whether the namespace is being deleted: nothing can be created there.

@@ -3,6 +3,8 @@
 //! A restart of the operator loses all of it. Then these times start again, and requests that
 //! Kubernetes refused are sent once more.
 
+use jiff::Timestamp;
+
 use crate::observe::client_access::ClientAccess;
 use crate::observe::copy_source::CopyAccess;
 use crate::observe::crash_loops::CrashLoops;
@@ -11,12 +13,14 @@ use crate::observe::last_authentication::LastAuthentication;
 use crate::observe::lost_volume_nodes::LostVolumeNodes;
 use crate::observe::maintenance_tasks::MaintenanceTasks;
 use crate::observe::missing_pods::MissingPods;
+use crate::observe::no_room::NoRoom;
 use crate::observe::old_etcd::OldEtcd;
 use crate::observe::raft_snapshots::RaftSnapshots;
 use crate::observe::refused_pods::RefusedPods;
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::refused_writes::RefusedWrites;
 use crate::observe::shared_nodes::VolumeNodes;
+use crate::sidecar::comparison::Comparisons;
 use crate::sidecar::pins::BackupPin;
 
 /// What is remembered of one cluster.
@@ -32,10 +36,16 @@ pub struct History {
     pub volume_nodes: VolumeNodes,
     /// Pods that Kubernetes refused.
     pub refused_pods: RefusedPods,
+    /// Since when a quota has no room for a new member's volume.
+    pub no_room: NoRoom,
     /// Sizes of volumes that Kubernetes refused.
     pub refused_sizes: RefusedSizes,
     /// The backup that a restore keeps from being pruned.
     pub pinned_backup: BackupPin,
+    /// What the sidecar has said about later data.
+    pub comparisons: Comparisons,
+    /// Before this time, the backups of the cluster whose volumes were taken over are not listed again.
+    pub predecessor_due: Option<Timestamp>,
     /// The compaction or defragmentation that runs.
     pub maintenance: MaintenanceTasks,
     /// The Raft index after which members need a snapshot for an upgrade.

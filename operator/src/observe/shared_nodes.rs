@@ -274,6 +274,7 @@ mod tests {
             },
             chosen: None,
             restore_request: None,
+            way: planner::Way::default(),
             certificates: Arc::default(),
         }
     }

@@ -175,6 +175,7 @@ pub(crate) mod tests {
             copied: None,
             chosen: None,
             restore_request: None,
+            way: planner::Way::default(),
             claims: BTreeMap::new(),
             certificates: Arc::default(),
         }

@@ -42,7 +42,8 @@ const STAGES: [(&str, Option<&str>); 15] = [
     ("pods-one-deleted", Some("ReturnMember")),
     ("recovery-saving", Some("OrderSnapshot")),
     ("recovery-restoring", Some("DeletePod")),
-    ("recovery-survivor-deleted", Some("CreateSeed")),
+    // That release went on to `CreateSeed`. The empty PVC of its interrupted attempt now goes first, to free its quota.
+    ("recovery-survivor-deleted", Some("DeleteClaim")),
 ];
 
 /// The objects of one stage.

@@ -62,7 +62,7 @@ const USES: &[Use] = &[
         "persistentvolumeclaims",
         &["create", "delete"],
         "src/apply/step/volumes.rs",
-        "creating a claim",
+        "self.claims().create(",
     ),
     ("persistentvolumeclaims", &["patch"], "src/apply/volume_sizes.rs", "resizing a claim"),
     ("persistentvolumes", &["get"], "src/observe/volumes.rs", "reading a volume"),

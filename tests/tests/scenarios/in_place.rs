@@ -1,5 +1,6 @@
 //! An `EtcdRestore` rolls a running cluster back, and can be undone.
 
+mod closed_way;
 mod kubernetes;
 
 use anyhow::{Context, Result, ensure};

@@ -1,11 +1,12 @@
 //! Deletes old pods and volumes during a restore, one at a time.
 
 use crate::backups::{Archive, BackupRef};
+use crate::member_states::states;
 use crate::node::NodeState;
 use crate::observed::{MemberPod, Observed};
 use crate::plan::{Phase, Plan, Requeue, Step};
 use crate::quorum_loss::{QuorumLoss, Survivor};
-use crate::quorum_wait::{states, wait_for_quorum};
+use crate::quorum_wait::wait_for_quorum;
 use crate::record::RestoreCause;
 use crate::recovery;
 use crate::restore::context::RestoreContext;
@@ -47,10 +48,10 @@ pub(crate) fn survivor(restoring: RestoreContext<'_>) -> Option<Plan> {
     let is_all = |saved: &&BackupRef| !loss.survivors.iter().any(|one| holds_more(saved, one));
     let Some(saved) = restoring.saved.filter(is_all) else {
         // A survivor came back, or a quorum was there for a moment and has taken writes.
-        return Some(recovery::begin(desired, observed, &loss));
+        return Some(recovery::begin(desired, observed, &loss, restoring.now));
     };
     if is_to_be_saved_again(observed, &loss, saved) {
-        return Some(recovery::begin(desired, observed, &loss));
+        return Some(recovery::begin(desired, observed, &loss, restoring.now));
     }
     Some(replace(restoring, &loss, saved))
 }
@@ -88,7 +89,7 @@ fn replace(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) 
         return wait(format!(
             "recovering: newer data than backup {} may still exist, so nothing is deleted until {}",
             saved.id,
-            recovery::until_all_tell(desired, observed, loss, &unreachable)
+            recovery::until_all_tell(desired, observed, loss, &unreachable, restoring.now)
         ));
     }
     let Some(survivor) = staying().next() else {
@@ -127,10 +128,10 @@ fn is_leaving(observed: &Observed, number: u32) -> bool {
     pod.unwrap_or_else(|| volume.is_some_and(|volume| volume.terminating))
 }
 
-/// Deletes a volume without data that no pod uses.
+/// Deletes a volume without data that no pod uses, also that of an earlier first member.
 fn unused(restoring: RestoreContext<'_>) -> Option<Plan> {
-    let RestoreContext { desired, observed, restore, .. } = restoring;
-    let (&number, _) = observed.volumes.range(..restore.first).find(|(number, volume)| {
+    let RestoreContext { desired, observed, .. } = restoring;
+    let (&number, _) = observed.volumes.iter().find(|(number, volume)| {
         !volume.terminating && volume.holds.is_none() && !observed.pods.contains_key(number)
     })?;
     let why =

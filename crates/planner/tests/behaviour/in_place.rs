@@ -10,11 +10,11 @@ use crate::archive::backup;
 use crate::builder::{Cluster, FIRST, ago, now};
 use crate::hibernation::{ALL, ending, in_pods, last};
 
-fn target() -> BackupRef {
+pub(crate) fn target() -> BackupRef {
     backup("b-target", 100, 60)
 }
 
-fn running(minutes: i64) -> InPlace {
+pub(crate) fn running(minutes: i64) -> InPlace {
     let it = InPlaceRestore::new("r".into(), target(), ago(SignedDuration::from_mins(minutes)));
     let mut in_place = InPlace::default();
     (in_place.requested, in_place.recorded) = (Some(it.clone()), Some(it));
@@ -26,14 +26,14 @@ fn plan(cluster: &Cluster, in_place: &InPlace) -> Plan {
     planner::plan_in_place(&cluster.desired, &cluster.observed, in_place, now())
 }
 
-fn failure(plan: Plan) -> Option<String> {
+pub(crate) fn failure(plan: Plan) -> Option<String> {
     match plan.step {
         Some(Step::SaveRecord(RecordChange::InPlace(it))) => it?.failure,
         _ => None,
     }
 }
 
-fn restoring(backup: BackupRef) -> Restore {
+pub(crate) fn restoring(backup: BackupRef) -> Restore {
     let stage = RestoreStage::Restoring { backup, saved: Some(last()) };
     Restore { cause: RestoreCause::Recovery(1), first: FIRST + 3, stage, refused: [].into() }
 }
@@ -73,16 +73,12 @@ fn no_member_is_stopped_while_another_one_cannot_be() {
 }
 
 #[test]
-fn members_on_volumes_are_frozen_too_and_their_volumes_go_before_the_target_is_restored() {
+fn members_on_volumes_are_frozen_too_and_their_volumes_stay_while_the_target_is_restored() {
     let step = |cluster: &Cluster| plan(cluster, &running(0)).step;
     assert_eq!(step(&in_pods().with_volumes().recorded(false, None)), Some(Step::SetFrozen(true)));
-    assert_eq!(step(&ending().with_volumes()), Some(Step::DeletePod { number: FIRST }));
-    let mut stopped = ending().with_volumes().ended(&ALL).no_quorum();
-    assert_eq!(step(&stopped), Some(Step::DeleteVolume { number: FIRST }));
-    assert_eq!(step(&stopped.clone().archive(Vec::new())), None, "the volumes are the last copy");
-    stopped.observed.volumes.values_mut().for_each(|volume| volume.terminating = true);
-    assert_eq!(step(&stopped), None);
-    stopped.observed.volumes.clear();
+    let recreate = Step::RecreatePod { number: FIRST, image: None };
+    assert_eq!(step(&ending().with_volumes()), Some(recreate));
+    let stopped = ending().with_volumes().ended(&ALL).no_quorum();
     assert_eq!(step(&stopped), Some(Step::SaveRecord(RecordChange::Restore(restoring(target())))));
 }
 

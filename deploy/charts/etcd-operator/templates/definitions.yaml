@@ -2883,7 +2883,7 @@ spec:
                         description: Size, storage class and access modes.
                         properties:
                           accessModes:
-                            description: "Access modes of the volumes. Default: ReadWriteOnce. The field cannot change once the cluster has served."
+                            description: "Access modes of the volumes. Default: ReadWriteOnce. Once the cluster has served, the field can change only during a restore."
                             items:
                               maxLength: 32
                               type: string
@@ -2917,7 +2917,7 @@ spec:
                                 type: object
                             type: object
                           storageClassName:
-                            description: "The StorageClass. Default: the default class. The field cannot change once the cluster has served."
+                            description: "The StorageClass. Default: the default class. Once the cluster has served, the field can change only during a restore."
                             maxLength: 253
                             type: string
                         type: object
@@ -3493,8 +3493,9 @@ spec:
                 type: object
               highestRevision:
                 description: >-
-                  The highest revision known to have been used, as of the last restore. The next
-                  restore continues above it, so that no revision is used for two changes.
+                  The highest revision known to have been used, as of the last restore or
+                  takeover of volumes. The next restore continues above it, so that no revision is used
+                  for two changes.
                 format: int64
                 type: integer
               inPlaceRestores:
@@ -4110,7 +4111,7 @@ spec:
         - message: "storage cannot be added or removed once the cluster has members: revert the change, or restore a backup into a new cluster with spec.restore"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0 || has(self.spec.storage) == has(oldSelf.spec.storage)"
         - message: "storageClassName and accessModes cannot be changed once the cluster holds data, only the size, labels and annotations: revert the change, or restore a backup into a new cluster"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || !has(self.spec.storage) || !has(self.spec.storage.volumeClaimTemplate) || !has(oldSelf.spec.storage) || !has(oldSelf.spec.storage.volumeClaimTemplate) || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && (!has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || self.spec.storage.volumeClaimTemplate.spec.storageClassName == oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && has(self.spec.storage.volumeClaimTemplate.spec.accessModes) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes) && (!has(self.spec.storage.volumeClaimTemplate.spec.accessModes) || self.spec.storage.volumeClaimTemplate.spec.accessModes == oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || has(oldSelf.status.restore) && has(oldSelf.status.restore.backup) || !has(self.spec.storage) || !has(self.spec.storage.volumeClaimTemplate) || !has(oldSelf.spec.storage) || !has(oldSelf.spec.storage.volumeClaimTemplate) || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && (!has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || self.spec.storage.volumeClaimTemplate.spec.storageClassName == oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && has(self.spec.storage.volumeClaimTemplate.spec.accessModes) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes) && (!has(self.spec.storage.volumeClaimTemplate.spec.accessModes) || self.spec.storage.volumeClaimTemplate.spec.accessModes == oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)"
         - message: "etcd.jwt and the variable ETCD_AUTH_TOKEN configure the same thing: remove ETCD_AUTH_TOKEN from pod.etcdEnv"
           rule: "!has(self.spec.etcd) || !has(self.spec.etcd.jwt) || !has(self.spec.pod) || !has(self.spec.pod.etcdEnv) || self.spec.pod.etcdEnv.all(v, v.name != 'ETCD_AUTH_TOKEN')"
         - message: "etcd.jwt cannot be added or removed once the cluster has members, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster"

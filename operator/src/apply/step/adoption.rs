@@ -73,6 +73,9 @@ impl StepRunner<'_> {
             source.unfreeze().await.map_err(call)?;
             return self.finish_adoption().await;
         }
+        // The freeze would last until its timeout if the copy could not start.
+        let dry_run = self.dry_run(self.current.observed.next_number().unwrap_or_default());
+        dry_run.member(&dry_run.restored()).await?;
         self.add_adoption_finalizer().await?;
         if let Some(policy) = self.object.spec.copied().map(AdoptPolicy::without_timeout) {
             let since = Time(restore::whole_seconds(clock::now()));

@@ -1,17 +1,18 @@
 //! Steps on pods.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use api::leaving::OPERATOR_GRACE;
-use api::quantity::thousandths;
 use api::{annotations, ports};
-use k8s_openapi::api::core::v1::{Container, Pod};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::Image;
 use serde_json::json;
 
 use crate::apply::create_pod::create;
+use crate::apply::dry_run::{CREATING_A_CLAIM, DryRun};
 use crate::apply::end_members;
+use crate::apply::quota::is_exceeded;
 use crate::apply::step::StepRunner;
 use crate::apply::step::rollout::image_annotations;
 use crate::clock;
@@ -26,10 +27,8 @@ use crate::observe::volumes::is_unscheduled;
 use crate::resources::compute::MEMBER;
 use crate::resources::member_start::MemberStart;
 use crate::resources::pod::member_pod;
+use crate::spec::ValidatedCluster;
 use crate::status::outcome::StepOutcome;
-
-/// What the API server says of a quota without room.
-const EXCEEDED: &str = "exceeded quota";
 
 impl StepRunner<'_> {
     /// Creates the first member of an empty cluster, unless an earlier cluster of this name has left volumes.
@@ -68,7 +67,9 @@ impl StepRunner<'_> {
         let has_failed = record.failed_template.as_ref().is_some_and(|it| it.template == *wanted);
         match made {
             // A quota is counted a moment late.
-            Err(error) if message(&error).contains(EXCEEDED) => Err(error),
+            Err(error) if is_exceeded(&error) => Err(error),
+            // The template has no part in the PVC.
+            Err(error @ Error::Kubernetes { what: CREATING_A_CLAIM, .. }) => Err(error),
             Err(error) if has_last_good && !has_failed && is_unacceptable(&error) => {
                 Ok(refused(&error))
             }
@@ -83,17 +84,35 @@ impl StepRunner<'_> {
         number: u32,
         start: &MemberStart,
     ) -> Result<StepOutcome, Error> {
-        self.try_pod(&member_pod(self.cluster, number, start, self.init_image)).await?;
+        self.dry_run(number).member(start).await?;
+        let unused = self.object.status.as_ref().map_or(0, |status| status.next_member);
         self.reserve(number).await?;
-        self.create(number, start).await
+        let created = self.create(number, start).await;
+        // The dry run may have said nothing. No pod has had the number, and a PVC keeps it from being used again.
+        if created.as_ref().is_err_and(is_unacceptable) {
+            self.update_status(|status| status.next_member = unused).await?;
+        }
+        created
     }
 
-    /// Fails if a dry run refuses the pod. A webhook without dry runs and a name in use are left to the real call.
-    async fn try_pod(&self, pod: &Pod) -> Result<(), Error> {
-        match create(&self.pods(), pod, MEMBER, true).await {
-            Err(error) if is_unacceptable(&error) || is_namespace_ending(&error) => Err(error),
-            _ => Ok(()),
+    pub(crate) fn dry_run(&self, number: u32) -> DryRun<'_> {
+        DryRun { client: self.client, cluster: self.cluster, init_image: self.init_image, number }
+    }
+
+    /// Fails if an upgrade removes this healthy member first, and Kubernetes would not take a new one in its place.
+    pub(crate) async fn try_successor(&self, number: u32) -> Result<(), Error> {
+        let observed = &self.current.observed;
+        let rollout = observed.record.rollout.as_ref();
+        let mut members = self.current.members().into_iter().flat_map(|it| &it.members);
+        let is_healthy = members.any(|member| member.number == Some(number) && member.healthy);
+        if !is_healthy || rollout.is_none_or(|it| !it.replaced.contains(&number)) {
+            return Ok(());
         }
+        let dry_run = self.dry_run(observed.next_number().unwrap_or(number));
+        let pod = self.current.pods.get(&number).map(Arc::as_ref);
+        dry_run.pod(&dry_run.joining(), pod.as_slice(), 1).await?;
+        let claim = self.current.claims.get(&number).map(Arc::as_ref);
+        dry_run.claim(claim.as_slice(), 1).await.map(drop)
     }
 
     /// Where the guard asks first: by IP, so that no name is looked up before it is published.
@@ -178,7 +197,7 @@ impl StepRunner<'_> {
         }
     }
 
-    /// Deletes the pod of a member that returns on its volume, unless the API server refuses the next pod. The PVC gets
+    /// Deletes the pod of a member that returns on its volume, unless the dry run of the next pod fails. The PVC gets
     /// the new image as an annotation. If that write is lost, the member returns with the old image, which is then
     /// patched.
     pub async fn recreate_pod(
@@ -188,10 +207,12 @@ impl StepRunner<'_> {
     ) -> Result<StepOutcome, Error> {
         let is_leaving =
             self.current.observed.pods.get(&number).is_some_and(|pod| pod.shutting_down);
-        match self.refusal(number).await? {
+        match self.try_next_pod(number, image).await {
+            Ok(()) => {}
             // A pod that a user or a drain has deleted goes anyway.
-            Some(refusal) if !is_leaving => return Ok(refused(&refusal)),
-            _ => {}
+            Err(error) if is_leaving && !is_namespace_ending(&error) => {}
+            Err(error) if is_unacceptable(&error) => return Ok(refused(&error)),
+            Err(error) => return Err(error),
         }
         if self.current.observed.sharing.moves == Some(number) {
             let node =
@@ -209,22 +230,19 @@ impl StepRunner<'_> {
         Ok(StepOutcome::Done)
     }
 
-    /// Why the API server would refuse the member's next pod. The quota of the present pod counts as free.
-    async fn refusal(&self, number: u32) -> Result<Option<Error>, Error> {
-        let Some(pod) = self.current.pods.get(&number) else { return Ok(None) };
-        let start = MemberStart::Joiner {
-            initial: vec![number],
-            ask: Vec::new(),
-            old: Vec::new(),
-            leaving: None,
-            off: Vec::new(),
-        };
-        let next = member_pod(self.cluster, number, &start, self.init_image);
-        match self.try_pod(&next).await {
-            Err(error) if has_room_without(pod, &MEMBER.add_to(&next), &error) => Ok(None),
-            Err(error) if is_unacceptable(&error) => Ok(Some(error)),
-            tried => tried.map(|()| None),
-        }
+    /// Tries the pod with which the member returns. The quota of the present pod counts as free.
+    async fn try_next_pod(&self, number: u32, image: Option<&Image>) -> Result<(), Error> {
+        let Some(pod) = self.current.pods.get(&number) else { return Ok(()) };
+        let upgraded = image.map(|image| {
+            Box::new(ValidatedCluster {
+                image: image.reference.clone(),
+                version: image.version.to_string(),
+                ..self.cluster.clone()
+            })
+        });
+        let cluster = upgraded.as_deref().unwrap_or(self.cluster);
+        let dry_run = DryRun { cluster, ..self.dry_run(number) };
+        dry_run.pod(&dry_run.joining(), &[pod.as_ref()], 1).await
     }
 
     /// Deletes a pod and nothing else. Its etcd does not wait for anything then.
@@ -247,50 +265,4 @@ impl StepRunner<'_> {
 
 fn refused(error: &Error) -> StepOutcome {
     StepOutcome::Refused(message(error))
-}
-
-/// Whether the quota that refuses another pod takes it in the place of this one. (The words are of
-/// `plugin/pkg/admission/resourcequota/controller.go` of Kubernetes: `exceeded quota: all, requested: pods=1, used:
-/// pods=3, limited: pods=3`.)
-fn has_room_without(now: &Pod, next: &Pod, error: &Error) -> bool {
-    let text = message(error);
-    let numbers = text.split_once(EXCEEDED).and_then(|it| it.1.split_once("used: "));
-    let Some((used, limited)) = numbers.and_then(|it| it.1.split_once(", limited: ")) else {
-        return false;
-    };
-    let amounts = |list: &str| -> BTreeMap<String, Option<u128>> {
-        let each = list.split(',').filter_map(|one| one.trim().split_once('='));
-        each.map(|(name, amount)| (name.to_owned(), thousandths(amount))).collect()
-    };
-    let limited = amounts(limited);
-    let class = |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.priority_class_name.clone());
-    // A quota may be for one class alone.
-    let is_counted = class(next).is_none() || class(next) == class(now);
-    amounts(used).iter().all(|(name, used)| {
-        let freed = if is_counted { counted(now, name) } else { 0 };
-        let after = used.map(|used| used.saturating_sub(freed).saturating_add(counted(next, name)));
-        after.is_some_and(|after| {
-            limited.get(name).is_some_and(|limit| limit.is_some_and(|limit| after <= limit))
-        })
-    })
-}
-
-/// In thousandths, what a quota counts of a pod under this name: of init containers the greatest, and of the others
-/// the sum.
-fn counted(pod: &Pod, name: &str) -> u128 {
-    if matches!(name, "pods" | "count/pods") {
-        return 1000;
-    }
-    let amount = |container: &Container| {
-        let resources = container.resources.clone().unwrap_or_default();
-        let (of, name) = match name.split_once('.') {
-            Some(("limits", name)) => (resources.limits, name),
-            Some(("requests", name)) => (resources.requests, name),
-            _ => (resources.requests, name),
-        };
-        of.and_then(|of| thousandths(&of.get(name)?.0)).unwrap_or_default()
-    };
-    let Some(spec) = &pod.spec else { return 0 };
-    let sum = spec.containers.iter().map(amount).sum::<u128>();
-    spec.init_containers.iter().flatten().map(amount).max().unwrap_or_default().max(sum)
 }

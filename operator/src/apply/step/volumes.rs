@@ -10,6 +10,7 @@ use kube::ResourceExt;
 use planner::Membership;
 use serde_json::{Value, json};
 
+use crate::apply::dry_run::CREATING_A_CLAIM;
 use crate::apply::step::StepRunner;
 use crate::apply::step::rollout::BEFORE_THE_FIRST;
 use crate::apply::volume_sizes::as_claimed;
@@ -29,7 +30,7 @@ impl StepRunner<'_> {
     pub async fn create_volume(&self, number: u32) -> Result<(), Error> {
         let Some(storage) = &self.cluster.storage else { return Ok(()) };
         let claim = member_claim(self.cluster, storage, number);
-        match self.claims().create(&claim, "creating a claim").await {
+        match self.claims().create(&claim, CREATING_A_CLAIM).await {
             Ok(_) => Ok(()),
             Err(Error::Conflict { .. }) => self.claimed(&claim.name_any()).await,
             Err(error) => Err(error),
@@ -38,7 +39,7 @@ impl StepRunner<'_> {
 
     async fn claimed(&self, name: &str) -> Result<(), Error> {
         let there = self.claims().get(name, "reading a claim").await?;
-        let there = there.ok_or(Error::Conflict { what: "creating a claim" })?;
+        let there = there.ok_or(Error::Conflict { what: CREATING_A_CLAIM })?;
         if is_ours(&there, &self.cluster.uid) && there.labels().contains_key(labels::CLUSTER_UID) {
             return Ok(());
         }

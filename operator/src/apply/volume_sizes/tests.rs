@@ -56,6 +56,7 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
         copied: None,
         chosen: None,
         restore_request: None,
+        way: planner::Way::default(),
         certificates: Arc::default(),
     }
 }

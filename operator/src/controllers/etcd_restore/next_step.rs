@@ -157,7 +157,7 @@ fn progress(
     let reported = last.and_then(|it| it.strip_prefix(&in_place::restored_by(&row.name)));
     let restored = format!("restored {}", reported.unwrap_or(&row.selected.message));
     let (phase, message) = match (&row.finished, &row.failure) {
-        (None, None) if row.undo.is_none() => (Phase::Saving, message_of(cluster)),
+        (None, _) if row.undo.is_none() => (Phase::Saving, message_of(cluster)),
         (None, _) => (Phase::Restoring, message_of(cluster)),
         (Some(_), Some(why)) => (Phase::Failed, format!("the restore was given up: {why}")),
         (Some(_), None) if cluster.status.as_ref().is_some_and(|it| is_backed_up(it, row)) => {

@@ -18,9 +18,10 @@ pub(crate) const STORAGE_STAYS: Rule = Rule {
 
 /// Kubernetes can change only the size of an existing claim. Until the cluster has served, the volumes are empty and
 /// are recreated. The rule is at the root because it reads status.served. A smaller size is allowed: it reverts an
-/// expansion that failed.
+/// expansion that failed. While a backup is being restored no member has a volume, and the class may be gone.
 pub(crate) const VOLUMES_STAY: Rule = Rule {
     rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || \
+           has(oldSelf.status.restore) && has(oldSelf.status.restore.backup) || \
            !has(self.spec.storage) || !has(self.spec.storage.volumeClaimTemplate) || \
            !has(oldSelf.spec.storage) || !has(oldSelf.spec.storage.volumeClaimTemplate) || \
            has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) == \

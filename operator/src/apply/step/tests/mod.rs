@@ -3,6 +3,7 @@
 pub mod images;
 pub mod maintenance;
 pub mod raft_snapshot;
+pub mod refusals;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,7 +58,7 @@ fn cluster() -> Cluster {
     .unwrap()
 }
 
-fn current() -> ClusterState {
+pub(crate) fn current() -> ClusterState {
     let cluster = Arc::new(cluster());
     let name = validate(&cluster).name;
     ClusterState {
@@ -70,6 +71,7 @@ fn current() -> ClusterState {
         copied: None,
         chosen: None,
         restore_request: None,
+        way: planner::Way::default(),
         claims: BTreeMap::new(),
         certificates: Arc::default(),
     }
@@ -114,7 +116,9 @@ async fn act_with(
             let (mut request, mut respond) =
                 handle.next_request().await.expect("a call was expected");
             // A dry run succeeds, unless the test is about its refusal.
-            if is_trial(&request) && !REFUSALS.iter().any(|it| std::ptr::fn_addr_eq(*answer, *it)) {
+            while is_trial(&request)
+                && !REFUSALS.iter().any(|it| std::ptr::fn_addr_eq(*answer, *it))
+            {
                 let (status, body) = echo(&read(request).await);
                 respond.send_response(response(status, &body));
                 (request, respond) = handle.next_request().await.expect("a call was expected");
@@ -483,7 +487,9 @@ async fn a_recovery_is_written_down_whole_before_anything_of_it_is_done() {
 #[tokio::test]
 async fn a_first_member_from_a_backup_is_pinned_to_it_and_no_service_leads_to_it() {
     let step = Step::CreatePod { number: 7, data: PodData::Backup(backup()) };
-    let (outcome, calls) = act(step, &[echo, echo]).await;
+    let mut current = current();
+    current.observed.record.restore = Some(recovery());
+    let (outcome, calls) = Box::pin(act_with(current, step, &[echo, echo])).await;
     assert_eq!(outcome.unwrap(), StepOutcome::Done);
     assert_eq!(calls[0].body["status"]["nextMember"], 8);
     let pod = &calls[1].body;
