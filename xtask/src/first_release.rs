@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ::tests::command::{command, run};
-use ::tests::localkube::images::project_folder;
+use ::tests::localkube::images::{Recipe, project_folder};
 use ::tests::localkube::{Error, cache, workspace};
 use ::tests::progress::Progress;
 use ::tests::scenario::namespaced_operator::Images;
 use anyhow::{Context, Result};
 
-use crate::images::{self, PROGRAMS};
+use crate::images::PROGRAMS;
 
 pub(crate) const COMMIT: &str = "dbf227e";
 const LIMIT: Duration = Duration::from_hours(1);
@@ -55,7 +55,9 @@ pub(crate) async fn build(progress: &Progress) -> Result<()> {
 pub(crate) async fn pack(progress: &Progress) -> Result<()> {
     build(progress).await?;
     for name in PROGRAMS {
-        images::recipe(name, COMMIT, &folder()?, &[name]).pack(&project_folder(), progress).await?;
+        Recipe::of_programs(name, COMMIT, &folder()?, &[name])
+            .pack(&project_folder(), progress)
+            .await?;
     }
     Ok(())
 }

@@ -18,8 +18,6 @@ const STRIP_LIMIT: Duration = Duration::from_mins(2);
 const PACK_LIMIT: Duration = Duration::from_mins(5);
 /// At the top of the repository, where builders look for it.
 pub(crate) const CONTAINERFILE: &str = "Containerfile";
-/// The file that Debian's package ca-certificates installs.
-const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
 /// The largest size of the compressed image. Nodes pull it when a cluster is in trouble, so it stays small.
 const LARGEST: u64 = 45_000_000;
 
@@ -51,8 +49,8 @@ pub(crate) async fn make(profile: Profile) -> Result<()> {
         Profile::Release => &PROGRAMS,
     };
     for name in names {
-        let archive =
-            recipe(name, TAG, &files(), &PROGRAMS).pack(&project_folder(), &progress).await?;
+        let recipe = Recipe::of_programs(name, TAG, &files(), &PROGRAMS);
+        let archive = recipe.pack(&project_folder(), &progress).await?;
         println!("{}  {}", archive.name, archive.path.display());
         if profile == Profile::Release && *name == OPERATOR {
             check_size(&archive).await?;
@@ -152,18 +150,6 @@ async fn place(source: &Path, target: &Path) -> Result<()> {
     let dated =
         File::options().write(true).open(&draft).and_then(|file| file.set_modified(changed));
     dated.and_then(|()| std::fs::rename(&draft, target)).with_context(what)
-}
-
-/// The stage `name`, with these programs of `folder` where the stage `build` would leave them.
-pub(crate) fn recipe(name: &'static str, tag: &str, folder: &Path, programs: &[&str]) -> Recipe {
-    let program = |name: &str| (format!("out/usr/local/bin/{name}"), folder.join(name));
-    let certificates = (format!("out{CERTIFICATES}"), PathBuf::from(CERTIFICATES));
-    Recipe {
-        name: format!("localhost/{name}:{tag}"),
-        containerfile: workspace().join(CONTAINERFILE),
-        files: programs.iter().map(|name| program(name)).chain([certificates]).collect(),
-        stage: Some(name),
-    }
 }
 
 /// Checks the size of the compressed image, as a registry stores it.

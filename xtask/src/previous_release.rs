@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ::tests::command::{command, run};
-use ::tests::localkube::images::project_folder;
+use ::tests::localkube::images::{Recipe, project_folder};
 use ::tests::localkube::{Error, cache, workspace};
 use ::tests::previous_release::{COMMIT, folder};
 use ::tests::progress::Progress;
@@ -62,7 +62,7 @@ pub(crate) async fn build(progress: &Progress) -> Result<()> {
 /// Packs the programs into an image whose tag is the commit.
 pub(crate) async fn pack(progress: &Progress) -> Result<()> {
     build(progress).await?;
-    let recipe = images::recipe(images::OPERATOR, COMMIT, &folder()?, &PROGRAMS);
+    let recipe = Recipe::of_programs(images::OPERATOR, COMMIT, &folder()?, &PROGRAMS);
     recipe.pack(&project_folder(), progress).await?;
     Ok(())
 }

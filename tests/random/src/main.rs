@@ -1,7 +1,7 @@
 //! The random tester; see docs/random-tester.md.
 //!
 //! The modules beside this file know nothing about how a plan is carried out. `cli` does that with the command-line
-//! programs.
+//! programs, and `kubernetes` with the operator.
 
 #![allow(
     clippy::indexing_slicing,
@@ -12,6 +12,7 @@
 mod cli;
 mod coverage;
 mod generate;
+mod kubernetes;
 mod ledger;
 mod plan;
 mod rules;
@@ -19,19 +20,31 @@ mod shrink;
 
 use std::{
     fs,
+    num::NonZeroUsize,
     path::{Path, PathBuf},
     process::ExitCode,
+    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use clap::Parser;
 
-use crate::{coverage::Coverage, plan::Plan, rules::Outcome};
+use crate::{
+    coverage::Coverage,
+    plan::{Item, Plan},
+    rules::Outcome,
+};
 
 /// Runs random sequences of operations and faults on real etcd and the real binaries
 #[derive(Parser)]
 struct Args {
+    /// Test the operator on the local Kubernetes, and not the command line
+    #[arg(long)]
+    kubernetes: bool,
+    /// Run this many seeds at a time
+    #[arg(long, value_name = "N", default_value = "1", requires = "kubernetes")]
+    jobs: NonZeroUsize,
     /// The first seed. Default: a random one
     #[arg(long)]
     seed: Option<u64>,
@@ -47,7 +60,7 @@ struct Args {
     /// After a failure, drop operations while it still occurs. KIND is printed with each failure. Default: the first
     #[arg(long, value_name = "KIND", num_args = 0..=1, default_missing_value = "")]
     shrink: Option<String>,
-    /// The folder with etcd-backup-sidecar and etcd-restore-init. Default: that of this program
+    /// The folder with the binaries to test. Default: that of this program, or on Kubernetes the image that is loaded
     #[arg(long, value_name = "DIR")]
     binaries: Option<PathBuf>,
     /// The folder for failed runs and the report of pairs
@@ -58,54 +71,107 @@ struct Args {
     inside: bool,
 }
 
+/// Carries out a plan, and leaves what it did in a folder.
+type Driver<'a, F, O> = &'a (dyn Fn(&Plan<F, O>, &Path) -> Result<Outcome> + Sync);
+/// Plans with their names.
+type Plans<F, O> = Box<dyn Iterator<Item = (String, Plan<F, O>)> + Send>;
+
 fn main() -> Result<ExitCode> {
-    let args = Args::parse();
-    let beside = std::env::current_exe()?.with_file_name("");
-    let binaries = std::path::absolute(args.binaries.as_ref().unwrap_or(&beside))?;
-    let out = std::path::absolute(&args.out)?;
-    if args.inside {
-        cli::run_inside(&binaries, &out)?;
-        return Ok(ExitCode::SUCCESS);
+    let mut args = Args::parse();
+    args.out = std::path::absolute(&args.out)?;
+    let binaries = args.binaries.as_ref().map(std::path::absolute).transpose()?;
+    if args.kubernetes {
+        let binaries = binaries.as_deref();
+        if args.inside {
+            return kubernetes::run_inside(binaries, &args.out).map(|()| ExitCode::SUCCESS);
+        }
+        kubernetes::prepare(binaries)?;
+        let plans = plans(&args, kubernetes::generate::plan)?;
+        return run_all(&args, plans, &|plan, folder| kubernetes::run(plan, binaries, folder));
     }
+    let binaries = binaries.unwrap_or(std::env::current_exe()?.with_file_name(""));
+    if args.inside {
+        return cli::run_inside(&binaries, &args.out).map(|()| ExitCode::SUCCESS);
+    }
+    let plans = plans(&args, generate::plan)?;
+    run_all(&args, plans, &|plan, folder| cli::run(plan, &binaries, folder))
+}
+
+fn run_all<F: Item + Ord, O: Item>(
+    args: &Args,
+    plans: Plans<F, O>,
+    driver: Driver<F, O>,
+) -> Result<ExitCode> {
+    let plans = Mutex::new(plans);
+    let next = || plans.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let work = || -> Result<Vec<Run>> {
+        std::iter::from_fn(next).map(|(name, plan)| run_one(args, &name, plan, driver)).collect()
+    };
+    let mut runs = Vec::new();
+    std::thread::scope(|scope| {
+        let jobs: Vec<_> = (0..args.jobs.get()).map(|_| scope.spawn(work)).collect();
+        for job in jobs {
+            runs.extend(job.join().map_err(|_| anyhow!("the tester has panicked"))??);
+        }
+        anyhow::Ok(())
+    })?;
 
     let mut coverage = Coverage::default();
-    let (mut runs, mut failures) = (0, 0);
-    for (name, plan) in plans(&args)? {
-        let folder = out.join(&name);
-        let start = Instant::now();
-        let outcome = cli::run(&plan, &binaries, &folder);
-        let has_passed = outcome.as_ref().is_ok_and(|it| it.violations.is_empty());
-        let verdict = if has_passed { "passed" } else { "FAILED" };
-        println!("{name}: {verdict} in {:.0?}", start.elapsed());
-        runs += 1;
-        match &outcome {
-            Ok(outcome) => {
-                coverage.add(&outcome.ran);
-                for it in &outcome.violations {
-                    println!("  operation {}: {}: {}", it.step, it.kind(), it.details);
-                }
-            }
-            Err(error) => println!("  {error:#}"),
-        }
-        if has_passed {
-            fs::remove_dir_all(&folder)?;
-            continue;
-        }
-        failures += 1;
-        println!("  to repeat it: --replay {}", folder.join(cli::PLAN).display());
-        if let (Some(kind), Ok(outcome)) = (&args.shrink, &outcome) {
-            shrink_failure(plan, outcome, kind, &binaries, &folder)?;
-        }
+    for run in &runs {
+        coverage.add(&run.ran);
     }
-    let pairs = out.join("pairs.txt");
-    fs::create_dir_all(&out)?;
+    let pairs = args.out.join("pairs.txt");
+    fs::create_dir_all(&args.out)?;
     fs::write(&pairs, coverage.to_string())?;
-    println!("{failures} of {runs} runs failed; {} ({})", coverage.summary(), pairs.display());
+    let failures = runs.iter().filter(|run| !run.has_passed).count();
+    let summary = coverage.summary();
+    println!("{failures} of {} runs failed; {summary} ({})", runs.len(), pairs.display());
     Ok(if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// The plans to run, with their names.
-fn plans(args: &Args) -> Result<Box<dyn Iterator<Item = (String, Plan)>>> {
+struct Run {
+    has_passed: bool,
+    /// The names of the operations that were not skipped.
+    ran: Vec<String>,
+}
+
+/// Runs a plan and prints its result. Only a failure keeps its folder.
+fn run_one<F: Item + Ord, O: Item>(
+    args: &Args,
+    name: &str,
+    plan: Plan<F, O>,
+    driver: Driver<F, O>,
+) -> Result<Run> {
+    let folder = args.out.join(name);
+    let start = Instant::now();
+    let outcome = driver(&plan, &folder);
+    let has_passed = outcome.as_ref().is_ok_and(|it| it.violations.is_empty());
+    let verdict = if has_passed { "passed" } else { "FAILED" };
+    let mut lines = vec![format!("{name}: {verdict} in {:.0?}", start.elapsed())];
+    match &outcome {
+        Ok(outcome) => {
+            for it in &outcome.violations {
+                lines.push(format!("  operation {}: {}: {}", it.step, it.kind(), it.details));
+            }
+        }
+        Err(error) => lines.push(format!("  {error:#}")),
+    }
+    if has_passed {
+        fs::remove_dir_all(&folder)?;
+    } else {
+        lines.push(format!("  to repeat it: --replay {}", folder.join(cli::PLAN).display()));
+    }
+    println!("{}", lines.join("\n"));
+    if let (Some(kind), Ok(outcome)) = (&args.shrink, &outcome) {
+        shrink_failure(plan, outcome, kind, driver, &folder)?;
+    }
+    Ok(Run { has_passed, ran: outcome.unwrap_or_default().ran })
+}
+
+fn plans<F: Item + Ord + 'static, O: Item + 'static>(
+    args: &Args,
+    generate: fn(u64) -> Plan<F, O>,
+) -> Result<Plans<F, O>> {
     if !args.replay.is_empty() {
         let read = |(number, path): (usize, &PathBuf)| {
             let name = path.file_stem().context("--replay needs a file")?;
@@ -119,15 +185,15 @@ fn plans(args: &Args) -> Result<Box<dyn Iterator<Item = (String, Plan)>>> {
     let count = args.seeds;
     let seeds = (0..).take_while(move |&done| end.map_or(done < count, |end| Instant::now() < end));
     let seeds = seeds.map(move |done| first.wrapping_add(done));
-    Ok(Box::new(seeds.map(|seed| (format!("seed-{seed}"), generate::plan(seed)))))
+    Ok(Box::new(seeds.map(move |seed| (format!("seed-{seed}"), generate(seed)))))
 }
 
 /// Shrinks the first failure whose kind starts with `kind`.
-fn shrink_failure(
-    plan: Plan,
+fn shrink_failure<F: Item + Ord, O: Item>(
+    plan: Plan<F, O>,
     outcome: &Outcome,
     kind: &str,
-    binaries: &Path,
+    driver: Driver<F, O>,
     folder: &Path,
 ) -> Result<()> {
     let Some(first) = outcome.violations.iter().find(|it| it.kind().starts_with(kind)) else {
@@ -136,7 +202,7 @@ fn shrink_failure(
     let (attempt, smallest) = (folder.join("attempt"), folder.join("shrunk"));
     let small = shrink::shrink(plan, first.step, |plan| {
         // A run that cannot finish is another failure than the one to preserve.
-        let violations = cli::run(plan, binaries, &attempt).unwrap_or_default().violations;
+        let violations = driver(plan, &attempt).unwrap_or_default().violations;
         let same = violations.iter().find(|it| it.kind() == first.kind());
         if same.is_some() {
             cli::remove(&smallest)?;

@@ -6,21 +6,21 @@
 use std::{collections::BTreeSet, path::Path};
 
 use anyhow::{Context, Result};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Plan {
-    pub config: Config,
-    pub operations: Vec<Operation>,
+pub struct Plan<F: Ord = Feature, O = Operation> {
+    pub config: Config<F>,
+    pub operations: Vec<O>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Config {
+pub struct Config<F: Ord = Feature> {
     /// etcd's minor version at the start.
     pub minor: u8,
-    pub features: BTreeSet<Feature>,
+    pub features: BTreeSet<F>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -324,7 +324,12 @@ impl Operation {
     }
 }
 
-impl Plan {
+/// A feature or an operation of any driver.
+pub trait Item: Clone + Send + Serialize + DeserializeOwned {}
+
+impl<T: Clone + Send + Serialize + DeserializeOwned> Item for T {}
+
+impl<F: Item + Ord, O: Item> Plan<F, O> {
     pub fn read(path: &Path) -> Result<Self> {
         let what = || format!("reading {}", path.display());
         serde_json::from_slice(&std::fs::read(path).with_context(what)?).with_context(what)

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 /// docs/random-tester.md states each rule.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Rule {
+    Protected,
+    Serving,
+    Recovers,
     Exact,
     LaterData,
     Advertised,

@@ -2,17 +2,17 @@
 
 use anyhow::Result;
 
-use crate::plan::Plan;
+use crate::plan::{Item, Plan};
 
 /// Drops operations and features while the plan still fails. `fails` returns the index of the operation that failed,
 /// which for `plan` is `step`.
-pub fn shrink(
-    mut plan: Plan,
+pub fn shrink<F: Item + Ord, O: Item>(
+    mut plan: Plan<F, O>,
     step: usize,
-    mut fails: impl FnMut(&Plan) -> Result<Option<usize>>,
-) -> Result<Plan> {
+    mut fails: impl FnMut(&Plan<F, O>) -> Result<Option<usize>>,
+) -> Result<Plan<F, O>> {
     plan.operations.truncate(step + 1);
-    let mut adopt = |plan: &mut Plan, mut smaller: Plan| -> Result<()> {
+    let mut adopt = |plan: &mut Plan<F, O>, mut smaller: Plan<F, O>| -> Result<()> {
         if let Some(step) = fails(&smaller)? {
             smaller.operations.truncate(step + 1);
             *plan = smaller;

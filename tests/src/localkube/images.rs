@@ -17,6 +17,8 @@ use crate::command::{command, run};
 use crate::progress::Progress;
 
 const LIMIT: Duration = Duration::from_mins(5);
+/// The file that Debian's package ca-certificates installs.
+const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// An image as an archive that `ctr images import` reads.
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
@@ -105,6 +107,19 @@ fn etcd(built: &Built, containerfile: &str) -> Recipe {
 }
 
 impl Recipe {
+    /// The stage `name` of the project's Containerfile, with these programs of `folder` where the stage `build` would
+    /// leave them.
+    pub fn of_programs(name: &'static str, tag: &str, folder: &Path, programs: &[&str]) -> Self {
+        let program = |name: &str| (format!("out/usr/local/bin/{name}"), folder.join(name));
+        let certificates = (format!("out{CERTIFICATES}"), PathBuf::from(CERTIFICATES));
+        Self {
+            name: format!("localhost/{name}:{tag}"),
+            containerfile: workspace().join("Containerfile"),
+            files: programs.iter().map(|name| program(name)).chain([certificates]).collect(),
+            stage: Some(name),
+        }
+    }
+
     /// The archive in `folder`, packed now unless it was made from the same inputs.
     pub async fn pack(&self, folder: &Path, progress: &Progress) -> Result<Archive, Error> {
         let stem = self.name.replace(['/', ':'], "_");

@@ -19,6 +19,7 @@ pub mod certificates;
 pub mod cluster;
 pub mod data;
 mod dump;
+pub mod fault_points;
 mod http;
 pub mod in_place;
 pub mod namespaced_operator;

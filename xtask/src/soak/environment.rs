@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ::tests::localkube::{Node as Machine, workspace};
+use ::tests::scenario::fault_points::{Answer, FaultPoints, Hit};
 use ::tests::scenario::namespaced_operator::{self, Images};
 use ::tests::scenario::{
     BackupStore, MEMBERS, OldEtcd, Poll, Sandbox, TestCluster, data, node_of, until,
@@ -12,7 +13,6 @@ use fault::Program;
 use serde_json::{Value, json};
 use tokio::sync::SetOnce;
 
-use super::fault_points::{Answer, FaultPoints, Hit};
 use super::round::Kill;
 use crate::first_release;
 use crate::images::TAG;

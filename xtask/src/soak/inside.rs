@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ::tests::scenario::fault_points::FaultPoints;
 use ::tests::scenario::{BackupStore, OPERATORS, Sandbox, namespaced_operator};
 use anyhow::{Context, Result, bail};
 use futures::FutureExt;
@@ -9,7 +10,6 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::{SetOnce, oneshot};
 
 use super::environment::{Environment, TIMEOUT};
-use super::fault_points::FaultPoints;
 use super::round::{Kill, Round, Storage};
 use super::summary::Verdict;
 

@@ -14,7 +14,6 @@
 
 mod cases;
 mod environment;
-mod fault_points;
 mod inside;
 mod moving;
 mod outside;

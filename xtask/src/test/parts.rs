@@ -57,6 +57,8 @@ pub(super) enum Part {
     Scenarios5,
     #[value(name = "scenarios-6")]
     Scenarios6,
+    /// New seeds of the random tester on Kubernetes
+    Random,
     /// The image for arm64, by its Containerfile
     Arm64,
 }
@@ -135,6 +137,7 @@ impl Parts<'_> {
             Part::Scenarios4 => Box::pin(self.scenarios(4)).await,
             Part::Scenarios5 => Box::pin(self.scenarios(5)).await,
             Part::Scenarios6 => Box::pin(self.scenarios(6)).await,
+            Part::Random => Box::pin(self.random()).await,
             Part::Arm64 => Box::pin(self.arm64()).await,
         }
     }
@@ -217,6 +220,19 @@ impl Parts<'_> {
         let tests =
             tests.args(["--run-ignored", "all", "--partition", &format!("slice:{number}/6")]);
         self.run.stages.tests(&format!("scenarios {number}"), &tests).await
+    }
+
+    /// Only the debug binaries have fault points. Their image takes the place of the released one.
+    async fn random(&mut self) -> Result<()> {
+        self.run.build(true).await?;
+        self.has_images = false;
+        let packing = images::make(Profile::Dev);
+        self.run.stages.work("images", "cargo xtask images --dev", packing).await?;
+        let starting = kubernetes::start_fresh(Kubernetes::Newest, false, &self.run.progress);
+        self.run.stages.work("local Kubernetes", "cargo xtask kube up", starting).await?;
+        let mut tester = cargo(&["run", "--locked", "--bin", "random-tester", "--"]);
+        tester.args(["--kubernetes", "--seeds=12", "--jobs=6", "--out=target/random-kubernetes"]);
+        self.run.stages.command("the random tester on Kubernetes", &mut tester).await
     }
 
     async fn arm64(&mut self) -> Result<()> {

@@ -1,84 +1,104 @@
-//! A server that the programs of a round ask at their fault points whether to go on.
+//! A server that the programs of a test ask at their fault points whether to go on.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use ::tests::localkube::layout::control_address;
 use anyhow::{Context, Result};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::localkube::layout::control_address;
+
 /// Time limit of a question. A program asks as soon as it is connected.
 const QUESTION: Duration = Duration::from_secs(5);
 
 /// The answer at the armed fault point, the first time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Answer {
+pub enum Answer {
     /// `die`: the program ends.
     Die,
     /// No answer: the program waits at the point.
     Wait,
 }
 
-/// The program that reached the armed fault point, by the name of its pod.
+/// The program that reached the armed fault point.
 #[derive(Clone, Debug)]
-pub(super) struct Hit {
-    pub(super) host: String,
+pub struct Hit {
+    /// The name of its pod.
+    pub host: String,
+    /// The name of the point.
+    pub point: String,
 }
 
-#[derive(Debug, Default)]
+/// Is asked at each point whether that is the armed one.
+type Choice = Box<dyn FnMut(&str) -> bool + Send>;
+
+#[derive(Default)]
 struct State {
-    armed: Option<(String, Answer)>,
+    armed: Option<(Choice, Answer)>,
     passed: BTreeSet<String>,
     /// The connection of the program that waits at the armed point.
     held: Option<TcpStream>,
 }
 
 /// The server. It ends when this is dropped.
-pub(super) struct FaultPoints {
+pub struct FaultPoints {
     address: SocketAddr,
     state: Arc<Mutex<State>>,
-    hit: watch::Receiver<Option<Hit>>,
+    hit: HitSender,
     task: JoinHandle<()>,
 }
 
 impl FaultPoints {
     /// Starts the server. All programs go on until [`FaultPoints::arm`].
-    pub(super) async fn listen() -> Result<Self> {
+    pub async fn listen() -> Result<Self> {
         let listener = TcpListener::bind((control_address(), 0)).await.context("opening a port")?;
         let address = listener.local_addr().context("opening a port")?;
         let state = Arc::new(Mutex::new(State::default()));
-        let (sender, hit) = watch::channel(None);
-        let task = tokio::spawn(serve(listener, Arc::clone(&state), Arc::new(sender)));
+        let hit = Arc::new(watch::Sender::new(None));
+        let task = tokio::spawn(serve(listener, Arc::clone(&state), Arc::clone(&hit)));
         Ok(Self { address, state, hit, task })
     }
 
-    /// The value of [`fault::VARIABLE`] that makes programs ask this server.
-    pub(super) fn variable(&self) -> String {
+    /// The value of `fault::VARIABLE` that makes programs ask this server.
+    pub fn variable(&self) -> String {
         format!("tcp://{}", self.address)
     }
 
     /// From now on the first program at this point gets this answer.
-    pub(super) fn arm(&self, point: &str, answer: Answer) {
-        *lock(&self.state) = State { armed: Some((point.to_owned(), answer)), ..State::default() };
+    pub fn arm(&self, point: &str, answer: Answer) {
+        let point = point.to_owned();
+        self.arm_when(move |reached| reached == point, answer);
+    }
+
+    /// As [`FaultPoints::arm`], for the first point that `is_chosen` accepts.
+    pub fn arm_when(&self, is_chosen: impl FnMut(&str) -> bool + Send + 'static, answer: Answer) {
+        self.hit.send_replace(None);
+        let armed: (Choice, _) = (Box::new(is_chosen), answer);
+        *lock(&self.state) = State { armed: Some(armed), ..State::default() };
+    }
+
+    /// Lets all programs go on, including one that waits.
+    pub fn disarm(&self) {
+        *lock(&self.state) = State::default();
     }
 
     /// Waits until a program has reached the armed point.
-    pub(super) async fn hit(&self) -> Option<Hit> {
-        self.hit.clone().wait_for(Option::is_some).await.ok()?.clone()
+    pub async fn hit(&self) -> Option<Hit> {
+        self.hit.subscribe().wait_for(Option::is_some).await.ok()?.clone()
     }
 
     /// Closes the connection of the program that waits at the armed point, so that the program continues.
-    pub(super) fn release(&self) {
+    pub fn release(&self) {
         lock(&self.state).held = None;
     }
 
     /// The points that were reached since [`FaultPoints::arm`], sorted.
-    pub(super) fn passed(&self) -> String {
+    pub fn passed(&self) -> String {
         lock(&self.state).passed.iter().cloned().collect::<Vec<_>>().join(" ")
     }
 }
@@ -116,7 +136,7 @@ async fn answer(
     let (point, host) = (words.next()?, words.next().unwrap_or_default());
     let answer = decide(&mut lock(state), point);
     if answer.is_some() {
-        sender.send_replace(Some(Hit { host: host.to_owned() }));
+        sender.send_replace(Some(Hit { host: host.to_owned(), point: point.to_owned() }));
     }
     let word = match answer {
         Some(Answer::Wait) => return Some(stream),
@@ -129,7 +149,7 @@ async fn answer(
 
 fn decide(state: &mut State, point: &str) -> Option<Answer> {
     state.passed.insert(point.to_owned());
-    let (_, answer) = state.armed.take_if(|(armed, _)| armed == point)?;
+    let (_, answer) = state.armed.take_if(|(is_chosen, _)| is_chosen(point))?;
     Some(answer)
 }
 
@@ -141,7 +161,7 @@ mod tests {
     fn only_the_first_program_at_the_armed_point_is_hit() {
         let mut state = State::default();
         assert_eq!(decide(&mut state, "reserved"), None);
-        state.armed = Some(("reserved".into(), Answer::Die));
+        state.armed = Some((Box::new(|point| point == "reserved"), Answer::Die));
         assert_eq!(decide(&mut state, "marked"), None);
         assert_eq!(decide(&mut state, "reserved"), Some(Answer::Die));
         assert_eq!(decide(&mut state, "reserved"), None);

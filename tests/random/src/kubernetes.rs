@@ -1,0 +1,135 @@
+//! Carries out a plan on the local Kubernetes.
+//!
+//! Each run is a process inside the network of that Kubernetes. It has its own namespace, operator and S3 server, so
+//! several can run at once.
+
+mod check;
+mod client;
+mod faults;
+pub mod generate;
+mod objects;
+mod plan;
+mod requests;
+mod settle;
+mod setup;
+mod steps;
+mod view;
+mod world;
+
+use std::{
+    fs::{self, File},
+    path::Path,
+    process::Stdio,
+};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+use tests::{
+    localkube::{
+        self, LocalKube,
+        images::{Recipe, project_folder},
+        workspace,
+    },
+    progress::Progress,
+    scenario::{
+        Sandbox,
+        fault_points::FaultPoints,
+        namespaced_operator::{self, Images},
+    },
+};
+
+use self::{
+    objects::{CLUSTER, NAME, Objects},
+    plan::Plan,
+    world::World,
+};
+use crate::{
+    cli::{PLAN, remove},
+    rules::Outcome,
+};
+
+const OUTCOME: &str = "outcome.json";
+const PROGRAMS: [&str; 3] = ["etcd-operator", "etcd-restore-init", "etcd-backup-sidecar"];
+
+fn runtime() -> Result<tokio::runtime::Runtime> {
+    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?)
+}
+
+/// The tag of the image that `cargo xtask images` makes, or of the one with these binaries.
+fn tag(binaries: Option<&Path>) -> String {
+    let folder = binaries.and_then(Path::file_name).map(|name| name.to_string_lossy());
+    folder.map_or_else(|| "dev".to_owned(), |name| name.trim_start_matches("release-").to_owned())
+}
+
+/// Installs the CRDs, and gives the nodes an image with these binaries.
+pub fn prepare(binaries: Option<&Path>) -> Result<()> {
+    runtime()?.block_on(async {
+        let kubectl = LocalKube::attach()?.kubectl();
+        let crds = workspace().join("deploy/crds").display().to_string();
+        kubectl.run(&["apply", "--server-side", "--force-conflicts", "-k", &crds]).await?;
+        if let Some(folder) = binaries {
+            let recipe = Recipe::of_programs(PROGRAMS[0], &tag(binaries), folder, &PROGRAMS);
+            recipe.pack(&project_folder(), &Progress::Silent).await?;
+            localkube::load(&Progress::Silent).await?;
+        }
+        Ok(())
+    })
+}
+
+/// Runs a plan, and leaves what it did in `folder`. An error means that the run could not finish.
+pub fn run(plan: &Plan, binaries: Option<&Path>, folder: &Path) -> Result<Outcome> {
+    remove(folder)?;
+    fs::create_dir_all(folder)?;
+    fs::write(folder.join(PLAN), plan.to_json()?)?;
+    let log = folder.join("log.txt");
+    let mut tester = LocalKube::attach()?.inside(std::env::current_exe()?, ["--kubernetes"]);
+    tester.args(["--inside", "--out"]).arg(folder);
+    if let Some(binaries) = binaries {
+        tester.arg("--binaries").arg(binaries);
+    }
+    let status = tester.stdin(Stdio::null()).stderr(File::create(&log)?).status()?;
+    ensure!(status.success(), "the run could not finish; see {}", log.display());
+    Ok(serde_json::from_slice(&fs::read(folder.join(OUTCOME))?)?)
+}
+
+/// The other half of [`run`], inside the network.
+pub fn run_inside(binaries: Option<&Path>, folder: &Path) -> Result<()> {
+    let plan = Plan::read(&folder.join(PLAN))?;
+    let mut outcome = Outcome::default();
+    let mut namespace = None;
+    let in_sandbox = async |sandbox: &Sandbox| {
+        sandbox.say(&format!("in the namespace {}", sandbox.namespace()));
+        namespace = Some(Objects::of(sandbox));
+        let points = FaultPoints::listen().await?;
+        deploy(sandbox, binaries, &points).await.context("deploying the operator")?;
+        let mut world = World::new(sandbox);
+        let ran = steps::run(&mut world, &points, &plan, &mut outcome.ran).await;
+        outcome.violations.extend(world.violation.take());
+        fs::write(folder.join("ledger.json"), serde_json::to_vec(&world.ledger)?)?;
+        ran
+    };
+    let runtime = runtime()?;
+    let ran = runtime.block_on(Sandbox::run_without_operator("random", in_sandbox));
+    if let Some(objects) = namespace {
+        runtime.block_on(let_go(&objects))?;
+    }
+    if outcome.violations.is_empty() {
+        ran?;
+    }
+    Ok(fs::write(folder.join(OUTCOME), serde_json::to_vec(&outcome)?)?)
+}
+
+/// A release brings its own manifests.
+async fn deploy(sandbox: &Sandbox, binaries: Option<&Path>, points: &FaultPoints) -> Result<()> {
+    let release = binaries.filter(|folder| folder.join("deploy").is_dir());
+    let manifests = release.map_or_else(workspace, Path::to_owned);
+    let images = Images::tagged(&tag(binaries));
+    let asks = ("ETCD_FAULT_POINT", points.variable());
+    namespaced_operator::deploy_from(sandbox, &manifests, &images, &[asks]).await
+}
+
+/// The operator is deleted with its namespace, and may leave the Cluster's finalizer behind.
+async fn let_go(objects: &Objects) -> Result<()> {
+    objects.delete(CLUSTER, NAME).await?;
+    objects.merge(CLUSTER, NAME, json!({"metadata": {"finalizers": null}})).await
+}

@@ -1,0 +1,96 @@
+//! The central rule: a healthy status means that the data survives the loss of all members.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+
+use super::{
+    plan::Store,
+    settle::{LIMIT, NOTICE, POLL},
+    view::View,
+    world::World,
+};
+use crate::rules::Rule;
+
+/// The manual allows two seconds, and up to a minute until the status says that the log is behind. The rest is for
+/// a busy machine.
+const LOG_WINDOW: Duration = Duration::from_secs(30);
+/// The manual allows 30 seconds and a round of copying.
+const COPY_WINDOW: Duration = Duration::from_secs(75);
+const DRILL_AGAIN: Duration = Duration::from_secs(90);
+
+impl World<'_> {
+    /// Is skipped only if a fault remains that holds up the operator, or that the status reports.
+    pub async fn check(&mut self, with_store: bool) -> Result<bool> {
+        // These only delay a recovery. Every fault that threatens the data stays.
+        let had_quota = self.lift_quota().await?;
+        if self.resume().await? || had_quota || !self.is_at_rest() {
+            self.begin_work();
+            self.settle().await?;
+        }
+        if !self.is_at_rest() {
+            return Ok(false);
+        }
+        let with_store = with_store && self.has("/backup/copy");
+        let window = if with_store { COPY_WINDOW } else { LOG_WINDOW };
+        let Some(view) = self.stays_healthy(window).await? else { return Ok(false) };
+        self.observe().await?;
+
+        let backed_up = view.status()["backupServiceStatus"]["recentBackup"]["revision"].as_i64();
+        let promised =
+            if self.has("/backup/changeLog") { i64::MAX } else { backed_up.unwrap_or(0) };
+        self.begin_work();
+        self.work.is_check = true;
+        for state in self.lineage() {
+            self.work.may_serve.insert(state);
+            if self.ledger[state].revision <= promised {
+                break;
+            }
+        }
+        // This one is within the window, so it may or may not come back.
+        self.write(1).await?;
+        let allowed = self.work.may_serve.clone();
+        let is_emptied = with_store && self.empty(Store::First).await?;
+        self.work.may_serve = allowed;
+        self.work.may_wait = false;
+        let members = self.objects.members(&self.uid).await?;
+        self.destroy(&members, true).await?;
+        self.settle().await?;
+        self.is_exposed = is_emptied;
+        Ok(true)
+    }
+
+    /// Waits until the status has had the time to notice the last fault, and has been healthy for `window`. Returns
+    /// the status at the start of that window.
+    pub async fn stays_healthy(&mut self, window: Duration) -> Result<Option<View>> {
+        let start = Instant::now();
+        let mut last_drill = None::<Instant>;
+        let mut healthy: Option<(Instant, View)> = None;
+        loop {
+            let view = self.look().await?;
+            let has_noticed = self.last_fault.is_none_or(|it| it.elapsed() > NOTICE);
+            // A recreated cluster may report later data. The tester has read that, and does not want the data.
+            if view.is_healthy() && (self.born > 0 || !view.names_later_data()) {
+                let (since, first) = healthy.take().unwrap_or((Instant::now(), view));
+                if has_noticed && since.elapsed() >= window {
+                    return Ok(Some(first));
+                }
+                healthy = Some((since, first));
+            } else if has_noticed && !self.faults.is_empty() {
+                return Ok(None);
+            } else if start.elapsed() > LIMIT {
+                let details = "the status does not become healthy, although no fault remains";
+                return self.fail(Rule::Recovers, "status", details);
+            } else {
+                healthy = None;
+                // A drill that a fault has spoiled is repeated only after an hour.
+                let is_unproven = view.condition("RestoreProven")["status"] == "False";
+                if is_unproven && last_drill.is_none_or(|it| it.elapsed() > DRILL_AGAIN) {
+                    self.drill().await?;
+                    last_drill = Some(Instant::now());
+                }
+            }
+            tokio::time::sleep(POLL * 2).await;
+        }
+    }
+}

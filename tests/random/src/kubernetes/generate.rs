@@ -1,0 +1,215 @@
+//! Turns a seed into a plan. The generator knows nothing about what the product does with it.
+
+use std::collections::BTreeSet;
+
+use fastrand::Rng;
+
+use super::plan::{
+    Config, Feature, Moment, Operation, Plan, Policy, Resource, Secret, Share, Start, Store,
+};
+
+/// Not counting writes and the ending.
+const LENGTH: usize = 7;
+/// A seed enables this many groups, so that rare operations meet often.
+const ENABLED: usize = 3;
+
+/// How often an operation is chosen, and how it is made.
+type Kind = (usize, fn(&mut Rng) -> Operation);
+
+const ALWAYS: [Kind; 3] = [(1, |_| Operation::BackUp), (1, lose), (1, |_| Operation::Repair)];
+
+const GROUPS: [&[Kind]; 10] = [
+    &[(2, |_| Operation::Scale), (2, |_| Operation::Restart), (1, |_| Operation::Upgrade)],
+    &[(4, restore), (1, |_| Operation::BackUp)],
+    &[(6, recreate)],
+    &[(3, |_| Operation::Hibernate), (1, |_| Operation::Pause), (2, |_| Operation::Resume)],
+    &[(4, change), (1, |_| Operation::RotateKey), (1, |_| Operation::Drill)],
+    &[(2, |_| Operation::BackUp), (3, |rng| Operation::Reimport { back: rng.u8(..3) })],
+    &[(3, lose), (1, |_| Operation::KillSidecar), (1, check)],
+    &[
+        (3, |rng| Operation::Empty { store: store(rng) }),
+        (2, |rng| Operation::Remove { store: store(rng) }),
+        (1, |_| Operation::Hang),
+    ],
+    &[
+        (2, |rng| Operation::BreakCredentials { store: store(rng), delete: rng.bool() }),
+        (3, delete_secret),
+    ],
+    &[(3, quota), (2, restore), (1, |_| Operation::Restart)],
+];
+
+pub fn plan(seed: u64) -> Plan {
+    let mut rng = Rng::with_seed(seed);
+    let config = config(seed, &mut rng);
+    let mut groups = GROUPS;
+    rng.shuffle(&mut groups);
+    let kinds = groups[..ENABLED].iter().copied().flatten().chain(&ALWAYS);
+    let makers: Vec<_> = kinds.flat_map(|&(weight, make)| vec![make; weight]).collect();
+
+    let mut operations = vec![Operation::Write { count: 3 }];
+    for _ in 0..LENGTH {
+        let operation = loop {
+            let operation = pick(&mut rng, &makers)(&mut rng);
+            if applies(operation, &config, &operations) {
+                break operation;
+            }
+        };
+        let interruption = interruption(&mut rng).filter(|_| operation.starts_work());
+        operations.extend(interruption);
+        operations.push(operation);
+        // A write takes the place of the operation that would overlap.
+        let is_held = matches!(interruption, Some(Operation::Hold { .. }));
+        if rng.u8(..4) < if is_held { 1 } else { 3 } {
+            operations.push(Operation::Write { count: rng.u8(1..4) });
+        }
+    }
+    operations.extend(ending(&operations, &mut rng));
+    Plan { config, operations }
+}
+
+fn config(seed: u64, rng: &mut Rng) -> Config {
+    use Feature::{
+        Bucket, ChangeLog, Copy, Drills, Encryption, Passwords, Production, ThreeMembers, Tls,
+        Volumes,
+    };
+    let is_production = seed.is_multiple_of(3);
+    let choices: &[Feature] = if is_production {
+        &[Passwords]
+    } else {
+        &[ThreeMembers, Volumes, Bucket, ChangeLog, Copy, Encryption, Tls, Passwords, Drills]
+    };
+    let mut features: BTreeSet<_> = choices.iter().copied().filter(|_| rng.bool()).collect();
+    features.extend(is_production.then_some(Production));
+    // The image of the default version needs the least CPU time.
+    Config { minor: pick(rng, &[5, 6, 6, 6, 6, 7]), features }
+}
+
+/// Whether an operation can have something to work on. Seeds are too slow to spend them on skipped operations.
+fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool {
+    let is_on = |feature| config.features.contains(&feature);
+    let has = |feature, changes: &[Policy]| {
+        let is_changed =
+            changes.iter().any(|&policy| before.contains(&Operation::Change { policy }));
+        is_on(feature) || is_on(Feature::Production) || is_changed
+    };
+    let has_copy = has(Feature::Copy, &[Policy::ToggleCopy, Policy::CopyToNewBucket]);
+    let has_key = has(Feature::Encryption, &[Policy::Encrypt]);
+    let since_repair = || before.iter().rev().take_while(|it| **it != Operation::Repair);
+    let mut since_resume = since_repair().take_while(|it| **it != Operation::Resume);
+    let is_stop = |it: &Operation| matches!(it, Operation::Pause | Operation::Hibernate);
+    match operation {
+        Operation::Reimport { .. } => before.contains(&Operation::BackUp),
+        Operation::Drill => has(Feature::Drills, &[Policy::ToggleDrills]),
+        Operation::Upgrade => config.minor < 7 && !before.contains(&operation),
+        Operation::Change { policy: Policy::Encrypt } => !has_key,
+        Operation::RotateKey | Operation::DeleteSecret { secret: Secret::BackupKey } => has_key,
+        Operation::DeleteSecret { .. } => has(Feature::Tls, &[]),
+        Operation::Pause | Operation::Hibernate => since_resume.all(|it| *it != operation),
+        Operation::Resume => since_resume.any(is_stop),
+        Operation::Repair => {
+            since_repair().any(|it| may_remain(*it) || matches!(it, Operation::Quota { .. }))
+        }
+        Operation::Empty { store: Store::Copy }
+        | Operation::Remove { store: Store::Copy }
+        | Operation::BreakCredentials { store: Store::Copy, .. } => has_copy,
+        Operation::BreakCredentials { .. } => is_on(Feature::Bucket),
+        Operation::Hang => is_on(Feature::Bucket) || has_copy,
+        _ => true,
+    }
+}
+
+/// Whether a fault may threaten the data until it is repaired.
+fn may_remain(operation: Operation) -> bool {
+    matches!(
+        operation,
+        Operation::Remove { .. }
+            | Operation::Hang
+            | Operation::BreakCredentials { .. }
+            | Operation::DeleteSecret { secret: Secret::BackupKey }
+            | Operation::Change { policy: Policy::CopyToNewBucket }
+    )
+}
+
+/// Checks the central rule with the faults that remain, and then without any.
+fn ending(operations: &[Operation], rng: &mut Rng) -> Vec<Operation> {
+    let mut recent = operations.iter().rev().take_while(|it| **it != Operation::Repair);
+    let first = recent.any(|it| may_remain(*it)).then(|| check(rng));
+    first.into_iter().chain([Operation::Repair, check(rng)]).collect()
+}
+
+fn interruption(rng: &mut Rng) -> Option<Operation> {
+    let after = pick(rng, &[0, 1, 1, 2, 3, 4, 5, 7, 9, 12, 16]);
+    match rng.u8(..9) {
+        0..3 => Some(Operation::Hold { after }),
+        3 => Some(Operation::Kill { after }),
+        _ => None,
+    }
+}
+
+fn pick<T: Copy>(rng: &mut Rng, items: &[T]) -> T {
+    items[rng.usize(..items.len())]
+}
+
+fn store(rng: &mut Rng) -> Store {
+    pick(rng, &[Store::First, Store::First, Store::Copy])
+}
+
+fn moment(rng: &mut Rng) -> Moment {
+    if rng.bool() { Moment::Revision(rng.u8(..5)) } else { Moment::Backup(rng.u8(..2)) }
+}
+
+fn restore(rng: &mut Rng) -> Operation {
+    Operation::Restore { to: moment(rng) }
+}
+
+fn recreate(rng: &mut Rng) -> Operation {
+    let past = Start::Past(moment(rng));
+    Operation::Recreate { from: pick(rng, &[Start::Same, Start::Latest, past]) }
+}
+
+fn change(rng: &mut Rng) -> Operation {
+    use Policy::{CopyToNewBucket, Encrypt, KeepOne, ToggleCopy, ToggleDrills, ToggleLog};
+    let all = [ToggleLog, ToggleDrills, ToggleCopy, CopyToNewBucket, Encrypt, KeepOne];
+    Operation::Change { policy: pick(rng, &all) }
+}
+
+fn lose(rng: &mut Rng) -> Operation {
+    let members = pick(rng, &[Share::One, Share::Majority, Share::All]);
+    Operation::Lose { members, with_volumes: rng.u8(..3) > 0 }
+}
+
+fn delete_secret(rng: &mut Rng) -> Operation {
+    use Secret::{BackupKey, OperatorCertificate, ServerCertificate};
+    let secret = pick(rng, &[BackupKey, BackupKey, ServerCertificate, OperatorCertificate]);
+    Operation::DeleteSecret { secret }
+}
+
+fn quota(rng: &mut Rng) -> Operation {
+    Operation::Quota { on: pick(rng, &[Resource::Pods, Resource::Claims]), zero: rng.bool() }
+}
+
+fn check(rng: &mut Rng) -> Operation {
+    Operation::Check { with_store: rng.bool() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_plan_ends_with_the_central_rule_and_can_be_read_back() {
+        for plan in (0..200).map(plan) {
+            assert!(matches!(
+                plan.operations[..],
+                [.., Operation::Repair, Operation::Check { .. }]
+            ));
+            assert_eq!(serde_json::from_str::<Plan>(&plan.to_json().unwrap()).unwrap(), plan);
+        }
+    }
+
+    #[test]
+    fn every_third_seed_starts_from_the_example_for_production() {
+        let is_production = |seed: &u64| plan(*seed).config.features.contains(&Feature::Production);
+        assert_eq!((7..28).filter(is_production).count(), 7);
+    }
+}

@@ -1,0 +1,180 @@
+//! What a run on Kubernetes does. As on the command line, an operation that has nothing to work on is skipped.
+
+use serde::{Deserialize, Serialize};
+
+pub type Config = crate::plan::Config<Feature>;
+pub type Plan = crate::plan::Plan<Feature, Operation>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Feature {
+    /// The cluster starts from `deploy/examples/production.yaml`, and not from one member with backups on a volume.
+    Production,
+    ThreeMembers,
+    Volumes,
+    /// The first store is a bucket.
+    Bucket,
+    ChangeLog,
+    Copy,
+    Encryption,
+    Tls,
+    Passwords,
+    Drills,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "do")]
+pub enum Operation {
+    Write {
+        count: u8,
+    },
+    BackUp,
+    /// Exports a `Backup`, deletes it, and applies the export.
+    Reimport {
+        back: u8,
+    },
+    Drill,
+    /// From one member to three, or back.
+    Scale,
+    /// Gives every member a new pod.
+    Restart,
+    Upgrade,
+    Change {
+        policy: Policy,
+    },
+    RotateKey,
+    Pause,
+    Hibernate,
+    /// Ends a pause and a hibernation.
+    Resume,
+    /// Restores in place.
+    Restore {
+        to: Moment,
+    },
+    /// Deletes the Cluster, and creates it under the same name.
+    Recreate {
+        from: Start,
+    },
+    Lose {
+        members: Share,
+        with_volumes: bool,
+    },
+    KillSidecar,
+    Empty {
+        store: Store,
+    },
+    /// Deletes the bucket or the volume.
+    Remove {
+        store: Store,
+    },
+    /// The S3 server stops answering.
+    Hang,
+    BreakCredentials {
+        store: Store,
+        delete: bool,
+    },
+    DeleteSecret {
+        secret: Secret,
+    },
+    /// Sets a quota to what is in use, or to zero.
+    Quota {
+        on: Resource,
+        zero: bool,
+    },
+    /// Ends all faults, and resumes the cluster.
+    Repair,
+    /// The central rule: waits for a healthy status, and destroys all members.
+    Check {
+        /// Also empties the first store, if there is a copy.
+        with_store: bool,
+    },
+    /// The next operation is held after this many fault points, while the one after it starts.
+    Hold {
+        after: u8,
+    },
+    /// The next operation's program is killed after this many fault points.
+    Kill {
+        after: u8,
+    },
+}
+
+/// A change of `spec.backup`.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Policy {
+    ToggleLog,
+    ToggleDrills,
+    ToggleCopy,
+    /// Names a bucket for the copy that nobody has created yet.
+    CopyToNewBucket,
+    Encrypt,
+    KeepOne,
+}
+
+/// Counts back from the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Moment {
+    Revision(u8),
+    /// One that the tester has ordered, or that undoes a restore.
+    Backup(u8),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Start {
+    /// The manifest is applied unchanged, with whatever `spec.restore` it has.
+    Same,
+    Latest,
+    Past(Moment),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Share {
+    One,
+    Majority,
+    All,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Store {
+    First,
+    Copy,
+}
+
+/// Secrets that the operator has created.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Secret {
+    BackupKey,
+    ServerCertificate,
+    OperatorCertificate,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Resource {
+    Pods,
+    Claims,
+}
+
+impl Operation {
+    pub fn name(self) -> String {
+        format!("{self:?}").chars().take_while(char::is_ascii_alphabetic).collect()
+    }
+
+    /// Whether the operator has work to do afterwards, which the tester waits for.
+    pub fn starts_work(self) -> bool {
+        matches!(
+            self,
+            Self::BackUp
+                | Self::Reimport { .. }
+                | Self::Drill
+                | Self::Scale
+                | Self::Restart
+                | Self::Upgrade
+                | Self::Change { .. }
+                | Self::Pause
+                | Self::Hibernate
+                | Self::Resume
+                | Self::Restore { .. }
+                | Self::Recreate { .. }
+                | Self::Lose { .. }
+                | Self::Repair
+        )
+    }
+}

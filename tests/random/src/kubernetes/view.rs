@@ -1,0 +1,98 @@
+//! What a user sees of the cluster at one moment, read as docs/status.md describes it.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use serde_json::Value;
+use tests::scenario::is_ready;
+
+use super::objects::{items, text};
+
+const BAD_IF_TRUE: [&str; 6] = [
+    "Unrecoverable",
+    "Degraded",
+    "Stalled",
+    "UnsupportedVersion",
+    "UnsupportedField",
+    "IgnoredField",
+];
+const BAD_IF_FALSE: [&str; 5] =
+    ["Available", "RestoreProven", "TLSReady", "AuthReady", "StorageReady"];
+/// These say that the stores hold data which the cluster does not serve.
+const LATER_DATA: [&str; 2] = ["StartedEmpty", "LaterData"];
+
+pub struct View {
+    pub cluster: Value,
+    pub members: Vec<Pod>,
+}
+
+impl View {
+    pub fn status(&self) -> &Value {
+        &self.cluster["status"]
+    }
+
+    /// Whether the status has this phase, and describes the present spec.
+    pub fn is_in(&self, phase: &str) -> bool {
+        let is_current =
+            self.status()["observedGeneration"] == self.cluster["metadata"]["generation"];
+        is_current && self.status()["phase"] == phase
+    }
+
+    /// Whether the status and the pods agree that the cluster runs as specified.
+    pub fn is_running(&self) -> bool {
+        let rows = items(&self.status()["memberStatuses"]);
+        let is_well = |pod: &Pod| {
+            let is_listed = rows.iter().any(|row| row["name"] == pod.name_any());
+            is_listed && is_ready(pod) && pod.metadata.deletion_timestamp.is_none()
+        };
+        self.is_in("Running")
+            && self.cluster["spec"]["size"] == self.members.len()
+            && rows.len() == self.members.len()
+            && rows.iter().all(|row| row["health"] == "Healthy")
+            && self.members.iter().all(is_well)
+    }
+
+    /// Whether nothing needs attention, apart from later data.
+    pub fn is_healthy(&self) -> bool {
+        self.is_running()
+            && self.condition("BackupHealthy")["status"] == "True"
+            && self.condition("LaterData")["status"] != "Unknown"
+            && !BAD_IF_TRUE.iter().any(|it| self.condition(it)["status"] == "True")
+            && !BAD_IF_FALSE.iter().any(|it| self.condition(it)["status"] == "False")
+    }
+
+    pub fn names_later_data(&self) -> bool {
+        LATER_DATA.iter().any(|it| self.condition(it)["status"] == "True")
+    }
+
+    /// Null if the cluster has no such condition.
+    pub fn condition(&self, name: &str) -> &Value {
+        let mut all = items(&self.status()["conditions"]).iter();
+        all.find(|it| it["type"] == name).unwrap_or(&Value::Null)
+    }
+
+    /// Changes when the operator gets on with its work, and not when a message counts the seconds.
+    pub fn progress(&self) -> String {
+        let pods: Vec<_> = self.members.iter().map(|pod| (pod.uid(), is_ready(pod))).collect();
+        format!("{} {pods:?}", self.status()["phase"])
+    }
+
+    /// The phase, its message, and the conditions that report a problem.
+    pub fn summary(&self) -> String {
+        let is_notable = |it: &&Value| {
+            let name = text(&it["type"]);
+            match text(&it["status"]) {
+                "True" => BAD_IF_TRUE.contains(&name) || LATER_DATA.contains(&name),
+                "False" if BAD_IF_FALSE.contains(&name) => name != "Available",
+                _ => name == "BackupHealthy",
+            }
+        };
+        let status = self.status();
+        let [phase, ready, message] = ["phase", "ready", "message"].map(|it| text(&status[it]));
+        let mut parts = vec![format!("{phase} {ready}: {message}")];
+        for it in items(&status["conditions"]).iter().filter(is_notable) {
+            let [name, reason, said] = ["type", "reason", "message"].map(|field| text(&it[field]));
+            parts.push(format!("{name} {reason}: {}", if said == message { "same" } else { said }));
+        }
+        parts.join(" | ")
+    }
+}

@@ -1,0 +1,271 @@
+//! The state of a run: the cluster, the ledger, the faults, and what the work in progress may lead to.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
+
+use anyhow::{Result, bail};
+use etcd_client::Client;
+use serde_json::{Value, json};
+use testbed::s3::Server;
+use tests::scenario::Sandbox;
+
+use super::{
+    client,
+    objects::{CLUSTER, NAME, Objects, text},
+    plan::Store,
+    view::View,
+};
+use crate::{
+    ledger::{Data, Ledger, Origin, State, StateId, Time},
+    rules::{Rule, Violation},
+};
+
+pub struct World<'a> {
+    pub sandbox: &'a Sandbox,
+    pub objects: Objects,
+    /// Started when the first bucket is needed.
+    pub s3: Option<Server>,
+    /// The bucket that the copy has, or will get.
+    pub far: String,
+    /// What the user has applied.
+    pub spec: Value,
+    /// `spec.backup` when the cluster was last at rest.
+    pub settled_policy: Value,
+    pub uid: String,
+
+    pub ledger: Ledger,
+    /// The first state of the present Cluster.
+    pub born: StateId,
+    /// Writes without an answer, by their value, with the state that each would follow.
+    doubts: BTreeMap<String, StateId>,
+    /// States that the user has left on purpose.
+    pub undone: BTreeSet<StateId>,
+    pub checkpoints: Vec<Checkpoint>,
+
+    /// The faults that last until they are repaired.
+    pub faults: Vec<Fault>,
+    /// The deleted key files, which the user can get back with the escrow key.
+    pub lost_keys: String,
+    pub last_fault: Option<Instant>,
+    /// The stores may have nothing to recover from, and the status has not had the time to say so.
+    pub is_exposed: bool,
+    pub work: Work,
+
+    pub step: usize,
+    pub violation: Option<Violation>,
+    names: usize,
+    last_summary: String,
+}
+
+/// A `Backup` whose data is known.
+pub struct Checkpoint {
+    pub name: String,
+    pub state: StateId,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Fault {
+    NoBucket(String),
+    Hang,
+    Credentials(Store),
+    NoKey,
+    Quota,
+}
+
+/// What has been started since the cluster was last at rest.
+#[derive(Default)]
+pub struct Work {
+    /// The number of operations and faults. Zero means that the cluster is at rest.
+    pub count: usize,
+    /// The last state before the work.
+    pub since: StateId,
+    pub backups: Vec<String>,
+    /// The `EtcdRestore` objects, and the state that each asks for.
+    pub restores: Vec<(String, StateId)>,
+    /// The states with which etcd has replaced other data.
+    pub switches: Vec<StateId>,
+    /// The states that a loss or a new Cluster may go back to.
+    pub may_serve: BTreeSet<StateId>,
+    /// The data may be gone, or the manual lets the operator wait for a decision.
+    pub may_wait: bool,
+    /// The tester has stopped members, or has closed the way after the work began.
+    pub may_be_down: bool,
+    /// The stores hold this state. A new Cluster must serve it, or say that it does not.
+    pub stored: Option<StateId>,
+    /// The work is the recovery of the central rule, so no fault excuses anything.
+    pub is_check: bool,
+}
+
+impl<'a> World<'a> {
+    pub fn new(sandbox: &'a Sandbox) -> Self {
+        let mut world = Self {
+            sandbox,
+            objects: Objects::of(sandbox),
+            s3: None,
+            far: "far".to_owned(),
+            spec: Value::Null,
+            settled_policy: Value::Null,
+            uid: String::new(),
+            ledger: Ledger::default(),
+            born: 0,
+            doubts: BTreeMap::new(),
+            undone: BTreeSet::new(),
+            checkpoints: Vec::new(),
+            faults: Vec::new(),
+            lost_keys: String::new(),
+            last_fault: None,
+            is_exposed: false,
+            work: Work::default(),
+            step: 0,
+            violation: None,
+            names: 0,
+            last_summary: String::new(),
+        };
+        world.record(1, Data::new(), Origin::Empty);
+        world
+    }
+
+    /// Ends the run, because the ledger cannot follow a cluster that has broken a rule.
+    pub fn fail<T>(&mut self, rule: Rule, subject: &str, details: &str) -> Result<T> {
+        let details = format!("{details}; the status: {}", self.last_summary);
+        let violation = Violation { rule, subject: subject.to_owned(), step: self.step, details };
+        let message = format!("{}: {}", violation.kind(), violation.details);
+        self.violation = Some(violation);
+        bail!(message)
+    }
+
+    pub fn name(&mut self, prefix: &str) -> String {
+        self.names += 1;
+        format!("{prefix}-{}", self.names)
+    }
+
+    pub fn is_at_rest(&self) -> bool {
+        self.work.count == 0
+    }
+
+    pub fn begin_work(&mut self) {
+        if self.is_at_rest() {
+            self.work.since = self.ledger.current();
+        }
+        self.work.count += 1;
+    }
+
+    /// Whether the spec sets a field, such as `/backup/copy`.
+    pub fn has(&self, field: &str) -> bool {
+        self.spec.pointer(field).is_some()
+    }
+
+    /// Applies the spec, which creates the Cluster if there is none.
+    pub async fn apply(&mut self) -> Result<()> {
+        let cluster = self.objects.apply(CLUSTER, NAME, json!({"spec": self.spec})).await?;
+        text(&cluster["metadata"]["uid"]).clone_into(&mut self.uid);
+        Ok(())
+    }
+
+    /// Reads the status and the pods, and logs what has changed.
+    pub async fn look(&mut self) -> Result<View> {
+        let cluster = self.objects.get(CLUSTER, NAME).await?;
+        let view = View { cluster, members: self.objects.members(&self.uid).await? };
+        let summary = view.summary();
+        if summary != self.last_summary {
+            self.sandbox.say(&format!("    {summary}"));
+            self.last_summary = summary;
+        }
+        Ok(view)
+    }
+
+    /// Records what etcd serves. Returns the client, unless etcd does not serve.
+    pub async fn observe(&mut self) -> Result<Option<Client>> {
+        let reading = async {
+            let mut client = client::connect(&self.objects, &self.uid).await?;
+            anyhow::Ok((client::read(&mut client).await?, client))
+        };
+        let ((revision, data), client) = match reading.await {
+            Ok(read) => read,
+            Err(error) => {
+                self.sandbox.say(&format!("    no answer: {error}"));
+                return Ok(None);
+            }
+        };
+        let current = self.ledger.current();
+        if data == self.ledger[current].data {
+            self.note_revision(revision);
+            return Ok(Some(client));
+        }
+        let known = self.ledger.find(|it| it.data == data).pop();
+        let doubt = client::stamp(&data).and_then(|stamp| self.doubts.remove(stamp));
+        match (known, doubt) {
+            (Some(from), _) => {
+                self.record(revision, data, Origin::Continued(from));
+                self.work.switches.push(self.ledger.current());
+            }
+            (None, Some(before)) => self.record_write(before, revision, data),
+            (None, None) => {
+                return self.fail(Rule::Exact, "data", &format!("etcd never had {data:?}"));
+            }
+        }
+        Ok(Some(client))
+    }
+
+    /// Writes as long as etcd serves.
+    pub async fn write(&mut self, count: u8) -> Result<bool> {
+        let Some(mut client) = self.observe().await? else { return Ok(false) };
+        for _ in 0..count {
+            let value = self.name("value");
+            let before = self.ledger.current();
+            match client::write(&mut client, &self.ledger[before].data, &value).await {
+                Ok(Some((revision, data))) => self.record_write(before, revision, data),
+                Ok(None) => break,
+                Err(error) => {
+                    self.sandbox.say(&format!("    no answer to {value}: {error}"));
+                    self.doubts.insert(value, before);
+                    break;
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// A restore may have raised the revision before or after the write.
+    fn record_write(&mut self, mut before: StateId, revision: i64, data: Data) {
+        let written = data.values().map(|it| it.modified).max().unwrap_or(revision);
+        if before == self.ledger.current() {
+            self.note_revision(written - 1);
+            before = self.ledger.current();
+        }
+        self.record(written, data, Origin::Written(before));
+        self.note_revision(revision);
+    }
+
+    /// Records a restore that has brought back the present data.
+    fn note_revision(&mut self, revision: i64) {
+        let current = self.ledger.current();
+        if revision != self.ledger[current].revision {
+            self.record(revision, self.ledger[current].data.clone(), Origin::Continued(current));
+        }
+    }
+
+    fn record(&mut self, revision: i64, data: Data, origin: Origin) {
+        self.ledger.record(State { revision, data, since: Time::default(), origin });
+        let id = self.ledger.current();
+        self.sandbox.say(&format!("    state {id} has revision {revision}: {origin:?}"));
+    }
+
+    /// The present state and those that have led to it, newest first.
+    pub fn lineage(&self) -> Vec<StateId> {
+        let before = |id: &StateId| match self.ledger[*id].origin {
+            Origin::Empty => None,
+            Origin::Written(before) | Origin::Continued(before) => Some(before),
+        };
+        std::iter::successors(Some(self.ledger.current()), before).collect()
+    }
+
+    /// After two faults at once, the manual promises neither a certain state nor a recovery.
+    pub fn expect_anything(&mut self) {
+        self.work.may_serve.extend(0..=self.ledger.current());
+        self.work.may_wait = true;
+        self.work.stored = None;
+    }
+}
