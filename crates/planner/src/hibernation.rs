@@ -5,17 +5,21 @@
 //! everything. The cluster returns from that backup as after the loss of all data. While enough members are left, the
 //! end of the freeze is all that it takes to return.
 //!
-//! A restore in place stops the members in the same way, and treats their volumes as if they had none.
+//! A restore in place stops the members in the same way, with a freeze and a backup also if they have volumes.
+
+use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::backups::{Archive, BackupRef, OrderRetry, OrderStep};
+use crate::backups::{Archive, BackupRef, OrderRetry, OrderState, OrderStep};
 use crate::cluster_view::{ClusterView, has_volume};
 use crate::desired::Desired;
+use crate::member_states::list;
 use crate::node::NodeState;
 use crate::observed::{Member, Observed, quorum};
 use crate::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::record::{Hibernation, Restore, RestoreCause, RestoreStage};
+use crate::way::Way;
 
 /// Time until a failed backup is ordered again.
 const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(15);
@@ -71,6 +75,7 @@ pub(crate) fn plan(
     desired: &Desired,
     observed: &Observed,
     purpose: Purpose,
+    way: &Way,
     now: Timestamp,
     usual: impl FnOnce() -> Plan,
 ) -> Plan {
@@ -78,7 +83,7 @@ pub(crate) fn plan(
     let view = members.map(|members| ClusterView { desired, observed, members, now });
     let planned = match (&observed.record.hibernation, &view) {
         (None, Some(view)) if desired.hibernated && observed.record.served => {
-            begin(view, purpose).map(Some)
+            begin(view, purpose, way).map(Some)
         }
         // The status was lost while the last backup was stored.
         (None, Some(_)) if !desired.hibernated && !observed.space.frozen.is_empty() => {
@@ -86,10 +91,12 @@ pub(crate) fn plan(
             Ok(Some(Plan::act(Phase::Scaling, Step::SetFrozen(false), why)))
         }
         (Some(it), _) if !desired.hibernated => {
-            Ok(wake(desired, observed, it, purpose, view.as_ref()))
+            Ok(wake(desired, observed, it, purpose, view.as_ref(), now))
         }
-        (Some(it), _) if it.ending => Ok(Some(end(desired, observed, it, purpose, view.as_ref()))),
-        (Some(it), Some(view)) => Ok(Some(save(view, it, purpose))),
+        (Some(it), _) if it.ending => {
+            Ok(Some(end(desired, observed, it, purpose, view.as_ref(), now)))
+        }
+        (Some(it), Some(view)) => Ok(Some(save(view, it, purpose, way))),
         (None, _) if desired.hibernated && !observed.has_served() => {
             Err("a new cluster must start once before it can hibernate".to_owned())
         }
@@ -142,8 +149,8 @@ pub(crate) fn obstacle(view: &ClusterView<'_>) -> Option<String> {
 }
 
 /// Records the hibernation. The error says what it waits for.
-fn begin(view: &ClusterView<'_>, purpose: Purpose) -> Result<Plan, String> {
-    if let Some(why) = obstacle(view) {
+fn begin(view: &ClusterView<'_>, purpose: Purpose, way: &Way) -> Result<Plan, String> {
+    if let Some(why) = obstacle(view).or_else(|| way.closed()) {
         return Err(why);
     }
     let has_policy = view.observed.archive != Archive::NoPolicy;
@@ -178,13 +185,16 @@ fn is_on_volumes(view: &ClusterView<'_>) -> Result<bool, String> {
 }
 
 /// Stores the last backup. Without volumes nothing may be written any more before it is taken.
-fn save(view: &ClusterView<'_>, it: &Hibernation, purpose: Purpose) -> Plan {
+fn save(view: &ClusterView<'_>, it: &Hibernation, purpose: Purpose, way: &Way) -> Plan {
     let wait =
         |why: &str| purpose.wait(&format!("no member is stopped until its data is stored: {why}"));
     let is_on_volumes = match purpose.keeps_volumes(view) {
         Ok(is_on_volumes) => is_on_volumes,
         Err(why) => return wait(&why),
     };
+    if let Some(why) = way.closed() {
+        return unfreeze(view, purpose, &why).unwrap_or_else(|| purpose.wait(&why));
+    }
     let end = |backup: Option<&BackupRef>, why| {
         let backup = backup.filter(|_| !is_on_volumes).cloned();
         purpose.record(Some(Hibernation { ending: true, backup, ..it.clone() }), why)
@@ -195,7 +205,12 @@ fn save(view: &ClusterView<'_>, it: &Hibernation, purpose: Purpose) -> Plan {
         Archive::Unknown(why) => (None, format!("the backup sidecar does not answer: {why}")),
         Archive::Known { order, .. } => (Some(order), order.message()),
     };
-    if !is_on_volumes && answer.is_some() && !is_frozen(view) {
+    // Clients keep writing until a backup shows that the store works again. The frozen etcd then gets another one.
+    if way.backups_fail && !matches!(answer, Some(OrderState::Stored(_))) {
+        if let Some(plan) = unfreeze(view, purpose, "backups are failing") {
+            return plan;
+        }
+    } else if !is_on_volumes && answer.is_some() && !is_frozen(view) {
         let why = "freezing etcd: it now refuses writes, so that the last backup holds everything";
         return Plan::act(purpose.phase(), Step::SetFrozen(true), why);
     }
@@ -221,6 +236,15 @@ fn save(view: &ClusterView<'_>, it: &Hibernation, purpose: Purpose) -> Plan {
         },
         OrderStep::Wait => wait(&why),
     }
+}
+
+/// Ends the freeze while the last backup has to wait. None if there is no freeze, or if too few members stay.
+fn unfreeze(view: &ClusterView<'_>, purpose: Purpose, why: &str) -> Option<Plan> {
+    if view.observed.space.frozen.is_empty() || !has_staying_quorum(view) {
+        return None;
+    }
+    let why = format!("ending the freeze for now, because {why}");
+    Some(Plan::act(purpose.phase(), Step::SetFrozen(false), why))
 }
 
 fn save_again(observed: &Observed, it: &Hibernation, purpose: Purpose, why: &str) -> Plan {
@@ -267,6 +291,7 @@ fn end(
     it: &Hibernation,
     purpose: Purpose,
     view: Option<&ClusterView<'_>>,
+    now: Timestamp,
 ) -> Plan {
     let wait = |why: String| purpose.wait(&why);
     let name = |number: &u32| desired.cluster.member(*number);
@@ -297,11 +322,12 @@ fn end(
     }
     let may_end = |number: &&u32| it.backup.is_some() || has_volume(observed, **number);
     if let Some(number) = staying().find(may_end) {
+        let is_kept = has_volume(observed, *number) && purpose == Purpose::Restore;
         let (step, place) = match &it.backup {
-            Some(backup) => {
+            Some(backup) if !is_kept => {
                 (Step::DeletePod { number: *number }, format!("in backup {}", backup.id))
             }
-            None => (Step::RecreatePod { number: *number, image: None }, "on its volume".into()),
+            _ => (Step::RecreatePod { number: *number, image: None }, "on its volume".into()),
         };
         let why = format!("stopping {}: its data is {place}", name(number));
         return Plan::act(purpose.phase(), step, why);
@@ -317,19 +343,13 @@ fn end(
         let is_away = seen.is_some_and(|seen| matches!(seen.node, NodeState::Away(_)));
         is_away || observed.still_running.contains(*number)
     };
-    let mut left = observed.pods.keys().chain(observed.record.members.keys().filter(is_away));
-    if let Some(number) = left.next() {
-        let seen = observed.record.members.get(number).map(|seen| &seen.node);
-        let node = observed.pods.get(number).map(|pod| &pod.node).or(seen);
-        let advice = if matches!(node, Some(NodeState::Away(_))) {
-            "; if its node is permanently off, delete the Node or taint it node.kubernetes.io/out-of-service"
-        } else {
-            ""
-        };
-        return wait(format!("waiting for {} to stop{advice}", name(number)));
-    }
-    if let Some(plan) = without_volumes(desired, observed, it, purpose) {
-        return plan;
+    let left: BTreeSet<&u32> =
+        observed.pods.keys().chain(observed.record.members.keys().filter(is_away)).collect();
+    if !left.is_empty() {
+        let names: Vec<String> = left.iter().copied().map(name).collect();
+        let mut nodes = left.iter().filter_map(|number| observed.node_of(**number));
+        let advice = nodes.find(|node| node.is_long_away(now)).map_or("", |node| node.advice(now));
+        return wait(format!("waiting for {} to stop{advice}", list(&names)));
     }
     let place = match &it.backup {
         Some(backup) => format!("in backup {} (revision {})", backup.id, backup.revision),
@@ -337,26 +357,6 @@ fn end(
     };
     let message = format!("hibernated: all data is {place}; set spec.hibernated: false to resume");
     Plan::wait(Phase::Hibernated, Requeue::AtRest, message)
-}
-
-/// Deletes the volumes of members that had no pod, and waits for all volumes. Members would return on them.
-fn without_volumes(
-    desired: &Desired,
-    observed: &Observed,
-    it: &Hibernation,
-    purpose: Purpose,
-) -> Option<Plan> {
-    let backup = it.backup.as_ref().filter(|_| purpose == Purpose::Restore)?;
-    let (&number, volume) = observed.volumes.iter().min_by_key(|(_, volume)| volume.terminating)?;
-    let (name, id) = (desired.cluster.member(number), &backup.id);
-    Some(if volume.terminating {
-        purpose.wait(&format!("waiting until the volume of {name} is gone"))
-    } else if observed.archive.holds(backup) {
-        let why = format!("deleting the volume of {name}: its data is in backup {id}");
-        Plan::act(purpose.phase(), Step::DeleteVolume { number }, why)
-    } else {
-        purpose.wait(&format!("no volume is deleted until backup {id} is listed in the store"))
-    })
 }
 
 /// Whether enough voters are left to take writes, also if none answers the operator.
@@ -373,6 +373,7 @@ fn wake(
     it: &Hibernation,
     purpose: Purpose,
     view: Option<&ClusterView<'_>>,
+    now: Timestamp,
 ) -> Option<Plan> {
     if it.backup.is_some() && view.is_some_and(has_staying_quorum) {
         // From now on no member ends, whatever answers after the end of the freeze.
@@ -396,10 +397,7 @@ fn wake(
     let backup = it.backup.as_ref()?;
     if !observed.pods.is_empty() {
         // Too few members are left to go on, and what they hold is stored.
-        return Some(end(desired, observed, it, purpose, view));
-    }
-    if let Some(plan) = without_volumes(desired, observed, it, purpose) {
-        return Some(plan);
+        return Some(end(desired, observed, it, purpose, view, now));
     }
     if observed.archive == Archive::NoPolicy {
         let message = format!(
@@ -432,7 +430,7 @@ pub(crate) fn restore(
 }
 
 /// Whether the voters whose pods stay are a quorum. Those that end must not take part in a write.
-fn has_staying_quorum(view: &ClusterView<'_>) -> bool {
+pub(crate) fn has_staying_quorum(view: &ClusterView<'_>) -> bool {
     let stays = |voter: &&Member| {
         view.is_healthy(voter) && view.pod(voter).is_some_and(|pod| !pod.shutting_down)
     };

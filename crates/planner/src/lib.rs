@@ -1,6 +1,6 @@
 //! Decides what an etcd cluster needs next.
 //!
-//! [`plan`] is a pure function of the spec, the observations and the time. It has no client, no clock and no randomness,
+//! [`plan_with`] is a pure function of the spec, the observations and the time. It has no client, no clock and no randomness,
 //! so the property tests and the model in `tests/` check the function that the operator runs. It keeps the safety rules of
 //! `docs/architecture.md`: a plan has at most one step, the membership is changed only when etcd has confirmed it, and
 //! data that may be the last copy is never deleted.
@@ -13,6 +13,7 @@
 mod adoption;
 mod authentication;
 mod backups;
+mod circumstances;
 mod cluster_view;
 mod compat;
 mod create;
@@ -20,8 +21,10 @@ mod databases;
 mod desired;
 mod hibernation;
 mod in_place;
+mod kept_volumes;
 mod maintenance;
 mod member_health;
+mod member_states;
 pub mod names;
 mod no_quorum;
 mod node;
@@ -42,14 +45,18 @@ mod scale_up;
 mod serving;
 mod shutdown;
 mod spread;
+mod stalled_restore;
 mod unmanaged;
 mod unusable_backups;
 pub mod version;
+mod way;
+mod without_certificates;
 
 pub use backups::{
     Archive, BackupRef, DataPosition, OrderRetry, OrderState, OrderStep, RestoreSource,
     UnusableBackup,
 };
+pub use circumstances::{Circumstances, UnusableCertificates};
 pub use cluster_view::template_for_new_pods;
 pub use compat::*;
 pub use databases::{
@@ -58,7 +65,7 @@ pub use databases::{
 };
 pub use desired::{APPROVAL, Desired, OldMembers, QuorumLossPolicy};
 pub use in_place::InPlace;
-pub use node::NodeState;
+pub use node::{NodeState, UNUSUAL_WAIT};
 pub use observed::{
     Member, MemberPod, MemberVolume, Members, Membership, Observed, PodRole, PodState, Sharing,
     quorum,
@@ -75,13 +82,64 @@ pub use revision::{
 };
 pub use rollout::{image_for_new_pods, rollout_problem, version_refusal};
 pub use shutdown::must_keep_running;
+pub use way::Way;
 
 use jiff::Timestamp;
 
 use crate::hibernation::Purpose;
 
 /// Decides the next step for one cluster, or why it waits. An unclear observation leads to waiting, never to a change.
+pub fn plan_with(
+    desired: &Desired,
+    observed: &Observed,
+    circumstances: &Circumstances,
+    now: Timestamp,
+) -> Plan {
+    // Also if its first member runs by now: the running etcd may have taken writes since the copy.
+    if let Some(why) = &circumstances.failed_copy {
+        return Plan::wait(Phase::Failed, Requeue::AtRest, why);
+    }
+    let mut plan = match &circumstances.blocked {
+        Some(why) if !observed.has_served() && !desired.paused => {
+            Plan::wait(Phase::Failed, Requeue::AtRest, why)
+        }
+        _ => by_rules(desired, observed, circumstances, now),
+    };
+    // The rules do not know whether the operator has a password, and would ask for one.
+    if let Some(message) = &circumstances.refused_login
+        && plan.phase == Phase::Failed
+        && circumstances.blocked.is_none()
+    {
+        plan.message.clone_from(message);
+    }
+    let Some(certificates) = &circumstances.certificates else { return plan };
+    let is_stopping = circumstances.in_place.desired(desired).hibernated;
+    without_certificates::limit(plan, certificates, is_stopping, observed)
+}
+
+/// [`plan_with`] in ordinary circumstances.
 pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+    plan_with(desired, observed, &Circumstances::default(), now)
+}
+
+/// [`plan_with`] for a cluster whose only circumstance is a restore in place.
+pub fn plan_in_place(
+    desired: &Desired,
+    observed: &Observed,
+    in_place: &InPlace,
+    now: Timestamp,
+) -> Plan {
+    let circumstances = Circumstances { in_place: in_place.clone(), ..Circumstances::default() };
+    plan_with(desired, observed, &circumstances, now)
+}
+
+/// The plan of a cluster that nothing blocks.
+fn by_rules(
+    desired: &Desired,
+    observed: &Observed,
+    circumstances: &Circumstances,
+    now: Timestamp,
+) -> Plan {
     if desired.paused {
         return Plan::wait(
             Phase::Paused,
@@ -89,31 +147,32 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
             "paused: nothing is changed until spec.paused is false",
         );
     }
+    let Circumstances { in_place, way, .. } = circumstances;
+    match (&in_place.recorded, &in_place.requested) {
+        (Some(it), _) => {
+            if let Some(why) = stalled_restore::failure(desired, observed, circumstances, it, now) {
+                return in_place::give_up(it, why);
+            }
+            let desired = &in_place.desired(desired);
+            let usual = || as_specified(desired, observed, now);
+            in_place::plan(desired, observed, (in_place, it), way, now, usual)
+        }
+        // Without certificates the restored member would not start, or the operator would not reach it.
+        (None, Some(it)) if circumstances.certificates.is_none() => {
+            let usual = not_in_place(desired, observed, way, now);
+            in_place::begin(desired, observed, it, way, now, usual)
+        }
+        (None, _) => not_in_place(desired, observed, way, now),
+    }
+}
+
+/// The plan of a cluster that is not being restored in place.
+fn not_in_place(desired: &Desired, observed: &Observed, way: &Way, now: Timestamp) -> Plan {
     if let Some(restore) = &observed.record.restore {
         return restore::plan(desired, observed, restore, now);
     }
     let usual = || as_specified(desired, observed, now);
-    hibernation::plan(desired, observed, Purpose::Hibernation, now, usual)
-}
-
-/// The same for a cluster that a user may restore in place.
-pub fn plan_in_place(
-    desired: &Desired,
-    observed: &Observed,
-    in_place: &InPlace,
-    now: Timestamp,
-) -> Plan {
-    match (&in_place.recorded, &in_place.requested) {
-        (Some(it), _) if !desired.paused => {
-            let desired = &in_place.desired(desired);
-            let usual = || as_specified(desired, observed, now);
-            in_place::plan(desired, observed, (in_place, it), now, usual)
-        }
-        (None, Some(it)) if !desired.paused => {
-            in_place::begin(desired, observed, it, now, plan(desired, observed, now))
-        }
-        _ => plan(desired, observed, now),
-    }
+    hibernation::plan(desired, observed, Purpose::Hibernation, way, now, usual)
 }
 
 /// The plan of a cluster whose members are to run.

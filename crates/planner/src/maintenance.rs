@@ -16,7 +16,7 @@ mod full;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::cluster_view::ClusterView;
-use crate::databases::{Alarm, Database, FailedTask, MaintenanceTask};
+use crate::databases::{Alarm, AlarmKind, Database, FailedTask, MaintenanceTask};
 use crate::maintenance::defragment::{defragment, flaw, free, is_loose};
 use crate::member_health::MemberHealth;
 use crate::observed::{Member, quorum};
@@ -34,7 +34,10 @@ pub(crate) fn clear_old_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
         // etcd reports member 0 when it does not know the member.
         alarm.member != 0 && view.all().all(|member| member.id != alarm.member)
     };
-    let alarm = *view.observed.space.alarms.iter().find(is_old)?;
+    // On etcd 3.5, clearing a NOSPACE alarm ends a freeze, although the freeze stays listed.
+    let is_frozen = !view.observed.space.frozen.is_empty();
+    let mut old = view.observed.space.alarms.iter().filter(is_old);
+    let alarm = *old.find(|alarm| !is_frozen || alarm.kind != AlarmKind::NoSpace)?;
     let why = format!("clearing {} of a removed member", alarm.kind.name());
     Some((Step::ClearAlarm(alarm), why))
 }

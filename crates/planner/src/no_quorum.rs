@@ -3,10 +3,13 @@
 //! Without a quorum the membership cannot change, and what is left may be the last copy of the data. So members only
 //! return as they were, until the evidence says that the quorum is lost for good.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 
 use crate::desired::Desired;
-use crate::observed::Observed;
+use crate::node::UNUSUAL_WAIT;
+use crate::observed::{Observed, PodState};
 use crate::plan::{Phase, Plan};
 use crate::quorum_loss::QuorumLoss;
 use crate::quorum_wait::wait_for_quorum;
@@ -25,8 +28,39 @@ pub(crate) fn plan(desired: &Desired, observed: &Observed, why: &str, now: Times
     }
     let loss = QuorumLoss::of(desired, observed, u32::MAX);
     if loss.is_lost() {
-        return recovery::begin(desired, observed, &loss);
+        return recovery::begin(desired, observed, &loss, now);
     }
-    rollout::roll_back_without_quorum(desired, observed, &loss, now)
-        .unwrap_or_else(|| wait_for_quorum(desired, observed, &loss, why))
+    if let Some(plan) = rollout::roll_back_without_quorum(desired, observed, &loss, now) {
+        return plan;
+    }
+    let plan = wait_for_quorum(desired, observed, &loss, why);
+    match damaged_data_advice(desired, observed, &loss, now) {
+        Some(advice) => Plan { message: format!("{}; {advice}", plan.message), ..plan },
+        None => plan,
+    }
+}
+
+/// The way out for a single member that keeps crashing. Only its log says whether its data is the cause, and that data
+/// may be newer than any backup, so a person decides.
+fn damaged_data_advice(
+    desired: &Desired,
+    observed: &Observed,
+    loss: &QuorumLoss,
+    now: Timestamp,
+) -> Option<String> {
+    let ([number], 1) = (loss.left.as_slice(), loss.voters) else { return None };
+    let PodState::CrashLooping(since) = observed.pods.get(number)?.state else { return None };
+    if now.duration_since(since) < UNUSUAL_WAIT {
+        return None;
+    }
+    let backup = observed.archive.newest(&BTreeSet::new())?;
+    let name = desired.cluster.member(*number);
+    let claim =
+        if observed.volumes.contains_key(number) { &format!(" pvc/data-{name}") } else { "" };
+    Some(format!(
+        "if the log shows that its database is damaged, `kubectl -n {} delete{claim} pod/{name}` has the cluster \
+         restored from backup {} (finished {}) and the change log, if there is one; later writes are then lost, so \
+         first copy its data directory if you may need them",
+        desired.cluster.namespace, backup.id, backup.finished
+    ))
 }

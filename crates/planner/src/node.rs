@@ -1,6 +1,10 @@
 //! The state of a Kubernetes node.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
+
+/// After this time a wait for a member is unusual. Advice to delete, taint or restart something is given only then,
+/// since an ordinary recovery waits for seconds, and somebody may follow the advice at once.
+pub const UNUSUAL_WAIT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The state of a node that a pod runs on or ran on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -13,4 +17,22 @@ pub enum NodeState {
     Gone,
     /// Nodes cannot be read (the operator has rights in one namespace only).
     Unknown,
+}
+
+impl NodeState {
+    /// Whether the node has been away for [`UNUSUAL_WAIT`]. A healthy node counts as away until it has reported that a
+    /// deleted pod has ended.
+    pub(crate) fn is_long_away(&self, now: Timestamp) -> bool {
+        matches!(self, Self::Away(since) if now.duration_since(*since) >= UNUSUAL_WAIT)
+    }
+
+    /// What a person can do about this node, as the end of a message. Empty while the wait is ordinary.
+    pub(crate) fn advice(&self, now: Timestamp) -> &'static str {
+        if self.is_long_away(now) {
+            "; if a node that is not ready is permanently off, delete the Node or taint it \
+             node.kubernetes.io/out-of-service"
+        } else {
+            ""
+        }
+    }
 }

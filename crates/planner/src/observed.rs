@@ -76,6 +76,12 @@ impl Observed {
         }
     }
 
+    /// The node of this member's pod, or else the one that its pod was on.
+    pub(crate) fn node_of(&self, number: u32) -> Option<&NodeState> {
+        let recorded = self.record.members.get(&number).map(|seen| &seen.node);
+        self.pods.get(&number).map(|pod| &pod.node).or(recorded)
+    }
+
     /// The lowest member number that was never used. None if there is no higher number, which only an unmanaged member
     /// can cause.
     pub fn next_number(&self) -> Option<u32> {

@@ -6,19 +6,27 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
+
 use crate::backups::{Archive, BackupRef, RestoreSource};
+use crate::cluster_view::has_volume;
 use crate::desired::{APPROVAL, Desired, QuorumLossPolicy};
+use crate::member_states::states;
 use crate::observed::Observed;
 use crate::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::quorum_loss::{QuorumLoss, Survivor};
-use crate::quorum_wait::states;
 use crate::record::{Restore, RestoreCause, RestoreStage};
 use crate::unmanaged::Approval;
 use crate::{authentication, unusable_backups};
 
 /// Begins a recovery, or begins it again when its plan no longer works. All data that was deleted before is in a
 /// backup.
-pub(crate) fn begin(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -> Plan {
+pub(crate) fn begin(
+    desired: &Desired,
+    observed: &Observed,
+    loss: &QuorumLoss,
+    now: Timestamp,
+) -> Plan {
     let message = loss.message(desired);
     let wait =
         |why: String| Plan::wait(Phase::QuorumLost, Requeue::Later, format!("{message}; {why}"));
@@ -35,7 +43,7 @@ pub(crate) fn begin(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -
     // The data of a survivor that answers is stored at once. Deletions and the restore wait for all others.
     let reports = |fullest: &Survivor| fullest.position.is_some();
     if !loss.with_most_data().map_or(!loss.unmanaged.are_left(), reports) {
-        return wait(waits_for_positions(desired, observed, loss));
+        return wait(waits_for_positions(desired, observed, loss, now));
     }
     let Some((stage, how)) = stage(desired, observed, loss) else {
         return without_backup(observed, &message);
@@ -58,11 +66,16 @@ pub(crate) fn begin(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -
 }
 
 /// No survivor answers.
-fn waits_for_positions(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -> String {
+fn waits_for_positions(
+    desired: &Desired,
+    observed: &Observed,
+    loss: &QuorumLoss,
+    now: Timestamp,
+) -> String {
     let unreachable: Vec<u32> = loss.unreachable().collect();
     format!(
         "newer data than any backup may still exist, so nothing is deleted or restored until {}",
-        until_all_tell(desired, observed, loss, &unreachable)
+        until_all_tell(desired, observed, loss, &unreachable, now)
     )
 }
 
@@ -72,18 +85,30 @@ pub(crate) fn until_all_tell(
     observed: &Observed,
     loss: &QuorumLoss,
     unreachable: &[u32],
+    now: Timestamp,
 ) -> String {
     let own = (!unreachable.is_empty()).then(|| {
-        format!(
-            "these members report their revision: {}; {}",
-            states(desired, observed, unreachable.iter().copied()),
-            authentication::advice(desired, observed, unreachable)
-        )
+        let states = states(desired, observed, unreachable.iter().copied());
+        let own = format!("these members report their revision: {states}");
+        if unreachable.iter().all(|number| is_ending(observed, *number, now)) {
+            return own;
+        }
+        format!("{own}; {}", authentication::advice(desired, observed, unreachable))
     });
     let names = loss.unmanaged.names().join(", ");
     let advice = loss.unmanaged.advice(desired, &loss.gone);
     let unmanaged = advice.map(|advice| format!("{names} is back or declared lost: {advice}"));
     own.into_iter().chain(unmanaged).collect::<Vec<_>>().join("; and until ")
+}
+
+/// Whether the member's pod was deleted, and nothing says that it takes unusually long to end.
+fn is_ending(observed: &Observed, number: u32, now: Timestamp) -> bool {
+    let pod = observed.pods.get(&number);
+    let is_deleted = pod.is_none_or(|pod| pod.terminating);
+    // A volume that stays holds the data until a person deletes it.
+    let is_held = has_volume(observed, number) || observed.still_running.contains(&number);
+    let is_late = observed.node_of(number).is_some_and(|node| node.is_long_away(now));
+    is_deleted && !is_held && !is_late
 }
 
 /// The first stage, and its description for the message.

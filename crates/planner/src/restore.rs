@@ -42,7 +42,7 @@ pub(crate) fn begin(observed: &Observed) -> Plan {
             return wait(Phase::Creating, message);
         }
         RestoreSource::Missing(why) => {
-            let message = format!("there is no backup to restore, and nothing starts empty: {why}");
+            let message = format!("nothing is restored, and nothing starts empty: {why}");
             return wait(Phase::Failed, message);
         }
         RestoreSource::Found { backup } => backup.clone(),
@@ -83,7 +83,7 @@ pub(crate) fn plan(
         }
         RestoreStage::Restoring { backup, saved } => {
             let saved = saved.as_ref();
-            let plan = RestoreContext { desired, observed, restore, backup, saved }.plan(now);
+            let plan = RestoreContext { desired, observed, restore, backup, saved, now }.plan();
             if is_no_longer_requested(desired, restore) { with_warning(plan) } else { plan }
         }
     }
@@ -111,7 +111,8 @@ fn quorum_is_back(observed: &Observed, restore: &Restore) -> bool {
 }
 
 impl<'a> RestoreContext<'a> {
-    fn plan(self, now: Timestamp) -> Plan {
+    fn plan(self) -> Plan {
+        let now = self.now;
         let seed = self.first_member();
         let (desired, observed, phase) = (self.desired, self.observed, self.phase());
         let failed_template =

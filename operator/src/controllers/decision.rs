@@ -6,20 +6,20 @@ use api::condition::{TLS_READY, reason};
 use api::v1beta1::Cluster;
 use jiff::Timestamp;
 use kube::runtime::reflector::{ObjectRef, Store};
-use planner::{Observed, Phase, Plan, Requeue};
+use planner::{Circumstances, Plan, UnusableCertificates};
 
 use crate::apply::sidecar::BackupContext;
 use crate::apply::volume_sizes::with_possible_size;
-use crate::apply::{restore_source, volume_sizes};
+use crate::apply::way::WayCheck;
+use crate::apply::{needed_backup, restore_source, volume_sizes};
 use crate::certificates::cache::Certificates;
 use crate::clock::now;
 use crate::controllers::context::Context;
-use crate::controllers::{freeze, without_certificates};
+use crate::controllers::freeze;
 use crate::error::Error;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::observe::backups::archive;
 use crate::observe::history::History;
-use crate::observe::missing_pods::with_unconfirmed;
 use crate::observe::state::ClusterState;
 use crate::observe::{adoption, earlier_cluster, in_place, name_clash, node_probes, read};
 use crate::spec::pod_template::PodTemplate;
@@ -52,10 +52,10 @@ impl Decision {
 
     /// Decides again, since Kubernetes has refused a pod in these words.
     #[must_use]
-    pub fn after_refusal(self, why: String) -> Self {
-        let observed = Observed { pod_refusal: Some(why), ..self.current.observed };
-        let current = ClusterState { observed, ..self.current };
-        Self { plan: plan(&self.cluster, &current, now()), current, cluster: self.cluster }
+    pub fn after_refusal(mut self, why: String) -> Self {
+        self.current.observed.pod_refusal = Some(why);
+        self.plan = plan(&self.cluster, &self.current, now());
+        self
     }
 }
 
@@ -68,41 +68,38 @@ pub async fn decide(
 ) -> Result<Option<Decision>, Error> {
     let (client, caches) = (&ctx.client, &ctx.caches);
     let reading = Box::pin(read(client, caches, &ctx.certificates, key, from, history));
-    let Some(current) = reading.await? else { return Ok(None) };
+    let Some(mut current) = reading.await? else { return Ok(None) };
     let shared = Box::pin(history.foreign_services.problem(client, &current, from, now())).await?;
     let old_etcd = Box::pin(history.old_etcd.problem(client, &current, now())).await;
     let mut cluster = validated(&current, ctx, history);
     cluster.problems.extend(old_etcd.into_iter().chain(shared));
+    let backups = backup_context(&cluster, ctx);
+    cluster.held_encryption = Box::pin(needed_backup::held_encryption(&current, &backups)).await;
+
+    // Each of the following may depend on those before it.
     let refused = &history.refused_pods;
-    let observed = Observed {
-        pods: current.with_outdated_pods(&cluster, &ctx.init_image),
-        pod_refusal: refused.recent(&cluster.desired.template, now()).map(str::to_owned),
-        pull_refusal: refused.pull(&current.observed.record),
-        archive: Box::pin(archive(&current, &ctx.backup.watches, from)).await,
-        ..current.observed
-    };
-    let current = ClusterState { observed, ..current };
+    current.observed.pod_refusal =
+        refused.recent(&cluster.desired.template, now()).map(str::to_owned);
+    current.observed.pull_refusal = refused.pull(&current.observed.record);
+    current.observed.pods = current.with_outdated_pods(&cluster, &ctx.init_image);
+    current.observed.archive = Box::pin(archive(&current, &ctx.backup.watches, from)).await;
+    cluster.problems.extend(needed_backup::problems(&current, &cluster.held_encryption));
 
     let nodes = caches.nodes.as_ref().map(Store::state);
-    let sharing = history.volume_nodes.sharing(client, nodes.as_deref(), &current, now()).await?;
+    current.observed.sharing =
+        history.volume_nodes.sharing(client, nodes.as_deref(), &current, now()).await?;
     history.missing_pods.probes.note_answers(&node_probes::pods(caches, &cluster));
     let may_run = Box::pin(history.missing_pods.check(&current, client)).await?;
-    let observed = Observed {
-        record: with_unconfirmed(current.observed.record, &may_run.unconfirmed, now()),
-        still_running: may_run.answering,
-        sharing,
-        ..current.observed
-    };
-    let current = ClusterState { observed, ..current };
+    may_run.add_to(&mut current.observed, now());
 
-    let running = Box::pin(adoption::find(client, &current, &cluster, caches)).await;
-    let observed = Observed { running, ..current.observed };
-    let current = ClusterState { observed, ..current };
+    current.observed.running = Box::pin(adoption::find(client, &current, &cluster, caches)).await;
     let backups = backup_context(&cluster, ctx);
-    let (source, chosen) =
+    (current.observed.source, current.chosen) =
         Box::pin(restore_source::find(&current, &backups, &mut history.pinned_backup)).await;
-    let observed = Observed { source, ..current.observed };
-    let current = ClusterState { observed, chosen, ..current };
+    let report = ctx.backup.watches.report(&cluster.uid);
+    let check =
+        WayCheck { client, cluster: &cluster, current: &current, init_image: &ctx.init_image };
+    current.way = Box::pin(check.run(&report, &mut history.no_room, now())).await;
     let plan = plan(&cluster, &current, now());
     Ok(Some(Decision { current, cluster, plan }))
 }
@@ -127,32 +124,32 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
     cluster.for_new_pods(&current.observed, PodTemplate::read(&current.cluster))
 }
 
-/// The next step, as far as the spec and the certificates allow one.
+/// The planner's decision, which nothing here overrides: the model checks exactly this function.
 fn plan(cluster: &ValidatedCluster, current: &ClusterState, now: Timestamp) -> Plan {
-    // Also if its first member runs by now: the running etcd may have taken writes since the copy.
-    if let Some(problem) = freeze::problem(&current.cluster) {
-        return blocked(&problem);
-    }
-    let plan = match cluster.blocked() {
-        Some(problem) if !current.observed.has_served() && !cluster.desired.paused => {
-            blocked(problem)
+    let circumstances = circumstances(cluster, current, now);
+    planner::plan_with(&cluster.desired, &current.observed, &circumstances, now)
+}
+
+/// What the planner must know besides the spec and the observations.
+fn circumstances(
+    cluster: &ValidatedCluster,
+    current: &ClusterState,
+    now: Timestamp,
+) -> Circumstances {
+    let mut all = Circumstances::default();
+    all.in_place = in_place::read(current, now);
+    all.way = current.way.clone();
+    all.failed_copy = freeze::problem(&current.cluster).map(|problem| problem.message);
+    all.blocked = cluster.blocked().map(|problem| problem.message.clone());
+    all.refused_login = root_user::refusal(current);
+    all.certificates = current.certificates.problem().map(|problem| {
+        if problem.concerns_members {
+            UnusableCertificates::OfMembers(problem.message.clone())
+        } else {
+            UnusableCertificates::OfOperator(problem.message.clone())
         }
-        _ => {
-            let in_place = in_place::read(current, now);
-            planner::plan_in_place(&cluster.desired, &current.observed, &in_place, now)
-        }
-    };
-    // The planner does not know whether the operator has a password, and would ask for one.
-    let plan = match root_user::refusal(current) {
-        Some(message) if plan.phase == Phase::Failed && cluster.blocked().is_none() => {
-            Plan { message, ..plan }
-        }
-        _ => plan,
-    };
-    match current.certificates.problem() {
-        Some(problem) => without_certificates::limit(plan, problem, &current.observed),
-        None => plan,
-    }
+    });
+    all
 }
 
 /// What is wrong with the certificates and the credentials.
@@ -163,16 +160,6 @@ fn certificate_problems(certificates: &Certificates) -> impl Iterator<Item = Spe
         message: problem.message.clone(),
         blocks: problem.condition == TLS_READY || problem.reason == reason::TOKEN_KEY_UNUSABLE,
     })
-}
-
-fn blocked(problem: &SpecProblem) -> Plan {
-    Plan {
-        phase: Phase::Failed,
-        message: problem.message.clone(),
-        step: None,
-        image_to_pull: None,
-        requeue: Requeue::AtRest,
-    }
 }
 
 /// What the functions for backups need.

@@ -23,8 +23,9 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::{Api, Client};
-use planner::{NodeState, Record};
+use planner::{NodeState, Observed, UNUSUAL_WAIT};
 
+use crate::clock;
 use crate::error::Error;
 use crate::k8s::with_timeout;
 use crate::observe::last_address::LastAddress;
@@ -45,6 +46,8 @@ pub struct MissingPods {
     missed: HashMap<u32, NodeHeartbeat>,
     /// Members that did not answer at their last address.
     unreachable: HashSet<u32>,
+    /// When members first answered there.
+    answering_since: HashMap<u32, Timestamp>,
     /// Members whose pods were being deleted, and had ended when they were last read.
     ended: HashSet<u32>,
     /// The probes of members whose nodes had not reported.
@@ -56,7 +59,7 @@ pub struct MissingPods {
 pub struct MayRun {
     /// Nothing shows that these members have ended, so they count as on a node that is away.
     pub unconfirmed: BTreeSet<u32>,
-    /// These members answer.
+    /// These members answer, although their etcd should have stopped by now.
     pub answering: BTreeSet<u32>,
 }
 
@@ -96,8 +99,24 @@ impl MissingPods {
         }
         missed.retain(|number| !unconfirmed.contains(number));
         let asked = self.ask(current, missed).await;
+        let asked = self.allow_time_to_stop(asked, clock::now());
         unconfirmed.extend(asked.unconfirmed);
         Ok(MayRun { unconfirmed, ..asked })
+    }
+
+    /// etcd answers for some seconds after its pod was deleted by force. Until the wait is unusual, such a member is
+    /// only unconfirmed. The operator waits for it all the same, but does not advise restarting its node.
+    fn allow_time_to_stop(&mut self, asked: MayRun, now: Timestamp) -> MayRun {
+        let mut may_run = MayRun { answering: BTreeSet::new(), ..asked };
+        for number in asked.answering {
+            let since = *self.answering_since.entry(number).or_insert(now);
+            if now.duration_since(since) >= UNUSUAL_WAIT {
+                may_run.answering.insert(number);
+            } else {
+                may_run.unconfirmed.insert(number);
+            }
+        }
+        may_run
     }
 
     /// Calls members that would count as gone. A member that did not answer is not called again,
@@ -129,6 +148,7 @@ impl MissingPods {
     fn forget_returned(&mut self, missed: &BTreeSet<u32>) {
         self.missed.retain(|number, _| missed.contains(number));
         self.unreachable.retain(|number| missed.contains(number));
+        self.answering_since.retain(|number, _| missed.contains(number));
         self.probes.retain(missed);
     }
 
@@ -139,13 +159,16 @@ impl MissingPods {
     }
 }
 
-/// Returns this record, in which members that may still run are on a node that is away.
-pub fn with_unconfirmed(mut record: Record, unconfirmed: &BTreeSet<u32>, now: Timestamp) -> Record {
-    for (_, member) in record.members.iter_mut().filter(|(number, _)| unconfirmed.contains(number))
-    {
-        member.node = NodeState::Away(now);
+impl MayRun {
+    /// Tells the planner. For it, an unconfirmed member is on a node that has just gone away.
+    pub fn add_to(self, observed: &mut Observed, now: Timestamp) {
+        for (number, member) in &mut observed.record.members {
+            if self.unconfirmed.contains(number) {
+                member.node = NodeState::Away(now);
+            }
+        }
+        observed.still_running = self.answering;
     }
-    record
 }
 
 /// Whether the pod's kubelet has reported that none of its containers runs or will run again. Only

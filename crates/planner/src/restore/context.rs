@@ -1,5 +1,7 @@
 //! What the steps of a restore depend on.
 
+use jiff::Timestamp;
+
 use crate::backups::BackupRef;
 use crate::desired::Desired;
 use crate::observed::Observed;
@@ -14,6 +16,7 @@ pub(crate) struct RestoreContext<'a> {
     pub(crate) restore: &'a Restore,
     pub(crate) backup: &'a BackupRef,
     pub(crate) saved: Option<&'a BackupRef>,
+    pub(crate) now: Timestamp,
 }
 
 impl RestoreContext<'_> {

@@ -40,7 +40,7 @@ pub(crate) fn plan(
     let member = desired.cluster.member(saving.survivor);
     if !loss.survivors.iter().any(|survivor| survivor.number == saving.survivor) {
         return survivor_is_gone(observed, &member)
-            .unwrap_or_else(|| recovery::begin(desired, observed, &loss));
+            .unwrap_or_else(|| recovery::begin(desired, observed, &loss, now));
     }
     let wait = |why: &str| {
         let message =

@@ -281,7 +281,8 @@ fn the_status_says_what_to_do_about_a_node_that_fails_while_its_member_ends() {
     for hibernated in [true, false] {
         let last = ending().hibernated(hibernated).ended(&ALL[1..]).terminating(FIRST);
         assert!(!last.clone().no_quorum().waits().contains("out-of-service"));
-        let message = last.node_is(FIRST, NodeState::Away(now())).no_quorum().waits();
+        let message =
+            last.node_is(FIRST, NodeState::Away(ago(planner::UNUSUAL_WAIT))).no_quorum().waits();
         assert!(message.contains("taint it node.kubernetes.io/out-of-service"), "{message}");
     }
     let mut unreported = ending().ended(&ALL).no_quorum();

@@ -6,9 +6,15 @@
 #[cfg(test)]
 mod adoption;
 #[cfg(test)]
+mod advice;
+#[cfg(test)]
 mod archive;
 #[cfg(test)]
 mod builder;
+#[cfg(test)]
+mod circumstances;
+#[cfg(test)]
+mod closed_way;
 mod create;
 #[cfg(test)]
 mod failed_template;

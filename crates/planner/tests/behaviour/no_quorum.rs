@@ -32,7 +32,7 @@ fn members_whose_labels_were_changed_are_not_lost() {
         cluster(3).pod_is(5, PodState::Unlabelled).pod_is(6, PodState::Unlabelled).no_quorum();
     let (phase, message) = phase_and_message(&relabelled);
     assert_eq!(phase, Phase::NoQuorum, "{message}");
-    assert!(message.contains("revert them"), "{message}");
+    assert!(message.contains("revert the labels"), "{message}");
 }
 
 /// A restored backup had authentication on, or a person enabled it.
@@ -74,7 +74,7 @@ fn a_pod_that_vanished_from_an_unreachable_node_is_not_lost() {
         .no_quorum();
     let (phase, message) = phase_and_message(&vanished);
     assert_eq!(phase, Phase::NoQuorum);
-    assert!(message.contains("it may still be running there"), "{message}");
+    assert!(message.contains("not yet known to have stopped"), "{message}");
 }
 
 #[test]

@@ -178,14 +178,14 @@ fn the_message_does_not_advise_to_delete_a_member_that_requires_authentication()
 fn the_message_says_how_to_declare_a_member_with_a_failed_pod_lost() {
     let failed = three_without(&[]).pod_state(5, PodState::Failed(long_ago()));
     let failed = failed.pod_state(6, PodState::Failed(long_ago()));
-    assert!(failed.waits().contains("will not restart: delete it"), "{}", failed.waits());
+    assert!(failed.waits().contains("will not restart: delete them"), "{}", failed.waits());
 }
 
 #[test]
 fn no_recovery_begins_while_no_survivor_reports_its_revision() {
     let plan = two_unreachable().plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost));
-    assert!(plan.message.contains("orders-0005 (does not answer)"), "{}", plan.message);
+    assert!(plan.message.contains("and orders-0005 (do not answer)"), "{}", plan.message);
     // An etcd that starts without a quorum answers no request, and this may be the last copy.
     for part in ["copy the file member/snap/db", "directory; to declare one lost, delete its pod"] {
         assert!(plan.message.contains(part), "{}", plan.message);

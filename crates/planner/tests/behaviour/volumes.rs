@@ -181,7 +181,7 @@ fn a_quorum_is_not_lost_while_the_volumes_exist() {
         .fold(unreachable, |cluster, number| cluster.pod_state(number, PodState::DataLost));
     let waits = unreachable.waits();
     assert!(
-        waits.contains("its volume is empty: put its data back, or delete its pod and"),
+        waits.contains("their volumes are empty: put their data back, or delete their pods and"),
         "{waits}"
     );
     assert_eq!(unreachable.phase(), Phase::NoQuorum);

@@ -116,6 +116,7 @@ fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
         copied: None,
         chosen: None,
         restore_request: None,
+        way: planner::Way::default(),
         certificates: Arc::new(Certificates {
             connections: Some(EtcdConnections::default()),
             ..Certificates::default()
@@ -168,6 +169,18 @@ async fn a_member_that_answers_at_its_last_address_runs_until_it_has_ended_on_re
     );
     missing.forget_returned(&BTreeSet::new());
     assert_eq!(answering(&mut missing, &lost).await, [2], "it was back in between");
+}
+
+#[test]
+fn a_member_that_answers_without_a_pod_is_waited_for_at_once_and_reported_when_that_is_unusual() {
+    let mut missing = MissingPods::default();
+    let answering = || MayRun { unconfirmed: BTreeSet::new(), answering: [2].into() };
+    let stopping = MayRun { unconfirmed: [2].into(), answering: BTreeSet::new() };
+    let (first, later) = (Timestamp::UNIX_EPOCH, Timestamp::UNIX_EPOCH + UNUSUAL_WAIT);
+    assert_eq!(missing.allow_time_to_stop(answering(), first), stopping);
+    assert_eq!(missing.allow_time_to_stop(answering(), later), answering());
+    missing.forget_returned(&BTreeSet::new());
+    assert_eq!(missing.allow_time_to_stop(answering(), later), stopping, "it was back in between");
 }
 
 #[tokio::test]

@@ -1,30 +1,49 @@
-//! What the operator still changes while a cluster's certificates cannot be used. Pure.
+//! What is still changed while a cluster's certificates cannot be used.
 
-use planner::{Membership, Observed, Phase, Plan, PodData, RecordChange, Requeue, Step};
+use crate::circumstances::UnusableCertificates;
+use crate::observed::{Membership, Observed};
+use crate::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 
-use crate::certificates::problem::CertificateProblem;
-
-/// If certificates of members cannot be used, nothing changes: a member that starts with them would
-/// not come up. If only the operator's own certificate is wrong, members can start. A step that
-/// depends on etcd's answers is then planned only as long as etcd answers, by the earlier
-/// certificate. Without these answers, only those steps remain for which the state in Kubernetes is
-/// reason enough.
-#[must_use]
-pub fn limit(plan: Plan, problem: &CertificateProblem, observed: &Observed) -> Plan {
+/// If certificates of members cannot be used, no member changes: one that starts with them would not come up. If only
+/// the operator's own certificate is wrong, members can start. A step that depends on etcd's answers is then planned only
+/// as long as etcd answers, by the earlier certificate. Without these answers, only those steps remain for which the
+/// state in Kubernetes is reason enough.
+///
+/// `is_stopping`: whether all members are to stop, for a hibernation or a restore in place.
+pub(crate) fn limit(
+    plan: Plan,
+    certificates: &UnusableCertificates,
+    is_stopping: bool,
+    observed: &Observed,
+) -> Plan {
     if plan.phase == Phase::Paused {
         return plan;
     }
     let is_answered = matches!(observed.membership, Membership::Known(_));
-    let may_go_on = |step: &Step| is_answered || needs_no_answer(step, observed);
-    if !problem.concerns_members && plan.step.as_ref().is_some_and(may_go_on) {
+    let may_go_on = |step: &Step| match certificates {
+        UnusableCertificates::OfMembers(_) => is_answered && resumes_writes(step, is_stopping),
+        UnusableCertificates::OfOperator(_) => is_answered || needs_no_answer(step, observed),
+    };
+    if plan.step.as_ref().is_some_and(may_go_on) {
         return plan;
     }
-    Plan { step: None, message: problem.message.clone(), requeue: Requeue::Later, ..plan }
+    Plan { step: None, message: certificates.message().to_owned(), requeue: Requeue::Later, ..plan }
 }
 
-/// A return on a volume changes no membership. An image is rolled back once its container was seen
-/// to fail. A member that is late is no reason, since the operator may only be unable to reach it.
-/// A recovery waits, since the operator could not see its end.
+/// The steps on the way to the end of a freeze. None of them starts or stops a member.
+fn resumes_writes(step: &Step, is_stopping: bool) -> bool {
+    match step {
+        Step::SetFrozen(false)
+        | Step::SaveRecord(RecordChange::RecoveryCancelled | RecordChange::InPlace(None)) => true,
+        Step::SaveRecord(RecordChange::InPlace(Some(it))) => it.failure.is_some(),
+        Step::SaveRecord(RecordChange::Hibernation(_)) => !is_stopping,
+        _ => false,
+    }
+}
+
+/// A return on a volume changes no membership. An image is rolled back once its container was seen to fail. A member
+/// that is late is no reason, since the operator may only be unable to reach it. A recovery waits, since the operator
+/// could not see its end.
 fn needs_no_answer(step: &Step, observed: &Observed) -> bool {
     let has_failed = |number: &u32| {
         let change = observed.revisions.get(number).and_then(|runs| runs.change.as_ref());
@@ -42,11 +61,10 @@ fn needs_no_answer(step: &Step, observed: &Observed) -> bool {
 mod tests {
     use std::collections::BTreeMap;
 
-    use planner::{Image, ImageChange, MemberRevision};
-
     use super::*;
+    use crate::revision::{Image, ImageChange, ImageFailure, MemberRevision};
 
-    fn observed(failure: Option<planner::ImageFailure>) -> Observed {
+    fn observed(failure: Option<ImageFailure>) -> Observed {
         let image = |version: &str| Image {
             reference: format!("etcd:{version}"),
             version: version.parse().unwrap(),
@@ -78,13 +96,13 @@ mod tests {
     /// The step that is left of a plan, and its message.
     fn held(
         step: &Step,
-        problem: &CertificateProblem,
+        certificates: &UnusableCertificates,
         observed: &Observed,
     ) -> (Option<Step>, String) {
         let (phase, requeue) = (Phase::Healing, Requeue::Soon);
         let message = "as planned".to_owned();
         let plan = Plan { phase, message, step: Some(step.clone()), image_to_pull: None, requeue };
-        let plan = limit(plan, problem, observed);
+        let plan = limit(plan, certificates, false, observed);
         (plan.step, plan.message)
     }
 
@@ -97,10 +115,8 @@ mod tests {
 
     #[test]
     fn a_member_returns_on_its_volume_though_the_operator_has_no_certificate() {
-        let (ours, theirs) = (
-            CertificateProblem::unusable("it has expired".into()).of_operator(),
-            CertificateProblem::unusable("it has expired".into()),
-        );
+        let ours = UnusableCertificates::OfOperator("it has expired".into());
+        let theirs = UnusableCertificates::OfMembers("it has expired".into());
         let observed = observed(None);
         assert_eq!(held(&returns(), &ours, &observed), (Some(returns()), "as planned".into()));
         assert_eq!(held(&returns(), &theirs, &observed), (None, "it has expired".into()));
@@ -108,17 +124,17 @@ mod tests {
 
     #[test]
     fn an_image_is_rolled_back_without_a_certificate_only_when_its_container_failed() {
-        let ours = CertificateProblem::unusable("it has expired".into()).of_operator();
+        let ours = UnusableCertificates::OfOperator("it has expired".into());
         let image = Image { reference: "etcd:3.6.15".into(), version: "3.6.15".parse().unwrap() };
         let back = Step::SetImage { number: 4, image, again: false };
-        let ended = planner::ImageFailure { why: "etcd ended with 1".into(), ended: true };
+        let ended = ImageFailure { why: "etcd ended with 1".into(), ended: true };
         assert_eq!(held(&back, &ours, &observed(Some(ended))).0, Some(back.clone()));
         assert_eq!(held(&back, &ours, &observed(None)).0, None);
     }
 
     #[test]
     fn no_recovery_begins_whose_end_the_operator_could_not_see() {
-        let ours = CertificateProblem::missing("Secret operators is missing".into()).of_operator();
+        let ours = UnusableCertificates::OfOperator("Secret operators is missing".into());
         let seed = Step::CreatePod { number: 7, data: PodData::Empty };
         assert_eq!(held(&seed, &ours, &observed(None)).0, None);
     }
