@@ -17,11 +17,13 @@ pub mod earlier_cluster;
 pub mod etcd;
 pub mod etcd_container;
 pub mod etcd_log;
+pub mod failed_restore;
 pub mod foreign_services;
 pub mod history;
 pub mod in_place;
 pub mod last_address;
 pub mod last_authentication;
+pub mod later_data;
 pub mod learner_limit;
 pub mod lost_status;
 pub mod lost_volume_nodes;
@@ -30,6 +32,7 @@ pub mod member_answer;
 pub mod member_timeout;
 pub mod missing_pods;
 pub mod name_clash;
+pub mod no_room;
 pub mod node_probes;
 pub mod nodes;
 pub mod old_etcd;
@@ -42,11 +45,13 @@ pub mod record;
 pub mod refused_pods;
 pub mod refused_sizes;
 pub mod refused_writes;
+pub mod restore_kind;
 pub mod revisions;
 pub mod scheduling;
 pub mod shared_nodes;
 pub mod short_names;
 pub mod state;
+pub mod suspects;
 pub mod unlabelled_pods;
 pub mod volumes;
 pub mod votes;
@@ -174,6 +179,7 @@ pub async fn read(
         observed,
         chosen: None,
         restore_request,
+        way: planner::Way::default(),
         certificates,
     }))
 }

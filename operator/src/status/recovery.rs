@@ -257,6 +257,7 @@ mod tests {
             copied: None,
             chosen: None,
             restore_request: None,
+            way: planner::Way::default(),
             claims: std::collections::BTreeMap::new(),
             certificates: Arc::default(),
         }
