@@ -15,6 +15,10 @@ pub const FREEZE: Alarm = Alarm { member_id: MemberId(0x6672_6565_7a65), kind: A
 impl MemberClient {
     /// Makes all members refuse writes. A snapshot that is taken from this member after this call contains every write
     /// that was acknowledged before the call. Succeeds if the cluster is frozen already.
+    ///
+    /// etcd 3.5 replaces its whole chain of appliers for an alarm (`Alarm` in `server/etcdserver/apply.go`). So until the
+    /// freeze ends, it does not restrict changes of users and roles to root. Clearing a NOSPACE alarm ends the freeze
+    /// there, although its alarm stays listed.
     pub async fn freeze(&self) -> Result<(), Error> {
         let mut client = self.with_leader.maintenance_client();
         let mut of = AlarmOptions::new();

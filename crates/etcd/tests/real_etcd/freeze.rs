@@ -2,13 +2,18 @@
 
 use std::time::Duration;
 
-use etcd::{Error, FREEZE};
+use etcd::{Endpoint, Error, FREEZE, MemberClient, ROOT, User};
+use etcd_client::{AlarmAction, AlarmType};
 use testbed::{
-    cluster::{Cluster, answered},
+    cluster::{Cluster, TIMEOUTS, answered},
     programs::Version,
 };
 
-testbed::on_each_version!(a_frozen_cluster_refuses_writes_and_deletions_and_is_read_and_copied);
+testbed::on_each_version!(
+    a_frozen_cluster_refuses_writes_and_deletions_and_is_read_and_copied,
+    a_frozen_cluster_restricts_changes_of_users_to_root_except_on_3_5,
+    a_freeze_outlasts_a_nospace_alarm_except_on_3_5
+);
 
 async fn a_frozen_cluster_refuses_writes_and_deletions_and_is_read_and_copied(version: Version) {
     let cluster = Cluster::start(version, 1).await;
@@ -32,4 +37,48 @@ async fn a_frozen_cluster_refuses_writes_and_deletions_and_is_read_and_copied(ve
     client.unfreeze().await.unwrap();
     client.put(b"a", b"2").await.unwrap();
     assert!(!client.status().await.unwrap().is_frozen());
+}
+
+/// The operator warns about this on 3.5. If a release of 3.5 fixes it, the warning can be limited to earlier ones.
+async fn a_frozen_cluster_restricts_changes_of_users_to_root_except_on_3_5(version: Version) {
+    let cluster = Cluster::start(version, 1).await;
+    let client = cluster.client(0).await;
+    let (root, app) = (User::new(ROOT, "quince"), User::new("app", "plum"));
+    client.set_user(&app).await.unwrap();
+    client.set_user(&root).await.unwrap();
+    client.grant_role(ROOT, ROOT).await.unwrap();
+    client.enable_authentication().await.unwrap();
+    let endpoint = Endpoint { url: cluster.members[0].place.client_url.clone(), server_name: None };
+    let connect = async |user| MemberClient::connect_as(&endpoint, None, user, &TIMEOUTS).await;
+    let as_root = connect(&root).await.unwrap();
+    let adds_a_user = async |name| {
+        let as_app = connect(&app).await.unwrap();
+        match as_app.set_user(&User::new(name, "pear")).await {
+            Ok(()) => true,
+            Err(Error::AuthRequired(_)) => false,
+            Err(other) => panic!("{other}"),
+        }
+    };
+
+    assert!(!adds_a_user("before").await);
+    as_root.freeze().await.unwrap();
+    assert_eq!(adds_a_user("during").await, version == Version::V3_5);
+    connect(&root).await.unwrap().unfreeze().await.unwrap();
+    assert!(!adds_a_user("after").await);
+}
+
+/// That is why the planner clears no NOSPACE alarm during a freeze.
+async fn a_freeze_outlasts_a_nospace_alarm_except_on_3_5(version: Version) {
+    let cluster = Cluster::start(version, 1).await;
+    let client = cluster.client(0).await;
+    let url = cluster.members[0].place.client_url.clone();
+    let mut raw = etcd_client::Client::connect([url], None).await.unwrap();
+    raw.alarm(AlarmAction::Activate, AlarmType::Nospace, None).await.unwrap();
+    client.freeze().await.unwrap();
+
+    raw.alarm(AlarmAction::Deactivate, AlarmType::Nospace, None).await.unwrap();
+
+    assert_eq!(client.alarms().await.unwrap(), [FREEZE]);
+    let expected = if version == Version::V3_5 { Ok(()) } else { Err(Error::Corrupt) };
+    assert_eq!(client.put(b"a", b"1").await.map(drop), expected);
 }
