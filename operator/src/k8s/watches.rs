@@ -8,7 +8,12 @@
 //! Caches may lag. They are enough to see whether anything needs to change. Before a change, the operator reads the
 //! cluster and its pods again from the API server ([`crate::observe`]).
 
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::sync::Arc;
 
 use api::labels;
 use api::v1beta1::{Backup, Cluster, EtcdRestore};
@@ -18,7 +23,8 @@ use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, Se
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::core::DeserializeGuard;
-use kube::runtime::reflector::{self, ObjectRef, Store};
+use kube::runtime::reflector::store::Writer;
+use kube::runtime::reflector::{self, Store};
 use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
@@ -234,23 +240,42 @@ where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + Sync + 'static,
 {
     let (store, mut writer) = reflector::store();
-    let known = store.clone();
-    let changed = events(api, config).filter_map(move |event| {
-        let event = event.modify(prune);
-        writer.apply_watcher_event(&event);
-        future::ready(match event {
-            // The store has the last list until the new one is complete. A restart of the API server must not start a
-            // reconcile of every cluster.
-            Event::InitApply(object) => {
-                let before =
-                    known.get(&ObjectRef::from_obj(&object)).and_then(|it| it.resource_version());
-                (before.is_none() || before != object.resource_version()).then_some(object)
-            }
-            Event::Apply(object) | Event::Delete(object) => Some(object),
-            Event::Init | Event::InitDone => None,
-        })
+    let changed = events(api, config)
+        .flat_map(move |event| stream::iter(apply(&mut writer, event.modify(prune))));
+    (store, changed.map(|object| Ok(Arc::unwrap_or_clone(object))).boxed())
+}
+
+/// Writes an event into the store, and returns the objects that it has changed or removed there.
+///
+/// The store shows a new list only when it is complete, and the controller drops a trigger for an object that is not in
+/// the store. So a list triggers nothing before its end. Unchanged objects are left out, since a restart of the API server
+/// must not start a reconcile of every cluster.
+fn apply<K>(writer: &mut Writer<K>, event: Event<K>) -> Vec<Arc<K>>
+where
+    K: Resource<DynamicType = ()> + Clone + 'static,
+{
+    let store = writer.as_reader();
+    let last_list = if matches!(event, Event::InitDone) { store.state() } else { Vec::new() };
+    writer.apply_watcher_event(&event);
+    match event {
+        Event::Apply(object) | Event::Delete(object) => vec![Arc::new(object)],
+        Event::Init | Event::InitApply(_) => Vec::new(),
+        Event::InitDone => differences(last_list, store.state()),
+    }
+}
+
+/// The objects that were added, changed or removed.
+fn differences<K: Resource>(before: Vec<Arc<K>>, mut after: Vec<Arc<K>>) -> Vec<Arc<K>> {
+    let key = |object: &K| (object.namespace(), object.name_any());
+    let mut before: BTreeMap<_, _> = before.into_iter().map(|it| (key(&it), it)).collect();
+    after.retain(|object| {
+        let version = before.remove(&key(object)).and_then(|it| it.resource_version());
+        version.is_none() || version != object.resource_version()
     });
-    (store, changed.map(Ok).boxed())
+    // The store has no order.
+    after.sort_by_cached_key(|object| key(object));
+    after.extend(before.into_values());
+    after
 }
 
 /// Where the cluster and its pods are read from.
