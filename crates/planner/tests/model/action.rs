@@ -24,6 +24,12 @@ pub(crate) enum Action {
     Wedge(u32),
     Lose(u32),
     Wipe(u32),
+    /// A person deletes the PVC and the pod.
+    LoseVolume(u32),
+    /// Kubernetes removes a deleted PVC.
+    Release(u32),
+    /// A fault begins that lasts.
+    Trouble,
     /// A person deletes the pod, which runs until it may end.
     Evict(u32),
     /// The pod ends, since its grace period is over or the operator lets it.
@@ -80,7 +86,17 @@ impl World {
         for (&number, node) in &self.still_running {
             self.node_actions(number, *node, actions);
         }
+        for (&number, volume) in &self.volumes {
+            if volume.terminating {
+                actions.push(Action::Release(number));
+            } else if self.budget.volume_losses > 0 {
+                actions.push(Action::LoseVolume(number));
+            }
+        }
         self.sidecar_actions(actions);
+        if self.budget.trouble.is_some() {
+            actions.push(Action::Trouble);
+        }
         if !self.budget.resizes.is_empty() {
             actions.push(Action::Resize);
         }
@@ -193,6 +209,9 @@ impl World {
                 self.pod(number).stage = Stage::Wedged;
             }
             Action::Lose(number) => self.lose(number),
+            Action::LoseVolume(number) => self.lose_volume(number),
+            Action::Release(number) => self.release(number),
+            Action::Trouble => self.trouble = self.budget.trouble.take(),
             Action::Wipe(number) => {
                 self.budget.wipes -= 1;
                 self.wipe(number);

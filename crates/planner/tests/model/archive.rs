@@ -69,7 +69,7 @@ impl Backup {
             revision: self.revision.into(),
             applied: None,
             cluster_id: Some(self.cluster.into()),
-            finished: now() + jiff::SignedDuration::from_secs(i64::from(self.number) - 100),
+            finished: now() + jiff::SignedDuration::from_secs(i64::from(self.number) - 1000),
         }
     }
 }

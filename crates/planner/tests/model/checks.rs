@@ -62,7 +62,9 @@ impl World {
             self.history.breach(Breach::OlderRestored);
         }
         let members = home.and_then(|seed| self.etcd.get(&seed)).map(Etcd::numbers);
-        if members.into_iter().flatten().any(|number| self.is_known_and_left(number)) {
+        // A restore in place keeps the old volumes, but no etcd may run on them.
+        let is_kept = |number| self.status.in_place.is_some() && !self.may_run(number);
+        if members.into_iter().flatten().any(|n| self.is_known_and_left(n) && !is_kept(n)) {
             self.history.breach(Breach::CreatedTooEarly);
         }
         let in_place = self.status.in_place.as_ref().filter(|it| it.failure.is_none());
@@ -97,7 +99,7 @@ impl World {
             .any(|other| !is_refused(other.number) && !self.is_undone(*other))
     }
 
-    /// Checks the deletion of a pod. The operator is not to blame for a backup or a quorum that vanished after it read.
+    /// Checks the deletion of a pod or a volume. The operator is not to blame for a backup or a quorum that vanished after it read.
     pub(crate) fn check_deletion(&mut self, number: u32, faults: u8) {
         let Some(seed) = self.status.served else { return };
         let Some(home) = self.etcd.get(&seed) else { return };

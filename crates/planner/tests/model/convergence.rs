@@ -1,9 +1,10 @@
 //! A cluster without further faults becomes what the spec asks for.
 //!
 //! From a given state, everything that can happen by itself happens, in one order, and no new fault is added. Nodes
-//! that are away come back only when nothing else can happen. A person approves recoveries and does nothing else.
+//! that are away come back only when nothing else can happen, and only then does a person repair a lasting fault. Apart
+//! from that, a person only approves recoveries.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Mutex;
 
@@ -15,7 +16,7 @@ use crate::history::History;
 use crate::operator::Operator;
 use crate::view::{View, now};
 use crate::waiting;
-use crate::world::{Budget, Node, World, is_unmanaged};
+use crate::world::{Budget, Node, Trouble, World, is_unmanaged};
 
 /// The number of steps from the creation of a pod to a member that has published its name.
 const STAGES: usize = 3;
@@ -32,11 +33,15 @@ pub(crate) struct Converged {
 
 /// The outcome for a cluster without further faults.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum End {
+pub(crate) enum End {
     Wanted,
     /// The operator waits for a person. That is right only if a fault took the quorum.
     Waiting,
     Stuck,
+    /// etcd has a quorum, and stays frozen until a person does something.
+    Frozen,
+    /// The cluster stays down as long as no new PVC is bound.
+    Unbound,
 }
 
 impl Converged {
@@ -48,8 +53,13 @@ impl Converged {
         match self.end(world) {
             End::Wanted => true,
             End::Waiting => !had_quorum || is_with_unmanaged,
-            End::Stuck => false,
+            End::Stuck | End::Frozen | End::Unbound => false,
         }
+    }
+
+    /// Whether a restore in place is under way that ends in this way.
+    pub(crate) fn restore_ends(&self, world: &World, end: End) -> bool {
+        world.status.in_place.is_some() && self.end(quiet(world)) == end
     }
 
     fn end(&self, mut world: World) -> End {
@@ -67,7 +77,13 @@ impl Converged {
             if is_as_wanted(&world) {
                 return self.cache(passed, End::Wanted);
             }
-            if !let_time_pass(&mut world) && !bring_back(&mut world) {
+            if let_time_pass(&mut world) {
+                continue;
+            }
+            if let Some(end) = outage(&world) {
+                return self.cache(passed, end);
+            }
+            if !bring_back(&mut world) && world.trouble.take().is_none() {
                 let waits = waiting::is_right(&world, &plan(&world));
                 return self.cache(passed, if waits { End::Waiting } else { End::Stuck });
             }
@@ -80,6 +96,17 @@ impl Converged {
         self.known.lock().expect("no thread died").extend(all);
         end
     }
+}
+
+/// What clients suffer needlessly in a state in which nothing more happens by itself.
+fn outage(world: &World) -> Option<End> {
+    let home = world.home()?;
+    let has_quorum = home.has_quorum(&world.pods);
+    let is_wanted = world.spec.hibernated && world.status.in_place.is_none();
+    if home.is_frozen && has_quorum && !is_wanted {
+        return Some(End::Frozen);
+    }
+    (!has_quorum && world.trouble == Some(Trouble::Provisioner)).then_some(End::Unbound)
 }
 
 /// The same state without further faults and with idle operators.
@@ -106,6 +133,9 @@ fn round(world: &mut World) -> bool {
         for _ in 0..STAGES {
             world.take(&Action::Progress(number));
         }
+    }
+    for number in before.volumes.keys() {
+        world.release(*number);
     }
     for index in 0..world.archive.orders.len() {
         for work in [Work::Read, Work::Store { is_damaged: false }] {
@@ -165,7 +195,7 @@ fn is_as_wanted(world: &World) -> bool {
     let staying = world.pods.iter().filter(|(_, pod)| !pod.terminating);
     // The process of an old member may run on after it was removed.
     let staying = staying.filter(|(number, _)| !world.spec.adopts() || !is_unmanaged(**number));
-    let numbers = staying.clone().map(|(&number, _)| number).collect();
+    let numbers: BTreeSet<u32> = staying.clone().map(|(&number, _)| number).collect();
     etcd.members.len() == world.spec.size
         && all_run
         && etcd.numbers() == numbers
@@ -173,6 +203,8 @@ fn is_as_wanted(world: &World) -> bool {
             .clone()
             .all(|(_, pod)| pod.marked && pod.has_service_labels && pod.shutting_down.is_none())
         && staying.into_iter().all(|(_, pod)| pod.template == world.spec.template)
+        && (!world.spec.has_volumes || world.volumes.keys().eq(&numbers))
+        && world.volumes.values().all(|volume| volume.holds == world.status.served)
         && !etcd.is_frozen
         && world.status.hibernation.is_none()
         && world.status.in_place.is_none()
@@ -187,7 +219,7 @@ fn plan(world: &World) -> Plan {
     let view = View::of(world);
     let from = world.answers(&view).first().copied().flatten();
     let observed = view.observed(world, from, None);
-    planner::plan_in_place(&view.desired(), &observed, &view.in_place(), now())
+    planner::plan_with(&view.desired(), &observed, &view.circumstances(), now())
 }
 
 /// Lets everything happen until the cluster is what the spec asks for.

@@ -7,7 +7,7 @@ pub(crate) struct History {
     /// The rules that the operator broke by an action, as [`Breach`] bits.
     pub(crate) breaches: u16,
     /// The events that happened, as [`Event`] bits. A model in which an event never happens proves nothing about it.
-    pub(crate) events: u16,
+    pub(crate) events: u32,
     /// The backups that turned out to be damaged in a restore, as bits.
     pub(crate) refused: u64,
     /// The members that were promoted after another operator had let their pods end, as bits.
@@ -63,6 +63,8 @@ pub(crate) enum Event {
     Adopted = 8192,
     /// A restore in place was given up after the members had stopped, and the cluster returned to its last backup.
     WentBack = 16384,
+    /// A member started on the data of its volume.
+    Returned = 32768,
 }
 
 impl History {
@@ -84,10 +86,10 @@ impl History {
     }
 
     pub(crate) fn note(&mut self, event: Event) {
-        self.events |= event as u16;
+        self.events |= event as u32;
     }
 
     pub(crate) fn saw(&self, event: Event) -> bool {
-        self.events & event as u16 != 0
+        self.events & event as u32 != 0
     }
 }

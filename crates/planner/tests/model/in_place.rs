@@ -2,7 +2,7 @@
 
 use crate::recoveries::of;
 use crate::scenario::{Scenario, is_thorough};
-use crate::world::Budget;
+use crate::world::{Budget, Trouble};
 
 pub(crate) fn chosen() -> Vec<Scenario> {
     let once = || Budget { restores: 1, ..Budget::default() };
@@ -18,6 +18,10 @@ pub(crate) fn chosen() -> Vec<Scenario> {
         of(1, 1, sound, Budget { failures: 1, restarts: 1, timeouts: 1, ..once() }),
         of(1, 1, sound, Budget { node_failures: 1, ..once() }),
         of(1, 1, sound, Budget { hibernations: 2, ..once() }),
+        // The restore cannot go on.
+        of(1, 1, sound, Budget { trouble: Some(Trouble::Certificates), withdrawals: 1, ..once() }),
+        of(3, 1, sound, Budget { trouble: Some(Trouble::Certificates), ..once() }),
+        of(1, 1, sound, Budget { trouble: Some(Trouble::Sidecar), ..once() }),
     ];
     if is_thorough() {
         all.extend([

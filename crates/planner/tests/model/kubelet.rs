@@ -4,6 +4,7 @@ use planner::PodRole;
 
 use crate::etcd::{Etcd, is_alive};
 use crate::history::{Breach, Event};
+use crate::volumes::Content;
 use crate::world::{Node, Source, Stage, World};
 
 /// More revisions than a cluster of this model writes.
@@ -12,7 +13,7 @@ const LEAP: u8 = 10;
 impl World {
     /// Takes the pod to its next stage, if possible. A pod on a node that is gone is removed.
     pub(crate) fn progress(&mut self, number: u32) {
-        let Some(pod) = self.pods.get_mut(&number) else { return };
+        let Some(pod) = self.pods.get(&number) else { return };
         match pod.node {
             Node::Ready if !pod.terminating => {}
             Node::Ready | Node::Gone => {
@@ -28,7 +29,14 @@ impl World {
             return self.history.note(Event::LeftInTime);
         }
         match pod.stage {
-            Stage::Pending => pod.stage = Stage::Gated,
+            Stage::Pending if self.spec.has_volumes && !self.volumes.contains_key(&number) => {
+                self.set_stage(number, Stage::DataLost);
+            }
+            Stage::Pending => {
+                if self.bind(number) {
+                    self.set_stage(number, Stage::Gated);
+                }
+            }
             Stage::Gated | Stage::Crashing => self.start(number),
             Stage::Running => self.catch_up(number),
             Stage::Wedged | Stage::DataLost | Stage::Refused => {}
@@ -40,6 +48,9 @@ impl World {
     /// `api/membership/cluster.go`, `ValidateClusterAndAssignIDs`: `member count is unequal`).
     fn start(&mut self, number: u32) {
         let Some(pod) = self.pods.get(&number) else { return };
+        if self.volumes.get(&number).is_some_and(|volume| volume.content == Content::Data) {
+            return self.start_again(number);
+        }
         let PodRole::Joiner(initial) = &pod.role else { return self.start_first(number) };
         let lists = |etcd: &&Etcd| {
             etcd.member(number).is_some() && etcd.numbers().iter().any(|&n| is_alive(&self.pods, n))
@@ -50,6 +61,13 @@ impl World {
         }
         self.history.note(Event::LateStart);
         self.set_stage(number, Stage::Crashing);
+    }
+
+    /// With a log on its volume, etcd ignores the membership in its flags. It exits if it was removed.
+    fn start_again(&mut self, number: u32) {
+        let is_member = self.etcd.values().any(|etcd| etcd.member(number).is_some());
+        self.history.note(Event::Returned);
+        self.set_stage(number, if is_member { Stage::Running } else { Stage::Crashing });
     }
 
     /// A first member starts empty or from its backup.
@@ -117,7 +135,7 @@ impl World {
     pub(crate) fn expire(&mut self, number: u32) {
         if self.pods.get(&number).is_some_and(|pod| pod.shutting_down == Some(true)) {
             self.budget.expiries -= 1;
-        } else if self.history.promoted_late & (1 << number) == 0 {
+        } else if self.history.promoted_late & (1 << number) == 0 && !self.is_on_volume(number) {
             self.check_deletion(number, self.history.faults_when_let_go);
         }
         self.pods.remove(&number);
@@ -154,6 +172,11 @@ impl World {
     fn set_stage(&mut self, number: u32, stage: Stage) {
         if let Some(pod) = self.pods.get_mut(&number) {
             pod.stage = stage;
+        }
+        if stage == Stage::Running
+            && let Some(volume) = self.volumes.get_mut(&number)
+        {
+            volume.content = Content::Data;
         }
     }
 }

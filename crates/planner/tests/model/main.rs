@@ -2,7 +2,7 @@
 //!
 //! A model checker visits every state that a cluster can reach in a few scenarios. Pods start and vanish, nodes become
 //! unreachable, the operator is killed between any two calls, a second operator acts for a moment, and every decision
-//! may rest on old observations. The decisions are those of [`planner::plan`] itself. Kubernetes, the kubelets and etcd
+//! may rest on old observations. The decisions are those of [`planner::plan_with`] itself. Kubernetes, the kubelets and etcd
 //! are simulated, etcd with the requests that it refuses. The rules hold in every state. From every state, a cluster
 //! without further faults becomes what the spec asks for.
 
@@ -25,6 +25,8 @@ mod in_place;
 #[cfg(test)]
 mod kubelet;
 #[cfg(test)]
+mod on_volumes;
+#[cfg(test)]
 mod operator;
 #[cfg(test)]
 mod recoveries;
@@ -36,6 +38,8 @@ mod scenario;
 mod steps;
 #[cfg(test)]
 mod view;
+#[cfg(test)]
+mod volumes;
 #[cfg(test)]
 mod waiting;
 #[cfg(test)]
@@ -128,4 +132,9 @@ fn a_restore_in_place_loses_no_write_if_it_fails_and_no_recovery_reverts_it() {
 #[test]
 fn hibernated_clusters_lose_no_write_and_return_from_every_point() {
     check(hibernation::chosen(), rules::of_hibernation, 2_000);
+}
+
+#[test]
+fn members_return_on_their_volumes_and_a_restore_in_place_keeps_them_until_it_serves() {
+    check(on_volumes::chosen(), rules::of_volumes, 2_000);
 }

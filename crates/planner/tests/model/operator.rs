@@ -9,6 +9,7 @@ use planner::{Observed, Phase, PodRole, Step};
 use crate::action::{Action, Unanswered};
 use crate::etcd::{Etcd, is_alive};
 use crate::view::{View, now};
+use crate::volumes::Volume;
 use crate::world::{Pod, Status, UNMANAGED, World, is_unmanaged};
 
 impl Report {
@@ -47,6 +48,8 @@ pub(crate) struct Intent {
     pub(crate) from: Option<u32>,
     /// The pod that is to be changed, as it was read.
     pub(crate) pod: Option<Pod>,
+    /// The same for its PVC.
+    pub(crate) volume: Option<Volume>,
     pub(crate) report: Report,
     /// How many faults could still happen when the operator read Kubernetes.
     pub(crate) faults: u8,
@@ -150,12 +153,17 @@ impl World {
         let Operator::HasRead(view, faults) = idle else { return };
         self.add_service_labels(&view);
         let observed = view.observed(self, from, unanswered);
-        let (desired, in_place) = (view.desired(), view.in_place());
-        let plan = planner::plan_in_place(&desired, &observed, &in_place, now());
+        let desired = view.desired();
+        let circumstances = view.circumstances();
+        let plan = planner::plan_with(&desired, &observed, &circumstances, now());
         self.check_decision(&view, &plan);
         self.keep_running(
             &view,
-            &planner::must_keep_running(&in_place.desired(&desired), &observed, now()),
+            &planner::must_keep_running(
+                &circumstances.in_place.desired(&desired),
+                &observed,
+                now(),
+            ),
         );
         if self.pods.values().any(|pod| pod.shutting_down == Some(false)) {
             self.history.faults_when_let_go = faults;
@@ -168,11 +176,18 @@ impl World {
         let Some(step) = plan.step else { return self.report(report) };
         let pod = match &step {
             Step::DeletePod { number }
+            | Step::RecreatePod { number, .. }
             | Step::MarkHasData { number }
             | Step::PromoteLearner { number, .. } => view.pods.get(number).cloned(),
             _ => None,
         };
-        let intent = Intent { step, from, pod, report, faults };
+        let volume = match &step {
+            Step::DeletePod { number } | Step::DeleteVolume { number } => {
+                view.volumes.get(number).copied()
+            }
+            _ => None,
+        };
+        let intent = Intent { step, from, pod, volume, report, faults };
         self.operators[index] = Operator::Decided(Arc::new(intent));
     }
 
@@ -200,10 +215,12 @@ impl World {
         }
     }
 
-    /// Only a crash after a number was recorded changes the state, so only that is limited.
+    /// Only a crash after a number was recorded changes the state, so only that is limited. It leaves a PVC without a
+    /// pod.
     pub(crate) fn crash(&mut self, index: usize) {
-        if matches!(self.operators[index], Operator::Reserved { .. }) {
+        if let Operator::Reserved { number, .. } = self.operators[index] {
             self.budget.crashes -= 1;
+            self.create_volume(number);
         }
         self.operators[index] = Operator::Idle;
     }

@@ -74,6 +74,7 @@ pub(crate) fn of(members: usize, wanted: usize, stored: &[(u8, bool)], budget: B
     let spec = Spec {
         size: wanted,
         has_backups: true,
+        has_volumes: false,
         is_manual: false,
         source: None,
         template: 0,

@@ -4,8 +4,9 @@ use planner::PodRole;
 use stateright::Property;
 
 use crate::Clusters;
+use crate::convergence::End;
 use crate::history::{Breach, Event};
-use crate::world::{Source, Stage, World};
+use crate::world::{Source, Stage, Trouble, World};
 
 /// What must hold in every state.
 pub(crate) fn safety() -> Vec<Property<Clusters>> {
@@ -31,7 +32,10 @@ pub(crate) fn safety() -> Vec<Property<Clusters>> {
             members(world).all(|member| member.learner || member.started)
         }),
         Property::always("at most one member has not started", |_, world: &World| {
-            members(world).filter(|member| !member.started).count() <= 1
+            world
+                .etcd
+                .values()
+                .all(|etcd| etcd.members.iter().filter(|it| !it.started).count() <= 1)
         }),
         Property::always("there are never more learners than allowed", |_, world: &World| {
             world.etcd.values().all(|etcd| etcd.learners() <= world.rules.learner_limit)
@@ -64,6 +68,16 @@ pub(crate) fn safety() -> Vec<Property<Clusters>> {
             let is_new = !world.spec.has_backups;
             is_new || world.etcd.values().filter(|etcd| world.is_reachable(etcd)).count() <= 1
         }),
+        Property::always(
+            "the freeze of a restore in place ends whenever etcd can be reached and the cluster is not paused",
+            |clusters: &Clusters, world| !clusters.converged.restore_ends(world, End::Frozen),
+        ),
+        Property::always(
+            "a restore in place whose new PVC is not bound returns to the old volumes",
+            |clusters: &Clusters, world: &World| {
+                !world.spec.has_volumes || !clusters.converged.restore_ends(world, End::Unbound)
+            },
+        ),
         Property::always(
             "without further faults a cluster becomes what the spec asks for",
             |clusters: &Clusters, world| clusters.converged.from(world),
@@ -171,12 +185,46 @@ pub(crate) fn of_restores_in_place() -> Vec<Property<Clusters>> {
         Property::sometimes("a restore is given up in time", |_, world: &World| {
             world.status.is_request_done && world.history.saw(Event::Unfrozen)
         }),
+        Property::sometimes("a freeze ends without certificates", |_, world: &World| {
+            let failure = world.status.in_place.as_ref().and_then(|it| it.failure.as_ref());
+            failure.is_some_and(|why| why.contains("certificate"))
+                && world.history.saw(Event::Unfrozen)
+        }),
         Property::sometimes(
             "a cluster returns because its target is damaged",
             |_, world: &World| {
                 world.history.saw(Event::BackupRefused) && world.history.saw(Event::WentBack)
             },
         ),
+    ]
+}
+
+/// What must happen in some state while members have volumes.
+pub(crate) fn of_volumes() -> Vec<Property<Clusters>> {
+    vec![
+        Property::sometimes("a member returns on its volume", |_, world: &World| {
+            world.history.saw(Event::Returned)
+        }),
+        Property::sometimes("a member whose volume is lost is replaced", |_, world: &World| {
+            world.history.saw(Event::Replaced) && world.spec.size == 3
+        }),
+        Property::sometimes("a survivor on a volume is saved", |_, world: &World| {
+            world.history.saw(Event::SurvivorGone) && world.spec.request.is_none()
+        }),
+        Property::sometimes("a cluster hibernates on its volumes", |_, world: &World| {
+            world.spec.hibernated && world.pods.is_empty() && !world.volumes.is_empty()
+        }),
+        Property::sometimes("restored data serves beside an old volume", |_, world: &World| {
+            world.status.undone.is_some() && world.is_on_volume(0)
+        }),
+        Property::sometimes("an old volume makes room in a quota", |_, world: &World| {
+            let is_restoring = world.status.in_place.is_some();
+            is_restoring && world.trouble == Some(Trouble::Quota) && world.volumes.is_empty()
+        }),
+        Property::sometimes("a failed restore returns to the old volumes", |_, world: &World| {
+            let saw = |event| world.history.saw(event);
+            saw(Event::BackupRefused) && saw(Event::Returned) && saw(Event::Unfrozen)
+        }),
     ]
 }
 

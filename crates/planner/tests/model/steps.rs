@@ -1,6 +1,7 @@
 //! What the operator's steps change in Kubernetes, etcd and the sidecar.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use planner::{PodData, PodRole, RecordChange, RestoreCause, Step};
 
@@ -12,7 +13,7 @@ use crate::world::{Node, Pod, Stage, Status, World};
 impl World {
     /// Makes the change, or the first of its two calls.
     pub(crate) fn step(&mut self, intent: Intent) -> Operator {
-        let Intent { step, from, pod, report, faults } = intent;
+        let Intent { step, from, pod, volume, report, faults } = intent;
         let rules = self.rules;
         match step {
             Step::CreatePod { number, data } => {
@@ -22,17 +23,15 @@ impl World {
                     PodData::Members { initial, .. } => {
                         PodRole::Joiner(&initial | &report.old_members())
                     }
-                    // No member has a volume in this model.
-                    PodData::Volume { .. } => {
-                        self.history.note(Event::Refused);
+                    PodData::Volume { initial, marked } => {
+                        let pod = Pod { marked, ..self.new_pod(PodRole::Joiner(initial)) };
+                        self.pods.entry(number).or_insert(pod);
                         return Operator::Done(report);
                     }
                 };
                 return self.reserve(number, role, report);
             }
-            Step::MarkHasData { number } => {
-                self.change(number, pod.as_ref(), |pod| pod.marked = true);
-            }
+            Step::MarkHasData { number } => self.mark(number, pod.as_ref(), from),
             #[expect(clippy::match_same_arms, reason = "all other records are kept")]
             Step::SaveRecord(RecordChange::FailedTemplate(_)) => self.history.note(Event::Refused),
             Step::SaveRecord(_) | Step::FinishRestore { .. } => {
@@ -40,7 +39,21 @@ impl World {
                 return Operator::Idle;
             }
             Step::OrderBackup { id, member: Some(number) } => self.archive.order(id, number),
-            Step::DeletePod { number } => self.delete(number, pod.as_ref(), &report.seen, faults),
+            Step::DeletePod { number } => {
+                self.delete(number, pod.as_ref(), &report.seen, faults);
+                if volume.is_some() && self.pods.get(&number).is_none_or(|pod| pod.terminating) {
+                    let step = Step::DeleteVolume { number };
+                    let next = Intent { step, from, pod: None, volume, report, faults };
+                    return Operator::Decided(Arc::new(next));
+                }
+            }
+            Step::RecreatePod { number, .. } if self.is_on_volume(number) => {
+                self.change(number, pod.as_ref(), terminate);
+            }
+            Step::RecreatePod { number, .. } => {
+                self.delete(number, pod.as_ref(), &report.seen, faults);
+            }
+            Step::DeleteVolume { number } => self.delete_volume(number, volume, faults),
             Step::AddLearner { number } => {
                 self.ask(from, faults, |etcd, pods| etcd.add_learner(number, rules, pods));
             }
@@ -69,33 +82,41 @@ impl World {
                 }
                 self.ask(from, faults, |etcd, pods| etcd.set_frozen(is_frozen, pods));
             }
-            // The sidecar may read the member that holds least.
-            Step::OrderBackup { id, member: None } => {
-                let held = |number: &u32| {
-                    let members = self.home().and_then(|home| home.member(*number));
-                    members.map(|member| member.revision)
-                };
-                let source = self.sources().into_iter().min_by_key(held);
-                match source {
-                    Some(number) => self.archive.order(id, number),
-                    None => self.history.note(Event::Refused),
-                }
-            }
+            Step::OrderBackup { id, member: None } => self.order_backup(id),
             Step::SetSourceFrozen(is_frozen) if self.status == report.seen => {
                 self.status.is_source_frozen = is_frozen;
                 return Operator::Idle;
             }
             Step::SetSourceFrozen(_) => self.history.note(Event::Conflict),
-            // In this model all members run one version, without volumes, and databases stay small.
-            Step::RecreatePod { .. }
-            | Step::DeleteVolume { .. }
-            | Step::SetImage { .. }
+            // In this model all members run one version, and databases stay small.
+            Step::SetImage { .. }
             | Step::ConfirmImage { .. }
             | Step::Compact { .. }
             | Step::Defragment { .. }
             | Step::ClearAlarm(_) => self.history.note(Event::Refused),
         }
         Operator::Done(report)
+    }
+
+    /// The sidecar may read the member that holds least.
+    fn order_backup(&mut self, id: String) {
+        let held = |number: &u32| {
+            let members = self.home().and_then(|home| home.member(*number));
+            members.map(|member| member.revision)
+        };
+        match self.sources().into_iter().min_by_key(held) {
+            Some(number) => self.archive.order(id, number),
+            None => self.history.note(Event::Refused),
+        }
+    }
+
+    /// Marks the pod, and then its PVC with the etcd cluster that has answered.
+    fn mark(&mut self, number: u32, seen: Option<&Pod>, from: Option<u32>) {
+        self.change(number, seen, |pod| pod.marked = true);
+        let is_marked = seen.is_none() || self.pods.get(&number).is_some_and(|pod| pod.marked);
+        if is_marked && let Some(volume) = self.volumes.get_mut(&number) {
+            volume.holds = from;
+        }
     }
 
     /// Writes the record, unless the status was changed since it was read.
@@ -123,6 +144,7 @@ impl World {
             }
             Step::FinishRestore { cluster_id, number } => {
                 self.history.note(Event::Restored);
+                self.check_old_volumes();
                 self.status.served = seed(cluster_id);
                 self.status.members = BTreeMap::from([(number, true)]);
                 self.status.unmanaged.clear();
@@ -162,6 +184,10 @@ impl World {
             self.history.note(Event::Conflict);
             return Operator::Idle;
         }
+        if self.is_quota_full() {
+            self.history.note(Event::Refused);
+            return Operator::Done(report);
+        }
         self.check_first_member(&role);
         self.status.next_number = self.status.next_number.max(number + 1);
         report.seen = self.status.clone();
@@ -172,8 +198,14 @@ impl World {
         if !self.history.use_number(number) {
             self.history.breach(Breach::NumberTwice);
         }
+        self.create_volume(number);
+        let new = self.new_pod(role);
+        self.pods.entry(number).or_insert(new);
+    }
+
+    fn new_pod(&self, role: PodRole) -> Pod {
         let is_restored = matches!(role, PodRole::Restored(_));
-        let new = Pod {
+        Pod {
             role,
             stage: Stage::Pending,
             marked: false,
@@ -182,8 +214,7 @@ impl World {
             has_service_labels: !is_restored,
             node: Node::Ready,
             template: self.spec.template,
-        };
-        self.pods.entry(number).or_insert(new);
+        }
     }
 
     /// A deletion may arrive after another operator has called off the stop of all members. That has the effect of a
@@ -192,7 +223,7 @@ impl World {
         let stops_all = |status: &Status| status.hibernation.as_ref().is_some_and(|it| it.ending);
         let is_late = stops_all(seen_status) && !stops_all(&self.status);
         let before = self.pods.get(&number).is_some_and(|pod| pod.terminating);
-        self.change(number, seen, |pod| (pod.terminating, pod.shutting_down) = (true, None));
+        self.change(number, seen, terminate);
         if !before && !is_late && self.pods.get(&number).is_some_and(|pod| pod.terminating) {
             self.check_deletion(number, faults);
         }
@@ -226,6 +257,11 @@ impl World {
             history.breach(Breach::QuorumBroken);
         }
     }
+}
+
+fn terminate(pod: &mut Pod) {
+    pod.terminating = true;
+    pod.shutting_down = None;
 }
 
 /// The first member of the etcd cluster with this ID.

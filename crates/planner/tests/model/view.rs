@@ -5,16 +5,17 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use planner::names::ClusterName;
 use planner::{
-    Archive, AutoCompaction, BackupRef, DataPosition, DatabaseState, Desired, Image, InPlace,
-    InPlaceRestore, Member, MemberRevision, Members, Membership, NodeState, Observed, OldMembers,
-    OrderState, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember, RestoreSource,
-    RunningCluster, Sharing,
+    Archive, AutoCompaction, BackupRef, Circumstances, DataPosition, DatabaseState, Desired, Image,
+    InPlace, InPlaceRestore, Member, MemberRevision, MemberVolume, Members, Membership, NodeState,
+    Observed, OldMembers, OrderState, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember,
+    RestoreSource, RunningCluster, Sharing, UnusableCertificates, Way,
 };
 
 use crate::action::Unanswered;
 use crate::archive::{Backup, State};
 use crate::etcd::{Etcd, Pods, is_alive};
-use crate::world::{Node, Pod, Spec, Stage, Status, UNMANAGED, World, is_unmanaged};
+use crate::volumes::{Content, Volume};
+use crate::world::{Node, Pod, Spec, Stage, Status, Trouble, UNMANAGED, World, is_unmanaged};
 
 const REPLACE_AFTER: SignedDuration = SignedDuration::from_mins(5);
 
@@ -25,8 +26,11 @@ pub(crate) struct View {
     pub(crate) approved: Option<String>,
     pub(crate) status: Status,
     pub(crate) pods: Pods,
+    pub(crate) volumes: BTreeMap<u32, Volume>,
     /// The nodes of pods that vanished while their processes may still run.
     still_running: BTreeMap<u32, Node>,
+    trouble: Option<Trouble>,
+    is_quota_full: bool,
     late: bool,
 }
 
@@ -45,9 +49,12 @@ fn long_ago() -> Timestamp {
 
 impl View {
     pub(crate) fn of(world: &World) -> Self {
-        let World { spec, approved, status, mut pods, still_running, late, .. } = world.clone();
+        let World {
+            spec, approved, status, mut pods, volumes, still_running, trouble, late, ..
+        } = world.clone();
         pods.retain(|number, _| !is_unmanaged(*number));
-        Self { spec, approved, status, pods, still_running, late }
+        let is_quota_full = world.is_quota_full();
+        Self { spec, approved, status, pods, volumes, still_running, trouble, is_quota_full, late }
     }
 
     pub(crate) fn desired(&self) -> Desired {
@@ -73,11 +80,42 @@ impl View {
         }
     }
 
-    pub(crate) fn in_place(&self) -> InPlace {
+    pub(crate) fn circumstances(&self) -> Circumstances {
+        let mut all = Circumstances::default();
+        all.in_place = self.in_place();
+        all.way = self.way();
+        if self.trouble == Some(Trouble::Certificates) {
+            all.certificates = Some(UnusableCertificates::OfMembers("they have expired".into()));
+        }
+        all
+    }
+
+    /// When something began that is still going on.
+    fn since(&self) -> Timestamp {
+        if self.late { long_ago() } else { recently() }
+    }
+
+    fn way(&self) -> Way {
+        let mut way = Way::default();
+        way.no_room_since = self.is_quota_full.then(|| self.since());
+        let first = self.status.restore.as_ref().map_or(u32::MAX, |restore| restore.first);
+        let mut new = self.volumes.range(first..);
+        if self.late && new.any(|(_, volume)| volume.content == Content::Unbound) {
+            way.unbound = Some("its PVC is pending".into());
+        }
+        way
+    }
+
+    fn in_place(&self) -> InPlace {
         let mut all = InPlace::default();
         let request = self.spec.request.filter(|_| !self.status.is_request_done);
         all.requested = request.map(|it| InPlaceRestore::new("r".into(), it.reference(), now()));
         all.recorded.clone_from(&self.status.in_place);
+        if self.late
+            && let Some(recorded) = &mut all.recorded
+        {
+            recorded.began = long_ago();
+        }
         all
     }
 
@@ -120,6 +158,7 @@ impl View {
         let record = self.record(self.recorded_members(world, unanswered));
         let archive = match unanswered {
             _ if !self.spec.has_backups => Archive::NoPolicy,
+            _ if self.trouble == Some(Trouble::Sidecar) => Archive::Unknown("it is down".into()),
             Some(Unanswered::Sidecar) => Archive::Unknown("it does not answer".into()),
             _ => archive(world, record.order_id().as_deref())
                 .after(self.status.undone.as_ref().map(|(_, revision)| *revision)),
@@ -131,7 +170,7 @@ impl View {
                 Membership::Known(self.members(world, seed, etcd, unanswered))
             }),
             leaderless: self.leaderless(world, unanswered),
-            volumes: BTreeMap::new(),
+            volumes: self.volumes.iter().map(|(&number, it)| (number, volume(*it))).collect(),
             still_running: [].into(),
             has_traces: false,
             archive,
@@ -256,7 +295,7 @@ impl View {
     }
 
     fn pod(&self, pod: &Pod) -> planner::MemberPod {
-        let since = if self.late { long_ago() } else { recently() };
+        let since = self.since();
         planner::MemberPod {
             role: match &pod.role {
                 // The operator reads the numbers of its own members alone.
@@ -336,6 +375,11 @@ impl View {
             members: etcd.members.iter().map(read).collect(),
         }
     }
+}
+
+fn volume(volume: Volume) -> MemberVolume {
+    let holds = volume.holds.map(u64::from);
+    MemberVolume { terminating: volume.terminating, holds, node_away: None, is_closed: false }
 }
 
 fn image() -> Image {

@@ -8,6 +8,7 @@ use crate::archive::{Archive, Backup};
 use crate::etcd::{Etcd, Rules};
 use crate::history::History;
 use crate::operator::Operator;
+use crate::volumes::{Content, Volume};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct World {
@@ -18,6 +19,8 @@ pub(crate) struct World {
     pub(crate) status: Status,
     /// The pods in Kubernetes. Processes of unmanaged members are here too, and the operator does not see them.
     pub(crate) pods: BTreeMap<u32, Pod>,
+    /// The PVCs, by member number.
+    pub(crate) volumes: BTreeMap<u32, Volume>,
     /// The nodes that are away and may still run a process whose pod is gone, by member number.
     pub(crate) still_running: BTreeMap<u32, Node>,
     /// The etcd clusters, by the number of their first member. There should be only one.
@@ -27,9 +30,11 @@ pub(crate) struct World {
     pub(crate) operators: [Operator; 2],
     /// Which faults and changes may still happen.
     pub(crate) budget: Budget,
+    /// What is wrong until a person repairs it.
+    pub(crate) trouble: Option<Trouble>,
     /// The flags of etcd.
     pub(crate) rules: Rules,
-    /// All timeouts of running pods are over.
+    /// All timeouts of running pods and of a restore in place are over.
     pub(crate) late: bool,
     pub(crate) history: History,
 }
@@ -41,12 +46,27 @@ pub(crate) fn is_unmanaged(number: u32) -> bool {
     number >= UNMANAGED
 }
 
+/// A fault that lasts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Trouble {
+    /// The members' certificates cannot be used. Running members keep their earlier ones.
+    Certificates,
+    /// The sidecar does not answer.
+    Sidecar,
+    /// No new PVC is bound.
+    Provisioner,
+    /// A quota allows only one PVC for each member.
+    Quota,
+}
+
 /// The spec of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the spec")]
 pub(crate) struct Spec {
     pub(crate) size: usize,
     /// There is a backup policy.
     pub(crate) has_backups: bool,
+    pub(crate) has_volumes: bool,
     /// A recovery needs an approval.
     pub(crate) is_manual: bool,
     /// The data of a new cluster comes from another one's backup.
@@ -132,7 +152,7 @@ pub(crate) enum Stage {
     Wedged,
     /// etcd refuses to start.
     Crashing,
-    /// The guard refuses to start etcd, since the data is gone.
+    /// The guard refuses to start etcd, since the data is gone, or the pod waits for a PVC that is gone.
     DataLost,
     /// The backup was refused.
     Refused,
@@ -153,8 +173,12 @@ pub(crate) enum Node {
 /// How often each fault or change may still happen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Budget {
-    /// A pod vanishes with its data, unless it may still run on a node that is away.
+    /// A pod vanishes, and with it all data that is not on a volume, unless it may still run on a node that is away.
     pub(crate) losses: u8,
+    /// A person deletes a PVC and its pod.
+    pub(crate) volume_losses: u8,
+    /// This may begin at any moment.
+    pub(crate) trouble: Option<Trouble>,
     /// The data of a pod is gone and the pod stays.
     pub(crate) wipes: u8,
     /// A node becomes unreachable.
@@ -200,18 +224,27 @@ pub(crate) struct Budget {
 impl Budget {
     /// How many faults may still happen.
     pub(crate) fn faults(&self) -> u8 {
-        self.losses + self.wipes + self.node_failures + self.prunes + self.expiries
+        self.losses
+            + self.wipes
+            + self.node_failures
+            + self.prunes
+            + self.expiries
+            + self.volume_losses
     }
 }
 
 impl World {
     /// etcd elects leaders, and clusters without any data are dropped.
     pub(crate) fn settle(&mut self) {
-        let Self { pods, etcd, status, .. } = self;
+        let Self { pods, volumes, etcd, status, .. } = self;
         for cluster in etcd.values_mut() {
             cluster.elect(pods);
         }
-        etcd.retain(|seed, cluster| status.served == Some(*seed) || cluster.is_anywhere(pods));
+        let holds = |number| volumes.get(&number).is_some_and(|it| it.content == Content::Data);
+        let has_volume = |cluster: &Etcd| cluster.members.iter().any(|it| holds(it.number));
+        etcd.retain(|seed, cluster| {
+            status.served == Some(*seed) || cluster.is_anywhere(pods) || has_volume(cluster)
+        });
     }
 
     /// Whether there is a sign that the cluster may hold data.
@@ -233,6 +266,11 @@ impl World {
 
     /// Whether the data of this member may still exist.
     pub(crate) fn is_left(&self, number: u32) -> bool {
+        self.may_run(number) || self.is_on_volume(number)
+    }
+
+    /// Whether the etcd of this member may still run.
+    pub(crate) fn may_run(&self, number: u32) -> bool {
         let runs = |pod: &Pod| pod.stage == Stage::Running && pod.node != Node::Gone;
         self.still_running.contains_key(&number) || self.pods.get(&number).is_some_and(runs)
     }
