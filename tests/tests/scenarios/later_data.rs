@@ -23,12 +23,12 @@ async fn a_forgotten_restore_is_reported_with_the_command_that_brings_back_the_l
     Sandbox::run("later-restore", async |sandbox| {
         let backup = BackupStore::Volume.policy(&json!({}));
         let old = sandbox.cluster("old", json!({"size": 1, "backup": backup})).await?;
-        put(&old, "last-year").await?;
+        Box::pin(put(&old, "last-year")).await?;
         delete_and_wait(sandbox, &old).await?;
         let mut spec = with_kept_volumes();
         spec["restore"] = json!({"backupClusterName": "old"});
         let first = sandbox.cluster("kv", spec.clone()).await?;
-        put(&first, "today").await?;
+        Box::pin(put(&first, "today")).await?;
         first.until("nothing is later", TIMEOUT, has_no_condition).await?;
         delete_and_wait(sandbox, &first).await?;
 
@@ -58,12 +58,12 @@ async fn a_forgotten_restore_is_reported_with_the_command_that_brings_back_the_l
 async fn old_volumes_are_reported_and_a_recreated_backup_keeps_its_data() -> Result<()> {
     Sandbox::run("later-volumes", async |sandbox| {
         let old = sandbox.cluster("kv", with_kept_volumes()).await?;
-        put(&old, "evening").await?;
+        Box::pin(put(&old, "evening")).await?;
         backup_now(sandbox, "named").await?;
-        put(&old, "night").await?;
+        Box::pin(put(&old, "night")).await?;
         let (volume, snapshot) = (member_volume(sandbox).await?, tempfile::tempdir()?);
         copy_over(&volume, snapshot.path()).await?;
-        put(&old, "day").await?;
+        Box::pin(put(&old, "day")).await?;
         let exported = exported(sandbox).await?;
         delete_and_wait(sandbox, &old).await?;
         until("the old member to be gone", TIMEOUT, async || {
