@@ -6,14 +6,17 @@ mod answers;
 mod backups;
 mod drills;
 mod failure;
+mod later;
 mod legacy;
 mod log;
 mod moments;
 mod parameters;
 mod range;
 mod requests;
+mod selection;
 mod state;
 mod stream;
+mod suspects;
 
 use axum::Router;
 use axum::extract::{RawQuery, State};
@@ -42,12 +45,16 @@ impl Api {
             .route("/v1/backups/{id}/manifest", get(backups::manifest))
             .route("/v1/backups/{id}/keep", put(backups::keep).delete(backups::keep))
             .route("/v1/backups/{id}/drill", put(drills::record))
+            .route("/v1/later", post(later::post))
             .route("/v1/live", get(drills::live))
+            .route("/v1/live/members", get(drills::members))
+            .route("/v1/suspects", get(suspects::list))
             .route("/v1/log", get(log::list))
             .route("/v1/log/flush", post(log::flush))
             .route("/v1/log/{run}/{piece}", get(log::piece))
             .route("/v1/moments/{moment}", get(moments::get))
             .route("/v1/moments/{moment}/check", get(moments::check))
+            .route("/v1/selection/{moment}", get(selection::get))
             .route("/v1/archive", axum::routing::delete(backups::delete_all))
             .route("/v1/requests/{id}", put(requests::put).get(requests::get))
             .fallback(async || {

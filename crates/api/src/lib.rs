@@ -10,17 +10,21 @@ mod compat;
 
 pub mod annotations;
 pub mod condition;
+pub mod corruption;
 pub mod drill;
 pub mod duration;
 pub mod finalizers;
 pub mod image;
 pub mod labels;
+pub mod later;
 pub mod leaving;
 pub mod objects;
 pub mod ports;
 pub mod quantity;
 pub mod restore;
+pub mod selection;
 pub mod sidecar;
+pub mod users;
 pub mod v1beta1;
 
 #[cfg(feature = "crd")]

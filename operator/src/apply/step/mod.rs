@@ -5,6 +5,7 @@
 
 pub mod adoption;
 pub mod backups;
+pub mod corruption;
 pub mod hibernation;
 pub mod in_place;
 pub mod maintenance;
