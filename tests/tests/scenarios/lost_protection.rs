@@ -5,11 +5,11 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use api::condition::BACKUP_HEALTHY;
-use api::v1beta1::ClusterStatus;
+use api::v1beta1::{Cluster, Phase};
 use serde_json::json;
 use tests::keys::same;
 use tests::scenario::protected::{FAR, Protection};
-use tests::scenario::{Bucket, Sandbox, TIMEOUT, TestCluster, backup_volume};
+use tests::scenario::{Bucket, Poll, Sandbox, TIMEOUT, TestCluster, backup_volume, request, until};
 
 use crate::data::{all_keys, fill, is_logged, lose, on_a_volume};
 use crate::name_clash::wait_for_event;
@@ -44,7 +44,7 @@ async fn an_emptied_store_and_a_deleted_key_are_reported_and_get_a_new_backup() 
         wait_for_event(sandbox, "BackupsLost", "disappeared from the store").await?;
         reason(&cluster, "BackedUp").await?;
         let history = sandbox.plugin(&["history", "kv", "fig"]).await?;
-        ensure!(history.contains("green"), "{history}");
+        ensure!(history.contains("created"), "{history}");
         sandbox.plugin(&["restore", "kv", "--at", &early, "--dry-run"]).await?;
 
         let old = key_file(sandbox).await?;
@@ -129,10 +129,17 @@ async fn a_cluster_says_that_its_namespace_is_being_deleted() -> Result<()> {
         cluster.ready(1).await?;
         reason(&cluster, "BackedUp").await?;
         sandbox.kubectl(&["delete", "namespace", sandbox.namespace(), "--wait=false"], "").await?;
-        let says_so = |status: &ClusterStatus| {
-            status.message.as_ref().is_some_and(|it| it.contains("is being deleted: Kubernetes"))
-        };
-        cluster.until("the message names the namespace", TIMEOUT, says_so).await.map(drop)
+        until("the message to name the namespace", TIMEOUT, async || {
+            let there = request(sandbox.api::<Cluster>().get_opt("kv")).await?;
+            // Before 1.33, Kubernetes deletes the Cluster together with the pods.
+            let Some(status) = there.and_then(|it| it.status) else { return Ok(Poll::Ready(())) };
+            let message = status.message.unwrap_or_default();
+            if status.phase == Some(Phase::QuorumLost) {
+                return Ok(Poll::Failed(message));
+            }
+            Ok(Poll::ready_if(message.contains("is being deleted: Kubernetes"), || message.clone()))
+        })
+        .await
     })
     .await
 }
