@@ -1,0 +1,108 @@
+//! The spec changes, or a key is lost, while the data is only in backups.
+
+use anyhow::{Context, Result, ensure};
+use api::condition::reason;
+use api::v1beta1::{ClusterStatus, Phase};
+use serde_json::{Value, json};
+use tests::scenario::protected::age;
+use tests::scenario::{BackupStore, Sandbox, TIMEOUT, TestCluster};
+
+use crate::data::{backup_now, delete_and_wait, filled_with, keys, same_keys};
+
+async fn encryption() -> Result<Value> {
+    let identity = age("age-keygen", &[]).await?;
+    let public = identity.lines().find_map(|line| line.strip_prefix("# public key: "));
+    Ok(json!({"escrow": [public.context("age-keygen printed no public key")?]}))
+}
+
+async fn until_reason(cluster: &TestCluster, reason: &str) -> Result<ClusterStatus> {
+    let has_it = |status: &ClusterStatus| status.conditions.iter().any(|it| it.reason == reason);
+    cluster.until(reason, TIMEOUT, has_it).await
+}
+
+async fn until_said(cluster: &TestCluster, words: &str) -> Result<String> {
+    let says =
+        |status: &ClusterStatus| status.message.as_ref().is_some_and(|it| it.contains(words));
+    Ok(cluster.until(words, TIMEOUT, says).await?.message.unwrap_or_default())
+}
+
+async fn hibernate(cluster: &TestCluster) -> Result<()> {
+    cluster.change(json!({"hibernated": true})).await?;
+    cluster.phase(Phase::Hibernated).await.map(drop)
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_hibernated_cluster_survives_changes_of_its_encryption_and_its_store() -> Result<()> {
+    Sandbox::run("asleep-changes", async |sandbox| {
+        let store = BackupStore::bucket(sandbox).await?;
+        let cluster = filled_with(sandbox, "kv", json!({"size": 1}), &store).await?;
+        let before = keys(&cluster).await?;
+
+        hibernate(&cluster).await?;
+        cluster.change(json!({"backup": {"encryption": encryption().await?}})).await?;
+        until_reason(&cluster, reason::ENCRYPTION_WAITS).await?;
+        cluster.change(json!({"hibernated": false})).await?;
+        cluster.ready(1).await?;
+        same_keys(&cluster, &before).await?;
+        let is_encrypted = |status: &ClusterStatus| {
+            let service = status.backup_service_status.as_ref();
+            service.is_some_and(|service| service.keys.iter().any(|key| key.backups > 0))
+        };
+        cluster.until("an encrypted backup", TIMEOUT, is_encrypted).await?;
+
+        hibernate(&cluster).await?;
+        cluster.change(json!({"backup": {"encryption": null, "s3": {"prefix": "other"}}})).await?;
+        until_reason(&cluster, reason::LAST_BACKUP_MISSING).await?;
+        cluster.change(json!({"hibernated": false})).await?;
+        until_said(&cluster, "refused backup").await?;
+        let prefix = store.policy(&json!({})).pointer("/s3/prefix").cloned();
+        cluster.change(json!({"backup": {"s3": {"prefix": prefix}}})).await?;
+        cluster.ready(1).await?;
+        same_keys(&cluster, &before).await
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn an_empty_cluster_is_not_restored_in_place_of_one_whose_key_is_lost() -> Result<()> {
+    Sandbox::run("lost-key-restore", async |sandbox| {
+        let backup = BackupStore::Volume.policy(&json!({"encryption": encryption().await?}));
+        let spec = json!({"size": 1, "backup": backup});
+        let full = sandbox.cluster("kv", spec.clone()).await?;
+        full.ready(1).await?;
+        tests::keys::fill(&full.client().await?, "fill/").await?;
+        let before = keys(&full).await?;
+        backup_now(sandbox, "full").await?;
+        let uid =
+            sandbox.kubectl(&["get", "etcd", "kv", "-o=jsonpath={.metadata.uid}"], "").await?;
+        delete_and_wait(sandbox, &full).await?;
+        let key = sandbox.kubectl(&["get", "secret", "kv-backup-key", "-o=yaml"], "").await?;
+        sandbox.kubectl(&["delete", "secret", "kv-backup-key"], "").await?;
+
+        let empty = sandbox.cluster("kv", spec).await?;
+        empty.ready(1).await?;
+        backup_now(sandbox, "empty").await?;
+        delete_and_wait(sandbox, &empty).await?;
+
+        let spec = json!({"size": 1, "backup": backup, "restore": {"backupClusterName": "kv"}});
+        let restored = sandbox.cluster("kv", spec).await?;
+        let message = until_said(&restored, "may have started empty").await?;
+        ensure!(message.contains(uid.trim()) && message.contains("it needs the key"), "{message}");
+
+        let location =
+            json!({"clusterName": "kv", "uid": uid.trim(), "pv": {"claimName": "kv-pvc"}});
+        restored
+            .change(json!({"restore": {"backupClusterName": null, "location": location}}))
+            .await?;
+        let message = until_said(&restored, "may be intact").await?;
+        ensure!(!message.contains("damaged") && !message.contains("no backup"), "{message}");
+
+        sandbox.kubectl(&["create", "-f-"], &key.replace("kv-backup-key", "old-key")).await?;
+        restored.change(json!({"restore": {"keySecret": "old-key"}})).await?;
+        restored.ready(1).await?;
+        same_keys(&restored, &before).await
+    })
+    .await
+}
