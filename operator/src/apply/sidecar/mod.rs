@@ -4,6 +4,8 @@
 //! removed last, so a cluster without it has none of these objects.
 
 pub mod client;
+#[cfg(test)]
+mod key_tests;
 pub mod memory;
 pub mod pod;
 #[cfg(test)]
@@ -61,7 +63,11 @@ impl BackupContext<'_> {
         may_change: bool,
         refusals: &mut RefusedSizes,
     ) -> (BackupState, Arc<Cluster>) {
-        let wanted = match backup::validate(object, &self.memory.defaults) {
+        let policy = backup::validate(
+            &self.cluster.held_encryption.applied_to(object),
+            &self.memory.defaults,
+        );
+        let wanted = match policy {
             None => DesiredBackup::Nothing,
             Some(Err(problem)) => DesiredBackup::Invalid(problem),
             Some(Ok(backup)) => DesiredBackup::Valid(Box::new(backup)),
