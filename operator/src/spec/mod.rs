@@ -8,12 +8,15 @@ pub mod backup_age;
 pub mod backup_defaults;
 pub mod certificate_names;
 pub mod drill;
+pub mod held_encryption;
 pub mod in_place;
+pub mod origin;
 pub mod pitfalls;
 pub mod pod_template;
 pub mod restore;
 pub mod store_access;
 pub mod store_url;
+pub mod stored_backup;
 pub mod tls;
 
 use std::collections::BTreeMap;
@@ -29,6 +32,7 @@ use planner::names::ClusterName;
 use planner::version::Version;
 use planner::{AutoCompaction, Desired, Image, Observed, OldMembers};
 
+use crate::spec::held_encryption::HeldEncryption;
 use crate::spec::pod_template::{PodTemplate, RESTARTED_AT, template_hash};
 use crate::spec::tls::TlsSettings;
 
@@ -40,6 +44,8 @@ pub struct ValidatedCluster {
     pub name: ClusterName,
     /// Its UID, which differs from that of an earlier cluster of the same name.
     pub uid: String,
+    /// The generation of its spec.
+    pub generation: i64,
     /// The desired state for the planner.
     pub desired: Desired,
     /// The etcd version of new members, never empty.
@@ -58,6 +64,8 @@ pub struct ValidatedCluster {
     pub keep_revisions: bool,
     /// Whether backups stay when the cluster is deleted.
     pub keeps_backups: bool,
+    /// The encryption of backups, if it does not follow the spec yet.
+    pub held_encryption: HeldEncryption,
     /// The TLS settings. They are empty until the certificates were read.
     pub tls: TlsSettings,
     /// Whether the operator may read nodes.
@@ -111,6 +119,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
     };
     let mut validated = ValidatedCluster {
         uid: cluster.uid().unwrap_or_default(),
+        generation: cluster.metadata.generation.unwrap_or_default(),
         desired: Desired {
             cluster: name.clone(),
             // The schema allows only 1 to 7.
@@ -145,6 +154,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
         keep_revisions: spec.restore.as_ref().is_some_and(|restore| restore.keep_revisions)
             || spec.copied().is_some_and(|policy| policy.freeze),
         keeps_backups: keeps_backups(spec),
+        held_encryption: HeldEncryption::No,
         tls: TlsSettings::default(),
         sees_nodes: true,
         restores_with_etcdutl: false,
