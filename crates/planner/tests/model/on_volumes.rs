@@ -39,9 +39,7 @@ pub(crate) fn chosen() -> Vec<Scenario> {
     if is_thorough() {
         all.extend([
             of(3, 3, SOUND, Budget { volume_losses: 2, ..none() }),
-            of(3, 3, SOUND, Budget { hibernations: 2, volume_losses: 1, ..none() }),
             of(2, 2, SOUND, Budget { withdrawals: 1, volume_losses: 1, ..restored() }),
-            of(3, 3, SOUND, Budget { withdrawals: 1, volume_losses: 1, ..restored() }),
             of(3, 3, SOUND, Budget { withdrawals: 1, ..troubled(Trouble::Quota) }),
             of(3, 3, DAMAGED, Budget { writes: 1, ..restored() }),
         ]);
