@@ -6,6 +6,7 @@ pub mod condition;
 pub mod conditions;
 pub mod drills;
 pub mod events;
+pub mod later_data;
 pub mod maintenance_events;
 pub mod members;
 pub mod outcome;

@@ -3,10 +3,18 @@
 //! With `--all` the older one is the previous release. In the other scenarios both are the same build: an operator
 //! compares the names of its images, so the second one names them by digest and not by tag.
 
-use anyhow::{Context, Result, ensure};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use api::condition::BACKUP_HEALTHY;
+use api::v1beta1::{Cluster, ClusterStatus};
+use futures::TryStreamExt;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use kube::api::ListParams;
+use kube::runtime::{WatchStreamExt, watcher};
 use serde_json::json;
 use tests::previous_release;
 use tests::scenario::namespaced_operator::{self, Images};
@@ -35,8 +43,8 @@ async fn a_newer_operator_replaces_the_sidecar_and_recovers_from_the_bucket() ->
         .await
 }
 
-/// The previous release writes with TLS, passwords, a change log, encryption and a second store. After the upgrade,
-/// today's binaries restore from what it has written.
+/// The previous release writes with TLS, passwords, a change log, encryption and a second store. The upgrade restarts
+/// no member and raises no condition, and today's binaries restore from what that release has written.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn what_the_previous_release_has_created_is_kept_proven_and_recovered() -> Result<()> {
@@ -57,19 +65,55 @@ async fn from_previous(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     protection.put_and_copy(sandbox, &cluster, "by the previous release").await?;
     sidecar_of(sandbox, &older.sidecar).await?;
     made_with(&cluster, &older.init).await?;
+    drill(sandbox, &cluster, "before-the-upgrade", 2).await?;
+    cluster.condition(BACKUP_HEALTHY).await?;
+    let healthy = conditions(&cluster.ready(3).await?.status);
 
-    namespaced_operator::deploy(sandbox, &newer, &[]).await?;
-    sidecar_of(sandbox, &newer.sidecar).await?;
-    protection.put_and_copy(sandbox, &cluster, "by this release").await?;
+    let upgrade = async {
+        namespaced_operator::deploy(sandbox, &newer, &[]).await?;
+        sidecar_of(sandbox, &newer.sidecar).await?;
+        protection.put_and_copy(sandbox, &cluster, "by this release").await?;
+        drill(sandbox, &cluster, "after-the-upgrade", 2).await
+    };
+    Box::pin(raises_no_condition(sandbox, &healthy, upgrade)).await?;
     let (was, is) = (fingerprints(&before), fingerprints(&cluster.ready(3).await?.pods));
     ensure!(was == is, "the members were {was:?} and are {is:?}");
-    drill(sandbox, &cluster, "after-the-upgrade", 2).await?;
 
     let written = all_keys(&cluster).await?;
     lose(sandbox, &cluster, &before).await?;
     recovered(sandbox, &cluster, 3).await?;
     tests::keys::same(&written, &all_keys(&cluster).await?)?;
     made_with(&cluster, &newer.init).await
+}
+
+/// The type and the status of each condition.
+fn conditions(status: &ClusterStatus) -> BTreeSet<(String, String)> {
+    status.conditions.iter().map(|it| (it.type_.clone(), it.status.clone())).collect()
+}
+
+/// Checks every status that is written during `work` and the two minutes in which lost protection would show.
+async fn raises_no_condition<T>(
+    sandbox: &Sandbox,
+    healthy: &BTreeSet<(String, String)>,
+    work: impl Future<Output = Result<T>>,
+) -> Result<()> {
+    let watching = async {
+        let clusters = watcher(sandbox.api::<Cluster>(), watcher::Config::default());
+        let mut clusters = Box::pin(clusters.applied_objects());
+        while let Some(cluster) = clusters.try_next().await? {
+            let status = cluster.status.unwrap_or_default();
+            let is_raised =
+                |it: &&Condition| !healthy.contains(&(it.type_.clone(), it.status.clone()));
+            let raised: Vec<_> = status.conditions.iter().filter(is_raised).collect();
+            ensure!(raised.is_empty(), "the upgrade has raised {raised:?}");
+        }
+        bail!("the watch has ended")
+    };
+    let working = async { tokio::join!(work, tokio::time::sleep(Duration::from_mins(2))).0 };
+    tokio::select! {
+        raised = watching => raised,
+        done = working => done.map(drop),
+    }
 }
 
 async fn upgraded(sandbox: &Sandbox, store: &BackupStore, size: usize) -> Result<()> {
