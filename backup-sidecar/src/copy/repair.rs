@@ -1,7 +1,7 @@
 //! Replaces the pieces that a verification has found damaged in one store with those of the other.
 
 use archive::{
-    Result,
+    Error, Result,
     log::{self, MAX_PIECE_SIZE, Step},
     store::{Span, Store},
 };
@@ -23,7 +23,9 @@ impl Copier {
         for ((good, in_good), (bad, in_bad)) in
             [((&self.from, first), (&self.to, copied)), ((&self.to, copied), (&self.from, first))]
         {
-            let mut steps: Vec<_> = in_bad.stored_damage().collect();
+            // The mark is removed last, so it also shows a repair that was interrupted after the deletion.
+            let mut steps: Vec<_> = in_bad.damaged_pieces.iter().copied().collect();
+            steps.retain(|step| in_bad.signed_runs().any(|it| it.run.id == step.run));
             steps.retain(|step| in_good.has(step) && !in_good.damaged_pieces.contains(step));
             for step in steps {
                 let name = format!("{}/{} in {}", step.run, step.piece, bad.store.name());
@@ -41,7 +43,8 @@ impl Copier {
         }
     }
 
-    /// Returns false if `good` has nothing better. Its piece is checked before the other one is deleted.
+    /// Returns false if `good` has nothing better. Stores never overwrite an object, so the bad piece must be deleted
+    /// first. The good one is checked before that.
     async fn replace(&self, good: &Side, bad: &Side, step: Step) -> Result<bool> {
         let piece = step.run.piece(&self.archive, &step.piece)?;
         let key = good.store.stored_key(&piece)?;
@@ -49,13 +52,23 @@ impl Copier {
             return Ok(false);
         }
         let bytes = good.store.inner().get(&key, Span::ALL).await?.bytes(MAX_PIECE_SIZE).await?;
-        let there = bad.store.inner().get(&key, Span::ALL).await?;
-        let is_same = there.size() <= MAX_PIECE_SIZE && there.bytes(MAX_PIECE_SIZE).await? == bytes;
-        if is_same || !is_whole(step, good.store.decode(&key, bytes.clone()).await?).await {
+        let is_same = match bad.store.inner().get(&key, Span::ALL).await {
+            Ok(it) => it.size() <= MAX_PIECE_SIZE && it.bytes(MAX_PIECE_SIZE).await? == bytes,
+            Err(Error::NotFound(_)) => false,
+            Err(error) => return Err(error),
+        };
+        let plain = match good.store.decode(&key, bytes.clone()).await {
+            Err(_) if is_same => return Ok(false),
+            plain => plain?,
+        };
+        if !is_whole(step, plain).await {
             return Ok(false);
         }
-        bad.store.inner().delete(&key).await?;
-        put(bad, &key, bytes, bad.new_lock()).await?;
+        if !is_same {
+            bad.store.inner().delete(&key).await?;
+            fault::point("mid-repair");
+            put(bad, &key, bytes, bad.new_lock()).await?;
+        }
         log::damage::forget(&bad.store, &self.archive, &step).await?;
         Ok(true)
     }

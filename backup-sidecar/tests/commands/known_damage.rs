@@ -7,7 +7,7 @@ use testbed::programs::Version;
 
 use crate::{
     followed::Followed,
-    harness::{Archive, flip, output},
+    harness::{Archive, Run, flip, output},
 };
 
 const ENCRYPTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/encrypted");
@@ -41,6 +41,46 @@ async fn a_damaged_piece_is_repaired_in_both_directions() {
         assert!(restores_the_end(archive).await);
         archive.json(&["verify", "--all", "--change-log"]).await;
     }
+}
+
+#[tokio::test]
+async fn the_repair_of_a_piece_continues_after_a_crash() {
+    let (first, far) = (Archive::golden(), Archive::golden());
+    let copy = ["copy", "--to", far.url()];
+    for archive in [&first, &far] {
+        for is_written in [false, true] {
+            let file = piece(archive);
+            let good = std::fs::read(&file).unwrap();
+            damage_piece(archive).await;
+            let mut killed = first.command(&copy);
+            let run = Run::of(killed.env("ETCD_FAULT_POINT", "mid-repair").spawn().unwrap()).await;
+            assert!(run.code.is_none() && !file.exists(), "{run:?}");
+            if is_written {
+                std::fs::write(&file, &good).unwrap();
+            }
+
+            assert_eq!(first.json(&copy).await["repaired"], 1);
+
+            assert_eq!(std::fs::read(&file).unwrap(), good);
+            assert!(restores_the_end(archive).await);
+            assert_eq!(first.json(&copy).await["repaired"], 0);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_later_backup_stands_in_for_a_damaged_piece() {
+    let archive = Archive::golden();
+    let read = ["keys", "--at", "5"];
+    let before = archive.run(&read).await;
+    assert!(before.stderr.contains("from backup 0000000000000004"), "{before:?}");
+    flip(&archive.file("0000000000000005-0000000000000006"), 40);
+    assert_eq!(archive.run(&["verify", "--all", "--change-log"]).await.code, Some(1));
+
+    let after = archive.run(&read).await;
+
+    assert_eq!((after.code, &after.stdout), (Some(0), &before.stdout), "{after:?}");
+    assert!(after.stderr.contains("from backup 0000000000000007"), "{after:?}");
 }
 
 #[tokio::test]
@@ -99,7 +139,7 @@ async fn a_change_log_without_a_backup_is_copied_and_data_without_a_manifest_is_
     let (first, far) = (Archive::golden(), Archive::in_a_folder());
     std::fs::remove_file(first.file("manifest-0000000000000007")).unwrap();
     let run = first.run(&["copy", "--to", far.url()]).await;
-    assert!(run.code == Some(0) && run.stderr.contains("has no manifest"), "{run:?}");
+    assert!(run.code == Some(0) && run.stderr.contains("without a manifest"), "{run:?}");
 
     let far = Archive::in_a_folder();
     std::fs::remove_dir_all(first.scratch("v1/shop/kv/0e1f-77/snapshots")).unwrap();

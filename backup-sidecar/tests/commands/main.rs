@@ -42,6 +42,7 @@ mod taking;
 mod tls;
 mod typing;
 mod ui;
+mod unreadable;
 mod verifying;
 mod warnings;
 

@@ -72,10 +72,12 @@ impl Reader {
         Ok(Inventory { store: self.source.name(), catalog, archives })
     }
 
-    /// [`Inventory::unlisted`] as sentences, for commands that read all of an archive. A source that fails gives none,
-    /// because those commands report that themselves.
+    /// [`Inventory::unlisted`] as sentences, for commands that read all of an archive.
     pub async fn later_notes(&self) -> Vec<String> {
-        let Ok(mut overview) = self.overview().await else { return Vec::new() };
+        let mut overview = match self.overview().await {
+            Ok(overview) => overview,
+            Err(error) => return vec![not_searched(&error)],
+        };
         overview.catalog.backups.retain(|one| self.source.selects(&one.archive));
         overview.archives.retain(|archive, _| self.source.selects(archive));
         overview.unlisted().iter().map(Later::to_string).collect()
@@ -190,6 +192,10 @@ impl Later {
     pub(crate) fn is_log_of(&self, archive: &ArchivePath) -> bool {
         self.kind == LaterKind::Log && self.archive == *archive
     }
+}
+
+pub(crate) fn not_searched(error: &archive::Error) -> String {
+    format!("cannot check whether the store has later data: {error}")
 }
 
 pub(crate) fn passed_over(backup: &Backup) -> String {

@@ -23,6 +23,7 @@ use crate::later::{Held, LaterKind, is_namesake};
 use crate::newest::{Newest, passed_over};
 use crate::plan::{RestorePlan, Target, missing_after, seconds};
 use crate::reader::Reader;
+use crate::skipped;
 use crate::source::Row;
 
 /// Revisions in this range are probably Unix times: they span the years 2020 to 2033.
@@ -58,6 +59,7 @@ impl Reader {
         note_file(&mut plan);
         if let Some(overview) = &candidates.overview {
             self.note_later(&mut plan, overview, &candidates.catalog);
+            Box::pin(self.note_namesakes(&mut plan)).await;
         }
         let others = candidates.rows.iter().filter(|row| *row.archive() != plan.archive);
         let newest = |row: &Row| (row.archive().uid().to_owned(), (row.id(), row.stored_size()));
@@ -186,6 +188,8 @@ impl Reader {
             && inexact.is_some()
             && log.is_some_and(|log| log.runs.is_empty());
         plan.inexact = why.or(unread.map(|why| missing_after(plan.revision, &why))).or(inexact);
+        let runs = log.map_or(&[][..], |log| &log.runs);
+        skipped::note(&mut plan, used, runs, &self.source.skipped_folders());
         if target.is_latest() {
             note_skipped(&mut plan, &all.catalog, &backup);
             let replaced = inexact::other_history(&timeline, choice.snapshot);

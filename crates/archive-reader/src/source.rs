@@ -13,6 +13,7 @@ use archive::{
     catalogue::{Committed, Listed},
     download::Origin,
     inventory::Listing,
+    key::Key,
     layout::{ArchivePath, BackupId},
     log::Step,
     manifest::Manifest,
@@ -87,6 +88,16 @@ pub trait ArchiveSource: Debug + Send + Sync {
     /// Whether an archive in [`Self::names`] is in the scope.
     fn selects(&self, _archive: &ArchivePath) -> bool {
         true
+    }
+
+    /// For a source without [`Self::names`]: the newest backup of each UID of the name that the scope leaves out.
+    async fn namesakes(&self) -> Result<Vec<Backup>> {
+        Ok(Vec::new())
+    }
+
+    /// The unreadable folders that listings have left out, and that may hold objects in the scope.
+    fn skipped_folders(&self) -> Vec<Key> {
+        Vec::new()
     }
 
     /// What to tell users if the list is empty.

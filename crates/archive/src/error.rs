@@ -10,6 +10,8 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 const DECRYPTING: &str = "decrypting ";
 const AUTHENTICATING: &str = "authenticating ";
 const RETRIEVING: &str = "retrieving ";
+/// A kind of `Error::Denied`.
+const LISTING_FOLDER: &str = "listing the folder ";
 
 /// Why a call to a store has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -181,6 +183,19 @@ impl Error {
             "the store has encrypted it with a KMS key that is disabled or deleted ({answer}); enable that key"
         );
         Self::Other { what: format!("{RETRIEVING}{what}"), detail }
+    }
+
+    /// This user may not list a folder of a file system.
+    pub(crate) fn folder_denied(folder: &str, error: &std::io::Error) -> Self {
+        let user = rustix::process::geteuid();
+        let detail = format!("{error}; run `chown -R {user}` on it to give this user access");
+        Self::Denied { what: format!("{LISTING_FOLDER}{folder}"), detail }
+    }
+
+    /// The folder of [`Self::folder_denied`].
+    pub(crate) fn denied_folder(&self) -> Option<&str> {
+        let Self::Denied { what, .. } = self else { return None };
+        what.strip_prefix(LISTING_FOLDER)
     }
 
     /// Whether the store lists the object but does not return it, because it is in an archive tier or its KMS key is

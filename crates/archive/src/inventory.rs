@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     catalogue::{self, Folder, Listed},
     error::Result,
     key::Key,
-    layout::{ArchivePath, Kind, ObjectPath},
+    layout::{ArchivePath, BackupId, Kind, ObjectPath},
     log::{self, Run, Step},
     store::Store,
 };
@@ -47,9 +48,42 @@ pub struct Contents {
     pub damaged_pieces: BTreeSet<Step>,
     /// Whether it has the record [`ArchivePath::concurrent`].
     pub is_concurrent: bool,
+    /// The folders whose objects are missing from this listing, see [`Store::skipped_folders`].
+    pub unreadable_folders: Vec<Key>,
+    /// The backup with the latest start. It is not the newest if a later one has a lower revision.
+    pub last_started: Option<BackupId>,
+}
+
+/// The date and the revision in the name of a backup or a piece.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Dated {
+    /// By the clock of its writer.
+    pub time: Timestamp,
+    /// Its last revision.
+    pub revision: u64,
+}
+
+impl From<BackupId> for Dated {
+    fn from(id: BackupId) -> Self {
+        Self { time: id.start(), revision: id.revision() }
+    }
+}
+
+impl From<log::PieceName> for Dated {
+    fn from(name: log::PieceName) -> Self {
+        Self { time: name.time, revision: name.last }
+    }
 }
 
 impl Contents {
+    /// The backup or the change with the latest date, whatever its revision.
+    pub fn last_dated(&self) -> Option<Dated> {
+        let pieces = self.runs.iter().flat_map(|one| &one.run.pieces).map(|piece| piece.name);
+        let changes = pieces.filter(|name| !name.is_empty()).map(Dated::from);
+        changes.chain(self.last_started.map(Dated::from)).max()
+    }
+
     /// The pieces that are marked as damaged and still exist. Marks outlive their pieces.
     pub fn stored_damage(&self) -> impl Iterator<Item = Step> {
         self.damaged_pieces.iter().copied().filter(|step| self.has(step))
@@ -107,6 +141,12 @@ pub async fn list_names(
             runs.add(&entry, &keys);
         }
     }
+    for skipped in store.skipped_folders() {
+        let is_listed = skipped.below(folder).is_some();
+        if is_listed && let Some(archive) = ArchivePath::of(&skipped).filter(is_selected) {
+            found.entry(archive).or_default().0.unreadable_folders.push(skipped);
+        }
+    }
     let mut archives = BTreeMap::new();
     for (archive, (contents, runs)) in found {
         archives.insert(archive, Contents { runs: runs.sorted(), ..contents });
@@ -120,7 +160,15 @@ pub async fn list_names(
             contents.incomplete.push(*start);
         }
     }
-    Ok(Listing { backups: catalogue::backups_in(folders), archives })
+    let backups = catalogue::backups_in(folders);
+    for listed in &backups {
+        if let Some(contents) = archives.get_mut(&listed.archive)
+            && contents.last_started.is_none_or(|last| last.start() < listed.id.start())
+        {
+            contents.last_started = Some(listed.id);
+        }
+    }
+    Ok(Listing { backups, archives })
 }
 
 async fn with_runs(

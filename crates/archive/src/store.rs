@@ -187,6 +187,11 @@ pub trait Store: fmt::Debug + Send + Sync {
         self.list(folder)
     }
 
+    /// The unreadable folders that the last listings have left out, see [`Keyed::skipping_unreadable`].
+    fn skipped_folders(&self) -> Vec<Key> {
+        Vec::new()
+    }
+
     /// Deletes an object. Succeeds if the object does not exist. The deletion is durable when this returns.
     async fn delete(&self, key: &Key) -> Result<()>;
 

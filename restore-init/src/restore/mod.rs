@@ -75,23 +75,52 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
         report.add_remarks(since);
         return Ok(());
     }
-    let (member, writer, reader, mut plan) = tokio::select! {
-        biased;
-        problem = signals.next() => return Err(problem),
-        prepared = Box::pin(prepare(config, report)) => prepared?,
-    };
+    let mut failure: Option<(Reader, RestorePlan, RestoreError)> = None;
+    loop {
+        let selecting = async {
+            let Some((reader, plan, problem)) = failure else {
+                return source::select(config).await;
+            };
+            let selected = source::select_again(config, reader, &plan, problem).await?;
+            // The note would stop the next run before it reaches the other backup.
+            refused::forget(&config.data_dir);
+            Ok(selected)
+        };
+        let (member, writer, reader, mut plan) = tokio::select! {
+            biased;
+            problem = signals.next() => return Err(problem),
+            prepared = Box::pin(prepare(config, Box::pin(selecting), report)) => prepared?,
+        };
+        let writing = write(config, &member, &writer, &reader, &mut plan, report, &mut signals);
+        match Box::pin(writing).await {
+            Err(problem) if problem.is_damage() => failure = Some((reader, plan, problem)),
+            written => return written,
+        }
+    }
+}
+
+/// Turns one plan into the data directory.
+async fn write(
+    config: &Config,
+    member: &Member,
+    writer: &Writer,
+    reader: &Reader,
+    plan: &mut RestorePlan,
+    report: &mut Report,
+    signals: &mut StopSignals,
+) -> Result<(), RestoreError> {
     let workspace = Workspace::create(&config.data_dir)?;
     fault::point("workspace");
     let database = tokio::select! {
         biased;
         problem = signals.next() => Err(problem),
-        written = Box::pin(database(config, &workspace, &writer, &reader, &mut plan, report)) => written,
+        written = Box::pin(database(config, &workspace, writer, reader, plan, report)) => written,
     };
     let made = async {
         let (size, start) = (database?.size, Instant::now());
         let raise =
             report.known().bumped_revision.map(|to| Raise::new(&workspace, to)).transpose()?;
-        writer.create(&workspace, size, raise, &mut signals).await?;
+        writer.create(&workspace, size, raise, signals).await?;
         if !writer.is_direct() {
             report.waits.etcdutl = start.elapsed();
         }
@@ -110,7 +139,7 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
         let start = Instant::now();
         data_dir::publish(&workspace, &config.data_dir)?;
         report.waits.disk += start.elapsed();
-        other_members::announce(config, &plan, &member, raise, alarms.any_removed);
+        other_members::announce(config, plan, member, raise, alarms.any_removed);
         Ok(())
     };
     let made = Box::pin(made).await;
@@ -123,7 +152,7 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
     let removed = removed.and_then(|it| it.map_err(|error| RestoreError::Other(error.into()))?);
     match &made {
         Ok(()) => refused::forget(&config.data_dir),
-        Err(problem) => refused::note(&config.data_dir, &reader, &plan, problem).await,
+        Err(problem) => refused::note(&config.data_dir, reader, plan, problem).await,
     }
     if let (Err(_), Err(left)) = (&made, &removed) {
         eprintln!("the next run will remove the working folder: {left}");
@@ -134,10 +163,11 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
 /// Finds the backup and the version of etcd, and checks them. Changes nothing.
 async fn prepare(
     config: &Config,
+    selecting: impl Future<Output = Result<(Reader, RestorePlan), RestoreError>>,
     report: &mut Report,
 ) -> Result<(Member, Writer, Reader, RestorePlan), RestoreError> {
     let start = Instant::now();
-    let selecting = async { Ok((source::select(config).await?, start.elapsed())) };
+    let selecting = async { Ok((selecting.await?, start.elapsed())) };
     // Concurrently, because each can take a tenth of a second.
     let (method, ((reader, mut plan), took)) = tokio::try_join!(
         Method::find(config.etcd.as_deref(), config.etcdutl.as_deref()),
@@ -165,6 +195,8 @@ async fn prepare(
     }
     if plan.manifest.auth_enabled && !is_raised {
         report.add_remarks(vec![raft_index::NOT_RAISED.to_owned()]);
+    } else if plan.manifest.auth_enabled && raft_index::is_clock_behind(&plan.manifest) {
+        report.add_remarks(vec![raft_index::CLOCK_IS_BEHIND.to_owned()]);
     }
     refused::check(&config.data_dir, &reader, &plan).await?;
     Ok((member, writer, reader, plan))

@@ -57,10 +57,12 @@ impl Report {
         }
     }
 
-    /// Adds the facts about the backup, and logs them.
+    /// Adds the facts about the backup, and logs them. They replace those of a backup that was given up.
     pub(crate) fn planned(&mut self, plan: &RestorePlan, bump: Bump) -> Result<(), RestoreError> {
         let Manifest { id, cluster, .. } = &plan.manifest;
-        self.known.backup = Some(id.to_string());
+        if self.known.backup.replace(id.to_string()).is_some() {
+            self.remarks.retain(|remark| self.warned.contains(remark) || remark == MORE_WARNINGS);
+        }
         self.known.cluster_uid = Some(cluster.uid.clone());
         self.known.manifest_digest = Some(plan.digest.to_string());
         self.known.auth_enabled = Some(plan.manifest.auth_enabled);

@@ -2,7 +2,7 @@
 
 use std::{path::Path, sync::Arc};
 
-use archive::store::Keyed;
+use archive::{store::Keyed, timeline::Moment};
 use archive_reader::{FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, input};
 use encryption::Keys;
 use sidecar_client::{SidecarClient, SidecarError};
@@ -16,6 +16,34 @@ use crate::{certificates, output::print, problem::RestoreError};
 pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), RestoreError> {
     let reader = open(config).await?;
     let plan = reader.plan(config.target).await?;
+    accept(config, &plan)?;
+    Ok((reader, plan))
+}
+
+/// For `--to` with a time, damage that shows only now counts as if it had been marked. Fails with `problem` if that is
+/// another error, or if no other backup serves.
+pub(super) async fn select_again(
+    config: &Config,
+    mut reader: Reader,
+    failed: &RestorePlan,
+    problem: RestoreError,
+) -> Result<(Reader, RestorePlan), RestoreError> {
+    let may_skip = config.accepts_last_backup
+        && config.target.backup.is_none()
+        && config.manifest_digest.is_none()
+        && matches!(config.target.moment, Some(Moment::Time(_)));
+    if !may_skip || !problem.is_damage() {
+        return Err(problem);
+    }
+    reader.note_damage(&failed.archive, failed.manifest.id, problem.to_string());
+    let Ok(mut plan) = reader.plan(config.target).await else { return Err(problem) };
+    let warning = format!("{problem}; skipping it");
+    accept(config, &plan).inspect_err(|_| eprintln!("warning: {warning}"))?;
+    plan.warnings.push(warning);
+    Ok((reader, plan))
+}
+
+fn accept(config: &Config, plan: &RestorePlan) -> Result<(), RestoreError> {
     if config.manifest_digest.is_some_and(|wanted| wanted != plan.digest) {
         let [backup, found] = [plan.manifest.id.to_string(), plan.digest.to_string()];
         return Err(RestoreError::OtherManifest { backup, found });
@@ -27,8 +55,8 @@ pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), Res
         eprintln!("warning: the archive has no change log, so this restores {plan}");
     }
     variables::warn_of_uid(&config.from, &plan.manifest.cluster.uid);
-    print_namesakes(&plan);
-    Ok((reader, plan))
+    print_namesakes(plan);
+    Ok(())
 }
 
 /// Warnings about later data than `--backup`. The operator, which reads from a sidecar, says that in the status.
@@ -45,6 +73,7 @@ pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {
     match &config.from {
         From::Store { location, namespace, cluster } => {
             let store = Keyed::new(location.open(input::store_timeouts()?).await?, keys);
+            let store = store.skipping_unreadable(|warning| eprintln!("warning: {warning}"));
             let scope = Scope::new(Some(namespace), Some(cluster), uid);
             Ok(Reader::new(StoreSource::new(Arc::new(store), &location.to_string(), scope)))
         }

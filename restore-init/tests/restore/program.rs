@@ -54,6 +54,18 @@ impl Program {
         Self::from(url, target, Version::V3_6).through(Some(etcdutl))
     }
 
+    /// Runs the program without root's right to ignore permissions.
+    pub(crate) fn unprivileged(self) -> Self {
+        let inner = self.command.as_std();
+        let mut command = Command::new("/usr/bin/setpriv");
+        command.arg("--bounding-set=-dac_override,-dac_read_search");
+        command.arg(inner.get_program()).args(inner.get_args());
+        command.envs(inner.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.kill_on_drop(true);
+        Self { command, ..self }
+    }
+
     /// Passes `--etcdutl`.
     pub(crate) fn through(self, etcdutl: Option<&Path>) -> Self {
         self.args(etcdutl.map(|path| format!("--etcdutl={}", path.display())))

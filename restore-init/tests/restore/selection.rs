@@ -1,13 +1,15 @@
 //! `run` says if other data than it restores may be meant.
 
-use std::fs;
+use std::{fs, os::unix::fs::PermissionsExt};
 
 use testbed::programs::Version;
 
 use crate::{
     backup::Stored,
+    network,
     original::{Original, Target},
     program::Program,
+    sidecar::{DAMAGED_ID, Sidecar},
 };
 
 const V: Version = Version::V3_6;
@@ -40,4 +42,64 @@ async fn ignored_variables_and_later_data_are_named() {
     fs::write(later.join("data.db.gz"), "not yet copied in full").unwrap();
     let said = stderr(&[]).await;
     assert!(said.contains("orchard/quince/next has a later backup"), "{said}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_later_uid_behind_a_sidecar_is_named() {
+    let (backup, target) = (Stored::of(&Original::start(V).await).await, Target::new());
+    let sidecar = Sidecar::start(&backup, []).await;
+
+    let report = network::exact(&sidecar, &target).args(["--uid=0e1f-77"]).run().await.restored();
+
+    let named = format!("UID next has the later backup {DAMAGED_ID}");
+    assert!(report.message.contains(&named), "{report:?}");
+    assert!(report.message.contains("--uid next"), "{report:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and root"]
+async fn an_unreadable_folder_is_named_and_only_a_later_one_needs_consent() {
+    let backup = Stored::of(&Original::start(V).await).await;
+    let run = async |folder: &str, more: &[&str]| {
+        let path = backup.folder.path().join("v1/orchard/quince").join(folder);
+        fs::create_dir_all(&path).unwrap();
+        fs::set_permissions(&path, PermissionsExt::from_mode(0o000)).unwrap();
+        let ended = Program::new(&backup, &Target::new(), V).unprivileged().args(more).run().await;
+        assert!(ended.stderr.contains(&format!("quince/{folder} (")), "{ended:?}");
+        ended
+    };
+    run("other", &[]).await.restored();
+    run("0e1f-77/snapshots/20261121T000000Z", &[]).await.restored();
+    let later = "0e1f-77/snapshots/20261123T000000Z";
+    run(later, &[]).await.failed(3, "Inexact");
+    run(later, &["--allow-inexact"]).await.restored();
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_time_skips_a_backup_that_turns_out_to_be_damaged() {
+    let original = Original::start(V).await;
+    let backup = Stored::of(&original).await;
+    backup.add_later(&original).await;
+    let flip = |file: &std::path::Path| {
+        let mut bytes = fs::read(file).unwrap();
+        bytes[1000] ^= 1;
+        fs::write(file, bytes).unwrap();
+    };
+    let snapshots = backup.folder.path().join("v1/orchard/quince/0e1f-77/snapshots");
+    flip(&snapshots.join("20261122T165006Z/data.db.gz"));
+    let run = async |flag: &str| {
+        let target = Target::new();
+        let program = Program::new(&backup, &target, V);
+        program.args([flag, "2026-11-22T17:00:00Z", "--allow-inexact"]).run().await
+    };
+
+    let report = run("--to").await.restored();
+
+    assert_eq!(report.backup, Some(backup.id()));
+    assert!(report.message.contains("skipping it"), "{report:?}");
+    run("--at").await.failed(3, "Damaged");
+    flip(&backup.data());
+    run("--to").await.failed(3, "Damaged");
 }

@@ -111,6 +111,7 @@ impl Served {
         let Head { bodiless, path, from } = head(&mut stream).await?;
         let at = from.map_or(String::new(), |from| format!("@{from}"));
         self.asked.lock().unwrap().push(format!("{path}{at}"));
+        let path = path.trim_end_matches("?uid=0e1f-77");
         let stream = stream.get_mut();
         let backup = format!("/v1/backups/{}/", self.id);
         let what = path.strip_prefix(&backup);
@@ -123,6 +124,12 @@ impl Served {
             }
             _ if path == "/v1/backups?limit=4000&page=1-7f" => {
                 answer(stream, "200 OK", &self.list()).await
+            }
+            _ if path == "/v1/backups?limit=4000&all=true" => {
+                let mut list: Value = serde_json::from_slice(&self.list()).unwrap();
+                list["backups"][0]["clusterUid"] = "next".into();
+                list["backups"][0]["damaged"].take();
+                answer(stream, "200 OK", list.to_string().as_bytes()).await
             }
             _ if path == "/v1/log" => answer(stream, "200 OK", &runs(&self.log)).await,
             _ if path.starts_with("/v1/log/") => {

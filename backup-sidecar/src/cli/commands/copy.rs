@@ -5,17 +5,16 @@ use std::sync::Arc;
 use anyhow::bail;
 use api::sidecar::store_identity;
 use archive::{
-    abandoned,
-    inventory::{self, Listing},
+    abandoned, inventory,
     layout::ArchivePath,
     location::{Location, StoreUrl},
     retention::Policy,
     store::Keyed,
 };
-use archive_reader::{ArchiveSource, Reader, Scope, StoreSource, input};
-use encryption::Keys;
+use archive_reader::{ArchiveSource, LaterKind, Reader, Scope, StoreSource, input};
 use jiff::SignedDuration;
 
+use super::opened::open_store;
 use crate::change_log::Locks;
 use crate::cli::args::{KeepArgs, KeyArgs, ScopeArgs};
 use crate::cli::{config, output, progress::Bar};
@@ -61,7 +60,7 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
         )
         .into());
     }
-    let (first, second) = tokio::try_join!(open(&from, &keys), open(&to, &keys))?;
+    let (first, second) = tokio::try_join!(open_store(&from, keys.clone()), open_store(&to, keys))?;
     let ScopeArgs { namespace, cluster, uid } = &args.scope;
     let scope = Scope::new(namespace.as_deref(), cluster.as_deref(), uid.as_deref());
     let source = StoreSource::new(Arc::new(first.clone()), "", scope.clone());
@@ -71,10 +70,18 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
     if listing.archives.is_empty() {
         bail!("{}; nothing was copied", source.why_empty().await);
     }
-    done.warnings = unfinished(&listing);
+    let skipped = source.skipped_folders();
+    done.skipped.extend(skipped.iter().map(|folder| format!("the folder {folder} was not copied")));
+    let overview = Reader::new(source).overview_of(listing).await?;
+    let mut unfinished = overview.unlisted();
+    unfinished.retain(|later| matches!(later.kind, LaterKind::Incomplete(_)));
+    done.warnings.extend(unfinished.iter().map(ToString::to_string));
     let clock = Clock::system();
     let mut outcome = Ok(());
-    for archive in listing.archives.into_keys() {
+    for archive in overview.archives.into_keys() {
+        if skipped.contains(&archive.folder()?) {
+            continue;
+        }
         let side = |store: &Keyed, url: &StoreUrl| Side {
             store: store.clone(),
             reader: Reader::of_archive(Arc::new(store.clone()), &archive),
@@ -110,25 +117,6 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
         1 => bail!("1 backup or piece was not copied or repaired"),
         count => bail!("{count} backups or pieces were not copied or repaired"),
     }
-}
-
-/// Warnings about data without a manifest that is later than all backups of its archive.
-fn unfinished(listing: &Listing) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for (archive, contents) in &listing.archives {
-        let backups = listing.backups.iter().filter(|listed| listed.archive == *archive);
-        let newest = backups.map(|listed| listed.id.start()).max();
-        if let Some(start) = contents.incomplete.iter().max().filter(|it| Some(**it) > newest) {
-            warnings.push(format!(
-                "the backup of {archive} from {start} has no manifest, and was not copied; it may still be running"
-            ));
-        }
-    }
-    warnings
-}
-
-async fn open(url: &StoreUrl, keys: &Keys) -> anyhow::Result<Keyed> {
-    Ok(Keyed::new(url.open(config::store_timeouts()?).await?, keys.clone()))
 }
 
 /// Two URLs with this value name the same store, unless their variables name different endpoints.

@@ -5,10 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
-use archive::{
-    layout::ArchivePath,
-    store::{Keyed, Store},
-};
+use archive::{layout::ArchivePath, store::Store};
 use archive_reader::input;
 use etcd::ClusterId;
 use jiff::SignedDuration;
@@ -17,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::opened::open_store;
 use crate::backup::pipeline::Rate;
 use crate::backup::{EtcdBackup, Owner, compare};
 use crate::change_log::members::find;
@@ -72,8 +70,7 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
         signals.next().await;
         signalled.cancel();
     }));
-    let store: Arc<dyn Store> =
-        Arc::new(Keyed::new(location.open(config::store_timeouts()?).await?, keys));
+    let store: Arc<dyn Store> = Arc::new(open_store(&location, keys).await?);
     let (archive, mut cluster) = first_archive(&owner, &members, &*store).await?;
     let mut guard = JoinSet::new();
     if !args.encryption.no_encryption {

@@ -12,6 +12,7 @@ use archive::{
     store::{Keyed, Store},
 };
 use archive_reader::{Backup, FileSource, Reader, Scope, StoreSource};
+use encryption::Keys;
 use tempfile::TempDir;
 
 use crate::cli::args::{ScopeArgs, SourceArgs, StoreArgs};
@@ -40,8 +41,7 @@ impl OpenStore {
         escrow: &[String],
     ) -> anyhow::Result<Self> {
         let (location, keys) = (config::location(&args.store)?, config::keys(&args.key, escrow)?);
-        let keyed = Keyed::new(location.open(config::store_timeouts()?).await?, keys);
-        let store: Arc<dyn Store> = Arc::new(keyed);
+        let store: Arc<dyn Store> = Arc::new(open_store(&location, keys).await?);
         let scope =
             Scope::new(scope.namespace.as_deref(), scope.cluster.as_deref(), scope.uid.as_deref());
         let source = StoreSource::new(store.clone(), &location.to_string(), scope.clone());
@@ -109,6 +109,12 @@ impl Opened {
             error => error.into(),
         }
     }
+}
+
+/// The store warns of each folder that it cannot list, and continues.
+pub(super) async fn open_store(url: &StoreUrl, keys: Keys) -> anyhow::Result<Keyed> {
+    let store = Keyed::new(url.open(config::store_timeouts()?).await?, keys);
+    Ok(store.skipping_unreadable(|warning| output::warn(warning)))
 }
 
 pub(super) async fn open_file(path: &Path, is_quiet: bool) -> anyhow::Result<FileSource> {

@@ -122,6 +122,11 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         bad == 0,
         "{bad} of {count} backups failed verification; keep the others and inspect these"
     );
+    if args.all
+        && let Some(folder) = opened.reader.source().skipped_folders().first()
+    {
+        bail!("the folder {folder} cannot be read, so it was not verified");
+    }
     ensure!(
         !logs.contains(&LogState::Failed),
         "the change log failed verification; take a new backup, and run `list` to see what can be restored"

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use archive::{
     inventory::{Contents, StoredRun},
+    key::Key,
     layout::ArchivePath,
 };
 use jiff::Timestamp;
@@ -35,6 +36,11 @@ impl Inventory {
     /// The runs of one archive, oldest first.
     pub fn runs_of(&self, archive: &ArchivePath) -> &[StoredRun] {
         self.archives.get(archive).map_or(&[], |contents| &contents.runs)
+    }
+
+    /// The folders of one archive that could not be listed.
+    pub fn unreadable_folders_of(&self, archive: &ArchivePath) -> &[Key] {
+        self.archives.get(archive).map_or(&[], |contents| &contents.unreadable_folders)
     }
 
     /// When the newest backup or piece was written. The store's clock shows at least this time.

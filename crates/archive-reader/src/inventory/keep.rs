@@ -14,7 +14,7 @@ use super::{
     items::Inventory,
     log_needs::{LogRule, Need, may_be_intact},
 };
-use crate::backup::Backup;
+use crate::{backup::Backup, skipped::is_of_log};
 
 /// What a caller knows and wants.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,7 +99,10 @@ impl Inventory {
     /// pinned ones, those that a change log needs, and unreadable ones that no usable backup supersedes.
     pub fn decide(&self, rules: &Rules) -> Decision {
         let concurrent = self.concurrent();
-        let mut verdicts = self.by_policy(rules, &concurrent);
+        // Backups in an unreadable folder might show that the archives are concurrent.
+        let is_complete = self.archives.values().all(|it| it.unreadable_folders.is_empty());
+        let separate = if is_complete { concurrent.clone() } else { self.catalog.archives() };
+        let mut verdicts = self.by_policy(rules, &separate);
         // The policy keeps the newest backup anyway, but users must learn that it was not read.
         let newest = self.catalog.latest().filter(|backup| may_be_intact(backup));
         let mut unread_backup = newest.map(|backup| unread_backup_warning(backup));
@@ -107,6 +110,8 @@ impl Inventory {
         for archive in self.catalog.archives() {
             let needs = self.log_needs(&archive, rules.log, rules.store_time);
             let superseded = self.superseded(&archive);
+            let mut unreadable = self.unreadable_folders_of(&archive).iter();
+            let hides_log = unreadable.any(|folder| is_of_log(folder, &archive));
             let usable = self.backups_of(&archive).filter(|backup| backup.is_good());
             let newest_usable = usable.map(|backup| backup.id).max();
             for (backup, verdict) in verdicts.iter_mut().filter(|(it, _)| it.archive == archive) {
@@ -120,7 +125,7 @@ impl Inventory {
                 } else if is_unwanted && (is_later || need == Some(Need::UnreadBackup)) {
                     keep(verdict, "it cannot be read, and may still be needed");
                     unread_backup.get_or_insert_with(|| unread_backup_warning(backup));
-                } else if is_unwanted && need == Some(Need::UnreadRun) {
+                } else if is_unwanted && (hides_log || need == Some(Need::UnreadRun)) {
                     keep(verdict, "a part of the change log cannot be read, and may need it");
                     unread_run.get_or_insert_with(|| unread_run_warning(&archive));
                 } else if rules.is_foreign(backup) {

@@ -119,13 +119,17 @@ impl Inventory {
     }
 
     /// The objects of an archive's change log that are older than `keep` and no longer needed, whether or not the
-    /// unreadable backups turn out to be good. Unsigned runs are left alone.
+    /// unreadable backups turn out to be good. Unsigned runs are left alone, and so is an archive with an unreadable
+    /// folder, which may hold the backup that the oldest pieces continue.
     pub fn expired(
         &self,
         archive: &ArchivePath,
         keep: SignedDuration,
         store_time: Timestamp,
     ) -> Expired {
+        if !self.unreadable_folders_of(archive).is_empty() {
+            return Expired::default();
+        }
         let runs = self.log_of(archive, Pieces::Stored);
         let mut expired = log::expired(&runs, &self.bases(archive, store_time), store_time, keep);
         let hopeful = self.backups_of(archive).map(|backup| Base {

@@ -1,5 +1,6 @@
 //! Reads one archive from a backup sidecar.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use archive::{
@@ -89,6 +90,26 @@ impl ArchiveSource for SidecarSource {
         rows.filter(|it| self.uid().is_none_or(|uid| it.cluster_uid == uid))
             .map(|it| Ok(Row::Described(Arc::new(Backup::served(path(&it.cluster_uid)?, it)?))))
             .collect()
+    }
+
+    /// Without a UID the sidecar's own cluster is meant, and the sidecar is not asked about others.
+    async fn namesakes(&self) -> Result<Vec<Backup>> {
+        let Some(own) = self.uid() else { return Ok(Vec::new()) };
+        let mut seen = BTreeSet::from([own.to_owned()]);
+        let mut newest = Vec::new();
+        for stored in self.ask(|| self.client.all_backups()).await?.backups {
+            if !seen.insert(stored.cluster_uid.clone()) {
+                continue;
+            }
+            let other = Self::new(self.client.clone().without_pins(), Some(&stored.cluster_uid));
+            let other = other.with_keys(self.keys.clone());
+            let mut backup = Backup::served(path(&stored.cluster_uid)?, stored)?;
+            // Without the manifest, which may need another key, clocks and revisions decide.
+            let committed = other.manifest(&backup.archive, backup.id).await.ok();
+            backup.follows = committed.and_then(|it| it.manifest.follows());
+            newest.push(backup);
+        }
+        Ok(newest)
     }
 
     async fn why_empty(&self) -> String {

@@ -49,6 +49,13 @@ impl Scope {
             && matches(&self.uid, archive.uid())
     }
 
+    /// Whether a selected archive may be in this folder, or contain it.
+    fn overlaps(&self, folder: &Key) -> bool {
+        let wanted = [&self.namespace, &self.cluster, &self.uid];
+        let mut pairs = wanted.into_iter().zip(folder.as_str().split('/').skip(1));
+        pairs.all(|(wanted, name)| wanted.as_deref().is_none_or(|it| it == name))
+    }
+
     /// The smallest folder that has all selected archives.
     pub fn folder(&self) -> Result<Key> {
         match (&self.namespace, &self.cluster, &self.uid) {
@@ -94,6 +101,15 @@ impl StoreSource {
     pub async fn cluster_folder(&self) -> crate::error::Result<Option<Key>> {
         let archives = self.archives().await?;
         one_cluster(&archives)?;
+        if let Some(one) = archives.first() {
+            let name = ArchivePath::folder_of_name(one.namespace(), one.cluster())?;
+            if let Some(other) = self.skipped_folders().iter().find(|it| it.below(&name).is_none())
+            {
+                let (namespace, cluster) = (one.namespace(), one.cluster());
+                let names = format!("{namespace}/{cluster}, and the unreadable folder {other}");
+                return Err(crate::error::Error::SeveralClusters(names));
+            }
+        }
         let scope = |one: &ArchivePath| {
             Scope::new(Some(one.namespace()), Some(one.cluster()), self.scope.uid.as_deref())
         };
@@ -151,6 +167,12 @@ impl ArchiveSource for StoreSource {
         self.scope.contains(archive)
     }
 
+    fn skipped_folders(&self) -> Vec<Key> {
+        let mut folders = self.store.skipped_folders();
+        folders.retain(|folder| self.scope.overlaps(folder));
+        folders
+    }
+
     async fn why_empty(&self) -> String {
         let Scope { namespace, cluster, uid } = &self.scope;
         let of = match (namespace, cluster) {
@@ -160,6 +182,12 @@ impl ArchiveSource for StoreSource {
             (None, None) => String::new(),
         };
         let uid = uid.as_ref().map(|uid| format!(" with the UID {uid}")).unwrap_or_default();
+        if let Some(folder) = self.skipped_folders().first() {
+            let name = self.name();
+            return format!(
+                "{name} shows no backup{of}{uid}, but the folder {folder} cannot be read"
+            );
+        }
         let check = || "check the store's URL, --namespace, --cluster and --uid".to_owned();
         let advice = self.hidden().await.unwrap_or_else(check);
         format!("{} holds no backup{of}{uid}; {advice}", self.name())

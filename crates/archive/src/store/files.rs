@@ -95,7 +95,7 @@ impl Files {
                 this.on_disk(what, next).await
             }
         });
-        batches.map_ok(|batch| stream::iter(batch).map(Ok)).try_flatten().boxed()
+        batches.map_ok(stream::iter).try_flatten().boxed()
     }
 
     /// Removes the permissions of other users from a new file.
@@ -177,7 +177,10 @@ impl Store for Files {
 
     async fn head(&self, key: &Key) -> Result<Entry> {
         self.check_root().await?;
-        self.objects.head(key).await
+        // `object_store` opens the file, and fails if it is unreadable.
+        let wanted = key.clone();
+        let found = self.on_disk(format!("looking at {key}"), move |root| walk::file(root, wanted));
+        found.await?.ok_or_else(|| Error::NotFound(key.to_string()))
     }
 
     fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {

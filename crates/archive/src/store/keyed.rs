@@ -8,6 +8,7 @@
 
 mod content;
 mod names;
+mod skipped;
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -28,6 +29,7 @@ use crate::{
 };
 use names::Object;
 pub(crate) use names::Object as RunObject;
+use skipped::Skipped;
 
 /// A store with keys, or with none. Clones share what they have listed.
 #[derive(Clone, Debug)]
@@ -36,12 +38,21 @@ pub struct Keyed {
     keys: Keys,
     /// The folders of the encrypted runs that were listed, with the key in the name of each run's file.
     runs: Arc<Mutex<BTreeMap<Key, Option<KeyId>>>>,
+    /// `None` if an unreadable folder fails the listing.
+    skipped: Option<Skipped>,
 }
 
 impl Keyed {
     /// Makes no call.
     pub fn new(inner: Arc<dyn Store>, keys: Keys) -> Self {
-        Self { inner, keys, runs: Arc::default() }
+        Self { inner, keys, runs: Arc::default(), skipped: None }
+    }
+
+    /// Lets listings continue after a folder that this user may not read, and calls `warn` once for each. Callers must
+    /// ask [`Store::skipped_folders`] before they conclude that something is absent.
+    #[must_use]
+    pub fn skipping_unreadable(self, warn: fn(&str)) -> Self {
+        Self { skipped: Some(Skipped::new(warn)), ..self }
     }
 
     /// The store with the objects as they are.
@@ -101,6 +112,14 @@ impl Keyed {
             None => {
                 Err(Error::Unsupported(format!("unencrypted pieces in the encrypted run {run}")))
             }
+        }
+    }
+
+    fn entries(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
+        let entries = self.inner.list(folder);
+        match &self.skipped {
+            Some(skipped) => skipped.filter(folder, entries),
+            None => entries,
         }
     }
 
@@ -191,14 +210,18 @@ impl Store for Keyed {
 
     fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
         let store = self.clone();
-        self.inner.list(folder).try_filter_map(move |entry| ready(store.shown(entry))).boxed()
+        self.entries(folder).try_filter_map(move |entry| ready(store.shown(entry))).boxed()
     }
 
     fn list_stored(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
         let store = self.clone();
         // Reading a run depends on what `shown` has noted about it.
         let noted = move |entry: Entry| ready(store.shown(entry.clone()).map(|_| entry));
-        self.inner.list(folder).and_then(noted).boxed()
+        self.entries(folder).and_then(noted).boxed()
+    }
+
+    fn skipped_folders(&self) -> Vec<Key> {
+        self.skipped.as_ref().map(Skipped::folders).unwrap_or_default()
     }
 
     async fn delete(&self, key: &Key) -> Result<()> {

@@ -62,13 +62,16 @@ pub(super) fn left_by(staged: &Path) -> Vec<PathBuf> {
     vec![first.into(), staged.to_owned()]
 }
 
-/// All files of unfinished uploads below a folder.
+/// All files of unfinished uploads below a folder. Skips unreadable folders, which [`super::walk`] reports.
 pub(super) fn unfinished(root: &Path, folder: &Path) -> io::Result<Vec<Unfinished>> {
     let mut found = Vec::new();
     let mut folders = vec![folder.to_owned()];
-    while let Some(folder) = folders.pop() {
-        let entries = match fs::read_dir(&folder) {
+    while let Some(next) = folders.pop() {
+        let entries = match fs::read_dir(&next) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied && next != folder => {
+                continue;
+            }
             other => other?,
         };
         for entry in entries {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use crate::{
+    error::{Error, Result},
     key::Key,
     store::{Entry, objects::is_unfinished},
 };
@@ -37,11 +38,13 @@ impl Walk {
         Self { root: root.to_owned(), start: Some(folder.clone()), open: Vec::new() }
     }
 
-    /// Some more objects, possibly none. `None` at the end.
-    pub(super) fn next_batch(&mut self) -> io::Result<Option<Vec<Entry>>> {
-        if let Some(start) = self.start.take() {
-            // A file in place of the folder has no objects below it.
-            self.visit(start)?;
+    /// Some more objects, possibly none, with an error for each folder that this user may not read. `None` at the end.
+    pub(super) fn next_batch(&mut self) -> io::Result<Option<Vec<Result<Entry>>>> {
+        // A file in place of the folder has no objects below it.
+        if let Some(start) = self.start.take()
+            && let Some(Err(denied)) = self.try_visit(start)?
+        {
+            return Ok(Some(vec![Err(denied)]));
         }
         if self.open.is_empty() {
             return Ok(None);
@@ -54,10 +57,21 @@ impl Walk {
                 continue;
             };
             if let Some(key) = entry.file_name().to_str().and_then(|it| folder.key.join(it).ok()) {
-                batch.extend(self.visit(key)?);
+                batch.extend(self.try_visit(key)?);
             }
         }
         Ok(Some(batch))
+    }
+
+    fn try_visit(&mut self, key: Key) -> io::Result<Option<Result<Entry>>> {
+        let error = match self.visit(key.clone()) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => error,
+            visited => return Ok(visited?.map(Ok)),
+        };
+        // A folder that can be read but not searched shows only names, so the fault is its own.
+        let is_searchable = fs::symlink_metadata(self.root.join(key.as_str())).is_ok();
+        let folder = self.open.pop_if(|_| !is_searchable).map_or(key, |above| above.key);
+        Ok(Some(Err(Error::folder_denied(folder.as_str(), &error))))
     }
 
     /// Opens a folder, or returns the object in a file.
@@ -76,11 +90,18 @@ impl Walk {
     }
 }
 
+/// The object with this key, if there is one.
+pub(super) fn file(root: &Path, key: Key) -> io::Result<Option<Entry>> {
+    let path = root.join(key.as_str());
+    let Some(there) = if_there(&path, fs::metadata(&path))? else { return Ok(None) };
+    object(key, &there)
+}
+
 fn object(key: Key, there: &Metadata) -> io::Result<Option<Entry>> {
     if !there.is_file() || is_unfinished(&key) {
         return Ok(None);
     }
-    // In milliseconds, as `Store::head` reports it.
+    // In milliseconds, as other stores report it.
     let modified = Timestamp::try_from(there.modified()?)
         .and_then(|time| Timestamp::from_millisecond(time.as_millisecond()));
     Ok(modified.ok().map(|modified| Entry { key, size: there.len(), modified }))
@@ -102,12 +123,25 @@ fn if_there<T>(path: &Path, result: io::Result<T>) -> io::Result<Option<T>> {
 #[cfg(test)]
 mod tests {
     use std::ffi::OsStr;
-    use std::os::unix::{ffi::OsStrExt, fs::symlink};
+    use std::os::unix::{
+        ffi::OsStrExt,
+        fs::{PermissionsExt, symlink},
+    };
 
     use futures::TryStreamExt;
 
     use super::*;
     use crate::store::{Store, Timeouts, files::Files};
+
+    #[tokio::test]
+    async fn a_file_that_cannot_be_read_still_has_a_size() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("plum");
+        fs::write(&path, "stone").unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o000)).unwrap();
+        let store = Files::open(root.path(), Timeouts::default()).await.unwrap();
+        assert_eq!(store.head(&"plum".parse().unwrap()).await.unwrap().size, 5);
+    }
 
     #[tokio::test]
     async fn foreign_names_and_odd_links_hide_no_object() {

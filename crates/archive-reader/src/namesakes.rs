@@ -1,0 +1,38 @@
+//! Names the later data of other UIDs for a sidecar, which has no listing that would show it.
+
+use std::sync::Arc;
+
+use crate::catalog::Catalog;
+use crate::inventory::Inventory;
+use crate::later::{Held, LaterKind};
+use crate::newest::not_searched;
+use crate::plan::RestorePlan;
+use crate::reader::Reader;
+
+impl Reader {
+    /// Adds warnings to a plan for `latest`. The operator names a backup, and reports later data in the status.
+    pub(crate) async fn note_namesakes(&self, plan: &mut RestorePlan) {
+        if plan.target.backup.is_some() {
+            return;
+        }
+        let backups = match self.source.namesakes().await {
+            Ok(backups) => backups,
+            Err(error) => return plan.warnings.push(not_searched(&error)),
+        };
+        let mut others = Inventory { store: self.source.name(), ..Inventory::default() };
+        for backup in backups {
+            others.archives.entry(backup.archive.clone()).or_default();
+            others.catalog.backups.push(Arc::new(backup));
+        }
+        for later in self.unmentioned(&Held::of_plan(plan), &others, &Catalog::default()) {
+            // With a UID, the user has chosen between them.
+            if matches!(later.kind, LaterKind::Concurrent(_)) {
+                continue;
+            }
+            // The namespace and the name in a sidecar's paths are placeholders.
+            let uid = format!("UID {}", later.archive.uid());
+            plan.warnings.push(later.to_string().replace(&later.archive.to_string(), &uid));
+            plan.later.push(later);
+        }
+    }
+}
