@@ -25,8 +25,10 @@ pub(super) struct Failures(BTreeMap<Work, Failing>);
 impl Failures {
     pub(super) fn add(&mut self, work: Work, problem: &BackupError, now: Timestamp) {
         let before = self.0.get(&work);
+        // A failed backup replaces a failed listing in the status, but it is the same outage.
+        let listing = self.0.get(&Work::List).filter(|_| work == Work::Backup);
         let failing = Failing {
-            since: before.map_or(now, |failing| failing.since),
+            since: before.or(listing).map_or(now, |failing| failing.since),
             attempts: before.map_or(1, |failing| failing.attempts.saturating_add(1)),
             reason: problem.reason.to_owned(),
             message: problem.message.clone(),
@@ -50,5 +52,20 @@ impl Failures {
 
     pub(super) fn worst(&self) -> Option<&Failing> {
         self.0.values().next()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_that_a_listing_has_noticed_keeps_its_start_when_a_backup_fails_too() {
+        let problem = BackupError::new("Unavailable", "the store is unreachable");
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let mut failures = Failures::default();
+        failures.add(Work::List, &problem, at(10));
+        failures.add(Work::Backup, &problem, at(20));
+        assert_eq!(failures.worst().unwrap().since, at(10));
     }
 }
