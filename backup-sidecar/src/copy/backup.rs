@@ -9,7 +9,7 @@ use archive::{
     key::Key,
     layout::{ArchivePath, BackupId, ESCROWED_KEYS},
     manifest::Manifest,
-    store::{Put, Span, Store, Upload},
+    store::{Span, Store, Upload},
     verification::{Depth, Verification},
 };
 use archive_reader::Finding;
@@ -32,6 +32,10 @@ pub(super) async fn copy(
 ) -> Result<Option<String>> {
     // A folder is named after the start alone, so another ID could claim the data of a backup that is there.
     if let Some(other) = catalogue::list_in(&to.store, archive, id.start()).await?.first() {
+        // Another process has copied it since the listing.
+        if other.id == id {
+            return Box::pin(check(to, archive, id)).await;
+        }
         return Ok(Some(format!(
             "its folder in {} holds the backup {}",
             to.store.name(),
@@ -152,7 +156,11 @@ async fn data(
         }
         return Err(error);
     }
-    upload.finish().await.map_err(in_target)?;
+    match upload.finish().await {
+        // The sidecar and `copy` may both be copying it. Reading it back shows whether it is whole.
+        Ok(_) | Err(Error::AlreadyExists(_)) => {}
+        Err(error) => return Err(in_target(error)),
+    }
     fault::point("copy-before-read-back");
     read(to, archive, manifest, None).await.map_err(in_target)
 }
@@ -182,15 +190,15 @@ async fn read(
     Ok(())
 }
 
-/// Writes a small object under its stored name, and reads it back. Replaces what an interrupted round has left, and
-/// removes bytes that arrived changed.
+/// Writes a small object under its stored name, and reads it back. Keeps the same bytes from another process or an
+/// interrupted round, and removes any others.
 pub(super) async fn put(to: &Side, key: &Key, bytes: Bytes, lock: Option<Timestamp>) -> Result<()> {
     let store = to.store.inner();
     let writing = async {
         let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-        let is_created = store.put_if_absent(key, bytes.clone(), lock).await? == Put::Created;
+        store.put_if_absent(key, bytes.clone(), lock).await?;
         let there = store.get(key, Span::ALL).await?;
-        if is_created && there.size() == size && there.bytes(size).await? == bytes {
+        if there.size() == size && there.bytes(size).await? == bytes {
             return Ok(());
         }
         store.delete(key).await?;

@@ -94,6 +94,25 @@ async fn after_a_kill_at_each_point_all_that_is_listed_is_whole() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn a_copy_that_another_process_overtakes_succeeds_and_deletes_nothing() {
+    let pair = Pair::new().await;
+    let points = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("tcp://{}", points.local_addr().unwrap());
+    let slow = pair.command(&[]).env("ETCD_FAULT_POINT", address).spawn().unwrap();
+    // It waits at its first fault point, in the middle of the first backup.
+    let waiting = tokio::time::timeout(testbed::TIMEOUT, points.accept()).await.unwrap().unwrap();
+    pair.copy(&[]).await;
+    drop((points, waiting));
+
+    let run = Run::of(slow).await;
+
+    assert_eq!(run.code, Some(0), "{run:?}");
+    assert_eq!(pair.far.ids().await, pair.log.archive.ids().await);
+    pair.check_copy().await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn nothing_that_happens_to_the_first_store_harms_the_copy() {
     let pair = Pair::new().await;
     assert_eq!(pair.copy(&[]).await, [2, 0, 0]);
