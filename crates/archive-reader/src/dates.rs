@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use archive::timeline::Moment;
+use archive::{log::CLOCK_TOLERANCE, manifest::Follows, timeline::Moment};
 use jiff::Timestamp;
 
 use crate::{
@@ -18,12 +18,16 @@ pub(crate) fn contradiction(catalog: &Catalog, plan: &RestorePlan) -> Option<Str
     let (newer, rest) = catalog.backups.split_at(catalog.backups.iter().position(is_before)?);
     let (chosen, older) = rest.split_first()?;
     let wanted = seconds(wanted);
-    if let Some(older) = older.iter().find(|one| one.is_good() && seconds(one.taken_by()) > wanted)
-    {
+    let older = older.iter().find(|one| one.is_good() && seconds(one.taken_by()) > wanted);
+    // Backups of one revision are in the order of their times, so only the record shows which was the first.
+    let recorded = chosen.follows.as_ref().and_then(Follows::last_started);
+    let bound = wanted.max(chosen.stored.finish_time);
+    let recorded = recorded.filter(|id| id.start().duration_since(bound) > CLOCK_TOLERANCE);
+    if let Some(older) = older.map(|one| one.id).or(recorded) {
         return Some(format!(
-            "a clock was wrong, so the state at {wanted} is unknown: backup {} was taken after backup {}, but has an \
-             earlier time",
-            chosen.id, older.id
+            "a clock was wrong, so the state at {wanted} is unknown: backup {} was taken after backup {older}, but has \
+             an earlier time",
+            chosen.id
         ));
     }
     if plan.is_marked {

@@ -1,7 +1,7 @@
 //! Decides whether a choice is exactly what was asked for. Pure functions of the timeline.
 
 use archive::{
-    log::{self, Run, Step},
+    log::{self, PieceName, Run, Step},
     manifest::Follows,
     timeline::{Choice, Snapshot, Timeline},
 };
@@ -39,11 +39,16 @@ pub(crate) fn latest(
         };
         timeline.logs.iter().find_map(|log| {
             let is_own = log.uid == chosen.uid;
-            // What the backup's writer saw in another archive is earlier, whatever its time.
-            let seen = follows.and_then(|it| it.seen(&log.uid)).map_or(0, |seen| seen.revision);
-            let is_unseen = |run: &Run| run.pieces.iter().any(|listed| listed.name.last > seen);
+            // What the backup's writer saw is earlier, whatever its time.
+            let seen = follows.and_then(|it| it.seen(&log.uid)).unwrap_or_default();
+            let is_unseen = |name: PieceName| {
+                // In its own archive, another etcd may have continued with lower revisions.
+                let is_new = is_own && !name.is_empty() && Some(name.into()) > seen.last;
+                is_new || name.last > seen.revision
+            };
             let mut unused = log.runs.iter().filter(|run| {
-                if is_own { !own.contains(&run.id) } else { of_this_etcd(run) && is_unseen(run) }
+                let is_unused = if is_own { !own.contains(&run.id) } else { of_this_etcd(run) };
+                is_unused && run.pieces.iter().any(|listed| is_unseen(listed.name))
             });
             let run = unused.find(|run| is_later(run))?.id;
             let uid = &log.uid;

@@ -83,6 +83,8 @@ pub enum LaterKind {
     Log,
     /// Changes in a log whose archive has no backup.
     LogWithoutBackup,
+    /// Data of another etcd, in an archive that already had higher revisions. The backup is the one that started last.
+    LowerRevisions(Option<BackupId>),
     /// Changes in an unencrypted log while keys are in use, and the archive's newest unencrypted backup.
     UnsignedLog(Option<BackupId>),
     /// The data of a backup that has no manifest, with its start.
@@ -96,7 +98,12 @@ pub fn later(held: &Held, inventories: &[Inventory]) -> Vec<Later> {
     for inventory in inventories {
         for archive in inventory.archives.keys().filter(|one| is_namesake(one, &held.archive)) {
             let place = Place { held, inventory, archive };
-            found.extend(place.backup().or_else(|| place.log()));
+            let backup = place.backup();
+            // A cluster that may be running says nothing about which data is later.
+            if backup.as_ref().is_none_or(|one| matches!(one.kind, LaterKind::Concurrent(_))) {
+                found.extend(place.log().or_else(|| place.lower_revisions()));
+            }
+            found.extend(backup);
             found.extend(place.unsigned_log());
             found.extend(place.incomplete());
         }
@@ -214,6 +221,28 @@ impl Place<'_> {
         self.is_later(last).then(|| self.found(kind, last.last))
     }
 
+    /// `serve` keeps its UID when etcd is replaced. What it stores then is not the end of its archive by revision. In
+    /// the held archive, the runs of the log show that.
+    fn lower_revisions(&self) -> Option<Later> {
+        let contents = self.inventory.archives.get(self.archive).filter(|_| !self.is_own())?;
+        let last = contents.last_dated()?;
+        let newest = self.newest()?.id.revision();
+        let runs = &contents.runs;
+        let pieces = [false, true].into_iter().filter_map(|unsigned| last_piece(runs, unsigned));
+        let highest = pieces.map(|piece| piece.last).fold(newest, u64::max);
+        let is_later = match self.seen() {
+            // A merge gives the same revision a later date.
+            Some(Seen { last: Some(seen), revision, .. }) => {
+                last > seen
+                    && last.revision <= revision
+                    && last.revision.min(seen.revision) < revision
+            }
+            _ => last.revision < highest && Some(last.time) > self.held.time,
+        };
+        is_later
+            .then(|| self.found(LaterKind::LowerRevisions(contents.last_started), last.revision))
+    }
+
     fn unsigned_log(&self) -> Option<Later> {
         let last = last_piece(self.inventory.runs_of(self.archive), true)?;
         // The writer lists the store while it takes the snapshot, so it may have seen changes that the backup lacks.
@@ -287,6 +316,14 @@ impl fmt::Display for Later {
                 "the change log of {archive} has later changes, up to revision {revision}, but no backup to start from; \
                  if the store is a copy, finish copying it"
             ),
+            LaterKind::LowerRevisions(start) => {
+                write!(
+                    f,
+                    "{archive} has later data of an etcd with lower revisions, up to revision {revision}"
+                )?;
+                let Some(id) = start else { return Ok(()) };
+                write!(f, "; select it with --uid {uid} --backup {id} --at latest")
+            }
             LaterKind::UnsignedLog(start) => {
                 write!(
                     f,

@@ -66,7 +66,7 @@ impl Reader {
         let since = alone.since(choice.snapshot);
         let ends_at = is_newest.then(|| inexact::end_time(&choice, &since));
         let lost = match ends_at {
-            Some(time) => inexact::latest(&alone, &choice, time, None),
+            Some(time) => inexact::latest(&alone, &choice, time, backup.follows.as_ref()),
             None => lost(&alone, &choice, &since)
                 .or_else(|| lost_at_end(&alone, &choice, next?))
                 .filter(|_| end.is_none_or(|it| it.revision() > until)),

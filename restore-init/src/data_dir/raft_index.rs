@@ -5,7 +5,7 @@
 //! request of that client times out, and the client does not log in again.
 
 use archive::manifest::Manifest;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::member::Member;
 
@@ -13,6 +13,12 @@ use super::member::Member;
 pub(crate) const NOT_RAISED: &str = "clients that logged in with a password before the restore must be restarted, or \
                                      their requests time out";
 
+/// The remark for data with passwords whose index rests on a clock that has gone back.
+pub(crate) const CLOCK_IS_BEHIND: &str = "this machine's clock is behind the backup's; if clients that logged in with a \
+                                          password before the restore get no answer, restart them";
+
+/// Machines whose clocks differ by less than this are not worth a remark.
+const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 /// More entries than etcd writes between two backups.
 const JUMP: u64 = 1_000_000_000;
 /// Leaves room for etcd's entries within the signed numbers of the operator's status.
@@ -28,6 +34,11 @@ pub(crate) fn choose(member: &Member, backup: &Manifest, bumps_revision: bool) -
     // and not if the user asks for the old revisions as well.
     let overrides_token = backup.auth_enabled && bumps_revision;
     (member.has_random_token || overrides_token).then(|| above(backup.raft_applied_index, now()))
+}
+
+/// Whether the clock is known to be too far behind for [`choose`].
+pub(crate) fn is_clock_behind(backup: &Manifest) -> bool {
+    backup.started.duration_since(now()) > CLOCK_TOLERANCE
 }
 
 /// The time in microseconds is above the index of every earlier etcd, restored or not, because no etcd applies a million

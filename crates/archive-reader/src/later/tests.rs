@@ -201,3 +201,33 @@ fn everything_of_the_name_is_later_than_an_empty_cluster() {
     let other = ArchivePath::new("shop", "other", "new").unwrap();
     assert_eq!(later(&Held::nothing(&other), &stores), []);
 }
+
+#[test]
+fn a_second_cluster_that_may_be_running_does_not_hide_its_later_changes() {
+    let first = backup("a", 4, 10, Some(&[]));
+    let other = backup("b", 10, 20, Some(&[&first]));
+    let held = backup("a", 10, 30, Some(&[&first, &other]));
+    let mut inventory = store(&[&first, &other, &held]);
+    add_log(&mut inventory, "b", 12, 40, Usability::Usable);
+    assert_eq!(kinds(&held, &[inventory]), [LaterKind::Log, LaterKind::Concurrent(other.id)]);
+}
+
+#[test]
+fn an_etcd_with_lower_revisions_in_another_archive_is_later_unless_the_writer_has_seen_it() {
+    let replaced = backup("served", 30, 10, Some(&[]));
+    let lower = backup("served", 1, 20, Some(&[&replaced]));
+    // Its clock is ahead, so only its record can tell.
+    let before = backup("other", 40, 9000, Some(&[&replaced]));
+    let after = backup("other", 40, 9000, Some(&[&replaced, &lower]));
+    let with = |held: &Backup| {
+        let mut inventory = store(&[&replaced, &lower, held]);
+        inventory.archives.get_mut(&path("served")).unwrap().last_started = Some(lower.id);
+        inventory
+    };
+    let found = [LaterKind::LowerRevisions(Some(lower.id))];
+    assert_eq!(kinds(&before, &[with(&before)]), found);
+    assert_eq!(kinds(&after, &[with(&after)]), []);
+    let mut logged = with(&after);
+    add_log(&mut logged, "served", 2, 25, Usability::Usable);
+    assert_eq!(kinds(&after, &[logged]), found);
+}

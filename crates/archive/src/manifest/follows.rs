@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    inventory::{Listing, StoredRun},
+    inventory::{Dated, Listing, StoredRun},
     layout::{ArchivePath, BackupId},
 };
 
@@ -28,6 +28,9 @@ pub struct Seen {
     pub backup: Option<BackupId>,
     /// The highest revision in its backups and its change log.
     pub revision: u64,
+    /// Its backup or change with the latest date. This moves on even if the archive gets an etcd with lower revisions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last: Option<Dated>,
 }
 
 impl Follows {
@@ -39,7 +42,7 @@ impl Follows {
         }
         for (archive, contents) in &listing.archives {
             if let Some(revision) = contents.runs.iter().filter_map(last_change).max() {
-                follows.add(archive, None, revision);
+                follows.add(archive, Seen { backup: None, revision, last: contents.last_dated() });
             }
         }
         follows
@@ -47,7 +50,10 @@ impl Follows {
 
     /// Adds a backup, such as one in a second store.
     pub fn add_backup(&mut self, archive: &ArchivePath, id: BackupId) {
-        self.add(archive, Some(id), id.revision());
+        self.add(
+            archive,
+            Seen { backup: Some(id), revision: id.revision(), last: Some(id.into()) },
+        );
     }
 
     /// `None` if the writer found nothing under this UID.
@@ -60,13 +66,19 @@ impl Follows {
         self.seen(archive.uid()).is_some_and(|seen| seen.backup >= Some(id))
     }
 
-    fn add(&mut self, archive: &ArchivePath, backup: Option<BackupId>, revision: u64) {
+    /// The backup with the latest start among the newest of each archive.
+    pub fn last_started(&self) -> Option<BackupId> {
+        self.0.values().filter_map(|seen| seen.backup).max_by_key(BackupId::start)
+    }
+
+    fn add(&mut self, archive: &ArchivePath, found: Seen) {
         if self.0.len() >= MAX_ARCHIVES && !self.0.contains_key(archive.uid()) {
             return;
         }
         let seen = self.0.entry(archive.uid().to_owned()).or_default();
-        seen.backup = seen.backup.max(backup);
-        seen.revision = seen.revision.max(revision);
+        seen.backup = seen.backup.max(found.backup);
+        seen.revision = seen.revision.max(found.revision);
+        seen.last = seen.last.max(found.last);
     }
 }
 

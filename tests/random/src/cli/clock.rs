@@ -14,6 +14,7 @@ use crate::ledger::Time;
 
 const LINTS: [&str; 3] = ["-Wall", "-Wextra", "-Werror"];
 
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Clock {
     folder: PathBuf,
     /// Seconds by which the right time is ahead of this machine's.
@@ -22,6 +23,9 @@ pub struct Clock {
     error: i64,
     is_store_right: bool,
     pub was_wrong: bool,
+    /// Whether a restored etcd has taken over.
+    pub has_dated_a_restore: bool,
+    pub has_gone_back_since_a_restore: bool,
 }
 
 impl Clock {
@@ -29,8 +33,15 @@ impl Clock {
         let source = folder.join("clock.c");
         fs::write(&source, include_str!("clock.c"))?;
         tool(Command::new("cc").args(LINTS).arg("-o").arg(folder.join("clock")).arg(source))?;
-        let clock =
-            Self { folder: folder.into(), passed: 0, error: 0, is_store_right, was_wrong: false };
+        let clock = Self {
+            folder: folder.into(),
+            passed: 0,
+            error: 0,
+            is_store_right,
+            was_wrong: false,
+            has_dated_a_restore: false,
+            has_gone_back_since_a_restore: false,
+        };
         clock.publish()?;
         Ok(clock)
     }
@@ -68,6 +79,7 @@ impl Clock {
 
     /// Sets the error, and lets time pass in the same step.
     pub fn set_error(&mut self, seconds: i64, passing: i64) -> Result<()> {
+        self.has_gone_back_since_a_restore |= self.has_dated_a_restore && seconds < self.error;
         self.error = seconds;
         self.was_wrong |= seconds != 0;
         self.pass(passing)

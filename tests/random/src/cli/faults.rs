@@ -79,6 +79,11 @@ impl World {
         if part == Part::Note {
             self.kept.clear();
         }
+        if which == Which::First
+            && let Some(follower) = &mut self.follower
+        {
+            follower.knows_damage = false;
+        }
         self.store_mut(which).tamper();
         Ok(true)
     }

@@ -40,8 +40,14 @@ impl World {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&log)?);
         let earlier_files = self.store(Which::First).contents.files.clone();
         let knows_damage = !self.store(Which::First).is_unverified;
-        self.follower =
-            Some(Follower { child: command.spawn()?, log, keys, earlier_files, knows_damage });
+        self.follower = Some(Follower {
+            child: command.spawn()?,
+            log,
+            keys,
+            earlier_files,
+            knows_damage,
+            reached: None,
+        });
         Ok(true)
     }
 
@@ -90,7 +96,11 @@ impl World {
                 }
                 return self.scan();
             }
-            if !self.store(Which::First).is_writable() || self.is_caught_up() {
+            let is_caught_up = self.is_caught_up();
+            if is_caught_up && let Some(follower) = &mut self.follower {
+                follower.reached = Some(self.ledger.current());
+            }
+            if !self.store(Which::First).is_writable() || is_caught_up {
                 println!("waited {:.1?} for the follower", start.elapsed());
                 return Ok(());
             }
@@ -119,8 +129,14 @@ impl World {
             is_usable && uids.contains(&it.uid.as_str())
         };
         let current = self.ledger.original(self.ledger.current());
+        // Every etcd begins empty, so the backup of an empty one can start the log of another.
+        let is_empty = |it: &&Object| is_own(it) && self.ledger[it.state].revision == 1;
+        let starts_empty = contents.backups().iter().any(is_empty);
+        let is_logged = |it: &Object| is_own(it) && self.ledger.original(it.state) == current;
         contents.reach_with(&self.ledger, is_own).all.contains(&current)
+            || (starts_empty && contents.objects.iter().any(is_logged))
             || (is_hidden && !uids.is_empty() && contents.mentions(&self.ledger, current))
+            || (is_hidden && follower.reached == Some(self.ledger.current()))
     }
 
     pub async fn stop_following(&mut self, kill: bool) -> Result<bool> {

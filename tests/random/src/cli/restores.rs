@@ -79,7 +79,7 @@ impl World {
             // The first inspection has cleared the alarms.
             self.inspect(&mut client, &input, &output, used.is_none(), keep_revisions).await?
         } else {
-            self.continue_on(&folder, &input, &output, keep_revisions).await?
+            self.continue_on(&folder, &input, &output, same_id, keep_revisions).await?
         };
         // The manual promises that the same command changes nothing, although the store may have changed.
         let is_repeated =
@@ -126,6 +126,7 @@ impl World {
         folder: &Path,
         input: &Input,
         output: &Output,
+        same_id: bool,
         keep_revisions: bool,
     ) -> Result<Vec<StateId>> {
         let mut old_client = self.site.connect(&self.site.live, self.site.has_passwords).await?;
@@ -140,8 +141,10 @@ impl World {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        // A restore that keeps the revisions may instead say that clients need a restart.
-        let is_excused = keep_revisions && output.has_warned();
+        // The two cases of docs/command-line.md#clients-with-a-password.
+        let keeps_ids = same_id && keep_revisions && output.has_warned();
+        let is_excused = keeps_ids || self.clock.has_gone_back_since_a_restore;
+        self.clock.has_dated_a_restore = true;
         if !is_excused && tokio::time::timeout(RECONNECT, carry_on).await.is_err() {
             self.violate(Rule::Clients, "run", "a client from before the restore gets no answer");
         }

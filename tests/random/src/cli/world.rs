@@ -56,8 +56,10 @@ pub struct Follower {
     pub keys: Held,
     /// The files that the first store had when it started.
     pub earlier_files: Vec<String>,
-    /// All damage had been verified when it started.
+    /// All damage had been verified when it started. It looks for later damage only every ten minutes.
     pub knows_damage: bool,
+    /// The last state that it has stored.
+    pub reached: Option<StateId>,
 }
 
 pub struct World {
