@@ -13,5 +13,6 @@ mod restorable;
 mod superseded;
 
 pub use items::Inventory;
+pub(crate) use items::is_of_log;
 pub use keep::{Decision, LockRule, Rules};
 pub use log_needs::LogRule;

@@ -1,19 +1,10 @@
 //! What an unreadable folder may hide, judging by its name.
 
-use archive::{
-    key::Key,
-    layout::ArchivePath,
-    log::{self, Run},
-    timeline::Moment,
-};
+use archive::{key::Key, layout::ArchivePath, log::Run, timeline::Moment};
 use jiff::Timestamp;
 
+use crate::inventory::is_of_log;
 use crate::plan::{RestorePlan, missing_after};
-
-/// Whether this is the folder of the archive's change log, or of one of its runs.
-pub(crate) fn is_of_log(folder: &Key, archive: &ArchivePath) -> bool {
-    log::folder(archive).is_ok_and(|log| *folder == log || folder.folder() == Some(log))
-}
 
 /// A folder that may hold later data of the plan's own archive makes `latest` inexact. For a time, it means that the
 /// plan may not be the last stored state before it. `runs` are the archive's readable ones.

@@ -7,6 +7,7 @@ use archive::{
     inventory::{Contents, StoredRun},
     key::Key,
     layout::ArchivePath,
+    log,
 };
 use jiff::Timestamp;
 
@@ -50,4 +51,9 @@ impl Inventory {
         let pieces = runs.flat_map(|stored| &stored.run.pieces).map(|piece| piece.modified);
         backups.map(|listed| listed.committed).chain(pieces).max()
     }
+}
+
+/// Whether this is the folder of the archive's change log, or of one of its runs.
+pub(crate) fn is_of_log(folder: &Key, archive: &ArchivePath) -> bool {
+    log::folder(archive).is_ok_and(|log| *folder == log || folder.folder() == Some(log))
 }

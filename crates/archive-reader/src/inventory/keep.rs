@@ -11,10 +11,10 @@ use archive::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    items::Inventory,
+    items::{Inventory, is_of_log},
     log_needs::{LogRule, Need, may_be_intact},
 };
-use crate::{backup::Backup, skipped::is_of_log};
+use crate::backup::Backup;
 
 /// What a caller knows and wants.
 #[derive(Clone, Debug, PartialEq, Eq)]
