@@ -72,7 +72,7 @@ mod tests {
     async fn one_in_an_archive_tier_is_not_marked_as_damaged() {
         for object in ["manifest-", "data.db"] {
             let faults = Faults { archived: vec![object.to_owned()].into(), ..Faults::default() };
-            let store = FailingStore { store: Objects::memory().into(), faults: faults.into() };
+            let store = FailingStore { store: Objects::memory().into(), hook: faults.into() };
             let store: Arc<dyn Store> = Arc::new(store);
             let archive = ArchivePath::new("shop", "kv", "u-1").unwrap();
             let time = "2026-11-24T03:00:00Z".parse().unwrap();

@@ -3,6 +3,8 @@
 mod archive;
 pub(crate) mod failing_store;
 mod failures;
+#[path = "../../../crates/archive/tests/support/hooked.rs"]
+pub(crate) mod hooked;
 mod orders;
 mod stop;
 mod times;

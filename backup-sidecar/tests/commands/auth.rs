@@ -12,7 +12,7 @@ use testbed::{
     until,
 };
 
-use crate::harness::{Archive, Run, output};
+use crate::harness::{Archive, Run};
 
 testbed::on_each_version!(with_a_password_only_root_takes_backups);
 
@@ -20,9 +20,7 @@ async fn with_a_password_only_root_takes_backups(version: Version) {
     let cluster = Cluster::start(version, 1).await;
     let archive = Archive::in_a_folder();
     let url = cluster.members[0].place.client_url.clone();
-    let ctl = |words: &[&str]| {
-        output(version.program("etcdctl"), &[&["--endpoints", &url], words].concat())
-    };
+    let ctl = |words: &[&str]| version.etcdctl(&url, words);
     let early = archive.take(&cluster, &["--user", "root:secret"]).await;
     assert!(!early.auth_enabled);
     ctl(&["user", "add", "root:secret"]);
@@ -104,17 +102,20 @@ impl Orchard {
 
     /// The flags of a client with the certificate of this user; etcdctl's are the same.
     fn flags(&self, user: &str) -> Vec<String> {
+        [vec!["--endpoints".to_owned(), self.urls()], self.certificate_flags(user)].concat()
+    }
+
+    fn certificate_flags(&self, user: &str) -> Vec<String> {
         let path = |name: String| self.folder.path().join(name).display().to_string();
         let [ca, certificate, key] =
             ["ca.crt".to_owned(), format!("{user}.crt"), format!("{user}.key")].map(path);
-        let flags =
-            ["--endpoints", &self.urls(), "--cacert", &ca, "--cert", &certificate, "--key", &key];
+        let flags = ["--cacert", &ca, "--cert", &certificate, "--key", &key];
         flags.map(str::to_owned).into()
     }
 
     fn ctl(&self, user: &str, words: &[&str]) -> bool {
-        let mut ctl = std::process::Command::new(VERSION.program("etcdctl"));
-        ctl.args(self.flags(user)).args(words).output().unwrap().status.success()
+        let mut ctl = VERSION.etcdctl_command(&self.urls(), words);
+        ctl.args(self.certificate_flags(user)).output().unwrap().status.success()
     }
 
     /// Whether a member answers a status call of this user but refuses the hash of a future revision.

@@ -24,8 +24,7 @@ async fn saved(version: Version, archive: &Archive) -> (Cluster, Vec<u8>) {
         client.put(key.as_bytes(), value).await.unwrap();
     }
     let (file, url) = (archive.scratch("saved.db"), &cluster.members[0].place.client_url);
-    let words = ["--endpoints", url, "snapshot", "save", file.to_str().unwrap()];
-    output(version.program("etcdctl"), &words);
+    version.etcdctl(url, &["snapshot", "save", file.to_str().unwrap()]);
     let bytes = std::fs::read(file).unwrap();
     (cluster, bytes)
 }
@@ -211,7 +210,7 @@ async fn the_history_of_a_file_names_the_file_and_no_backup() {
     let (file, url) = (archive.scratch("compacted.db"), &cluster.members[0].place.client_url);
     let file = file.to_str().unwrap();
     for words in [&["compact", "3", "--physical"], &["snapshot", "save", file]] {
-        output(V.program("etcdctl"), &[&["--endpoints", url][..], words].concat());
+        V.etcdctl(url, words);
     }
     let run = archive.run(&["history", "/fig", "--file", file]).await;
     assert!(run.stderr.starts_with(&format!("reading revisions 1 to 4 from {file}\n")), "{run:?}");

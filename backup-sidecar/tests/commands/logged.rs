@@ -55,10 +55,7 @@ fn random() -> fastrand::Rng {
 /// Puts and deletes single keys and ranges. Some keys have leases, and some of the leases end.
 async fn work(version: Version, cluster: &Cluster, rounds: u32) -> i64 {
     let (client, url) = (cluster.client(0).await, &cluster.members[0].place.client_url);
-    let etcdctl = |words: &[&str]| {
-        let words = [&["--endpoints", url], words].concat();
-        String::from_utf8(output(version.program("etcdctl"), &words)).unwrap()
-    };
+    let etcdctl = |words: &[&str]| version.etcdctl(url, words);
     let mut random = random();
     for round in 0..rounds {
         for number in 0..40 {
@@ -278,7 +275,7 @@ async fn the_changes_around_a_moment_are_shown_without_values() {
         log.client.put(format!("/plum/{number}").as_bytes(), b"secret").await.unwrap();
     }
     let url = &log.cluster.members[0].place.client_url;
-    output(Version::V3_6.program("etcdctl"), &["--endpoints", url, "del", "--prefix", "/plum"]);
+    Version::V3_6.etcdctl(url, &["del", "--prefix", "/plum"]);
     assert_eq!(log.put("/fig", "secret").await, 16);
 
     let shown = log.archive.run(&["show", "--revision=15", "--around=2"]).await.stdout;

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use testbed::{cluster::Cluster, programs::Version};
 
-use crate::harness::{Archive, Run, output};
+use crate::harness::{Archive, Run};
 
 const V: Version = Version::V3_6;
 /// As a real API server has stored it: `db` in the namespace `shop`.
@@ -45,8 +45,7 @@ impl Scene {
     }
 
     fn etcdctl(&self, words: &[&str]) {
-        let url = self.cluster.members[0].place.client_url.as_str();
-        output(V.program("etcdctl"), &[&["--endpoints", url], words].concat());
+        V.etcdctl(&self.cluster.members[0].place.client_url, words);
     }
 
     async fn run(&self, line: &str) -> Run {

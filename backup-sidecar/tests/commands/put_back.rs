@@ -3,7 +3,7 @@
 use testbed::{cluster::Cluster, programs::Version};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 
-use crate::harness::{Archive, Run, noise, output};
+use crate::harness::{Archive, Run, noise};
 
 testbed::on_each_version!(keys_become_what_they_were_and_others_are_left_alone);
 
@@ -18,10 +18,7 @@ async fn keys_become_what_they_were_and_others_are_left_alone(version: Version) 
     let cluster = Cluster::start(version, 1).await;
     let (archive, client) = (Archive::in_a_folder(), cluster.client(0).await);
     let url = &cluster.members[0].place.client_url;
-    let etcdctl = |words: &[&str]| {
-        let words = [&["--endpoints", url], words].concat();
-        String::from_utf8(output(version.program("etcdctl"), &words)).unwrap()
-    };
+    let etcdctl = |words: &[&str]| version.etcdctl(url, words);
     // The keys exceed the limits of one transaction, both in number and in size.
     for number in 0..250 {
         client.put(format!("/fig/{number:03}").as_bytes(), b"sweet").await.unwrap();

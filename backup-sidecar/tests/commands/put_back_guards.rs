@@ -3,7 +3,7 @@
 use etcd::MemberClient;
 use testbed::{cluster::Cluster, member::Place, programs::Version};
 
-use crate::harness::{Archive, Run, output};
+use crate::harness::{Archive, Run};
 
 const V: Version = Version::V3_6;
 
@@ -38,9 +38,7 @@ impl Shop {
     }
 
     fn etcdctl(&self, line: &str) -> String {
-        let words: Vec<_> =
-            ["--endpoints", self.url()].into_iter().chain(line.split(' ')).collect();
-        String::from_utf8(output(V.program("etcdctl"), &words)).unwrap()
+        V.etcdctl(self.url(), &line.split(' ').collect::<Vec<_>>())
     }
 
     /// Every key with its value.

@@ -13,7 +13,7 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use crate::followed::Followed;
-use crate::harness::{Archive, Run, flip, output};
+use crate::harness::{Archive, Run, flip};
 
 const PLUGIN: [&str; 2] = ["--plugin-command", "kubectl etcd -n shop"];
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
@@ -108,7 +108,7 @@ async fn a_spike_leads_to_commands_that_bring_the_deleted_keys_back() {
         all.into_iter().map(|it| (it.key, it.value)).collect()
     };
     let before = pairs().await;
-    output(Version::V3_6.program("etcdctl"), &["--endpoints", url, "del", "--prefix", "/shop/"]);
+    Version::V3_6.etcdctl(url, &["del", "--prefix", "/shop/"]);
     log.put("/fig", "after").await;
     stop(follow).await;
 

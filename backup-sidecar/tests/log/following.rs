@@ -10,7 +10,7 @@ use testbed::{
 use tokio::process::Child;
 
 use crate::{
-    harness::{Archive, output},
+    harness::Archive,
     reading::{self, Log},
     writer::Writer,
 };
@@ -95,12 +95,9 @@ fn number(row: &mut Vec<u8>, tag: u8, mut number: u64) {
 /// Writes a key with a lease of ten minutes, and returns the lease ID.
 fn put_with_lease(version: Version, cluster: &Cluster, key: &str) -> i64 {
     let url = &cluster.members[0].place.client_url;
-    let etcdctl = |words: &[&str]| {
-        output(version.program("etcdctl"), &[&["--endpoints", url], words].concat())
-    };
-    let granted = String::from_utf8(etcdctl(&["lease", "grant", "600"])).unwrap();
+    let granted = version.etcdctl(url, &["lease", "grant", "600"]);
     let lease = granted.split_whitespace().nth(1).unwrap();
-    etcdctl(&["put", key, "value", "--lease", lease]);
+    version.etcdctl(url, &["put", key, "value", "--lease", lease]);
     i64::from_str_radix(lease, 16).unwrap()
 }
 

@@ -8,7 +8,7 @@ use testbed::{
 
 use crate::{
     following::{follow, follow_with, reaches, stop},
-    harness::{Archive, output},
+    harness::Archive,
     writer::Writer,
 };
 
@@ -59,11 +59,8 @@ async fn with_passwords_another_member_is_watched_too(version: Version) {
     let cluster = Cluster::start(version, 3).await;
     let archive = Archive::in_a_folder();
     let url = &cluster.members[0].place.client_url;
-    for words in [["user", "add", "root:secret"], ["auth", "enable", ""]] {
-        let words = words.iter().filter(|word| !word.is_empty()).copied();
-        let words: Vec<_> = ["--endpoints", url].into_iter().chain(words).collect();
-        output(version.program("etcdctl"), &words);
-    }
+    version.etcdctl(url, &["user", "add", "root:secret"]);
+    version.etcdctl(url, &["auth", "enable"]);
     let child = follow_with(&archive, &cluster, &["--user", "root:secret"]).await;
     for member in 0..3 {
         let writer = Writer::start(vec![root(&cluster, (member + 1) % 3).await]);

@@ -13,7 +13,7 @@ use testbed::{
 };
 use tokio::process::Child;
 
-use crate::harness::{Archive, output};
+use crate::harness::Archive;
 
 pub struct Scene {
     pub version: Version,
@@ -56,9 +56,8 @@ impl Scene {
     }
 
     pub fn etcdctl(&self, line: &str) {
-        let url = format!("--endpoints={}", self.cluster.members[0].place.client_url);
-        let words: Vec<_> = line.split(' ').chain([url.as_str()]).collect();
-        output(self.version.program("etcdctl"), &words);
+        let url = &self.cluster.members[0].place.client_url;
+        self.version.etcdctl(url, &line.split(' ').collect::<Vec<_>>());
     }
 
     pub fn enable_auth(&self) {

@@ -6,7 +6,7 @@ use testbed::{cluster::Cluster, eventually, programs::Version, until};
 
 use crate::{
     following::{follow, follow_with, reaches, stop},
-    harness::{Archive, output},
+    harness::Archive,
     members::root,
 };
 
@@ -42,9 +42,7 @@ async fn fetch(archive: &Archive, revision: u64) -> Value {
 }
 
 fn etcdctl(version: Version, cluster: &Cluster, line: &str) {
-    let url = format!("--endpoints={}", cluster.members[0].place.client_url);
-    let words: Vec<_> = line.split(' ').chain([url.as_str()]).collect();
-    output(version.program("etcdctl"), &words);
+    version.etcdctl(&cluster.members[0].place.client_url, &line.split(' ').collect::<Vec<_>>());
 }
 
 /// An etcd with the user root whose authentication is off.

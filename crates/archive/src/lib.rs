@@ -45,3 +45,10 @@ pub mod timeline;
 pub mod verification;
 
 pub use error::{Error, Result};
+
+// The tests of other crates include `hooked` too, so it names this crate as they do.
+#[cfg(test)]
+extern crate self as archive;
+#[cfg(test)]
+#[path = "../tests/support/hooked.rs"]
+mod hooked;

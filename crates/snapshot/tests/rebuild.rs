@@ -130,9 +130,7 @@ async fn a_key_whose_lease_has_ended_since_then_gets_one_that_ends(version: Vers
     assert_eq!(rebuilt.unknown_leases, 1);
     let restored = Restored::start(version, &file, &[]).await;
     let ask = |lease: &str| {
-        let mut etcdctl = std::process::Command::new(version.program("etcdctl"));
-        etcdctl.args(["--endpoints", &restored.place.client_url, "lease", "timetolive", lease]);
-        support::run(etcdctl.arg("--keys"), "")
+        version.etcdctl(&restored.place.client_url, &["lease", "timetolive", lease, "--keys"])
     };
     assert!(ask(&lost).contains("granted with TTL(3600s)") && ask(&lost).contains("[lost]"));
     assert!(ask(&kept).contains("granted with TTL(600s)") && ask(&kept).contains("[kept]"));

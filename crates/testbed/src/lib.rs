@@ -22,6 +22,7 @@ pub mod canned;
 pub mod cluster;
 mod deprecated;
 mod endless;
+mod etcdctl;
 pub mod kubeadm;
 pub mod member;
 pub mod minio;

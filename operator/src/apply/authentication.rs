@@ -275,9 +275,7 @@ mod tests {
             "user grant-role kv-client kv-client",
             "auth enable",
         ] {
-            let mut ctl = std::process::Command::new(version.program("etcdctl"));
-            ctl.args(["--endpoints", &url]).args(words.split(' '));
-            assert!(ctl.output().unwrap().status.success(), "{words}");
+            version.etcdctl(&url, &words.split(' ').collect::<Vec<_>>());
         }
         let endpoint = Endpoint { url, server_name: None };
         let connect = async |user: &User| {

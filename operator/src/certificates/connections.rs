@@ -208,8 +208,6 @@ impl fmt::Debug for EtcdConnections {
 #[cfg(test)]
 #[allow(clippy::large_futures, reason = "a test has a stack of its own")]
 mod tests {
-    use std::process::Command;
-
     use testbed::cluster::Cluster;
     use testbed::member::{Place, Process};
     use testbed::programs::Version;
@@ -232,9 +230,7 @@ mod tests {
             "user grant-role root root",
             "auth enable",
         ] {
-            let mut ctl = Command::new(version.program("etcdctl"));
-            ctl.args(["--endpoints", &url]).args(words.split(' '));
-            assert!(ctl.output().unwrap().status.success(), "{words}");
+            version.etcdctl(&url, &words.split(' ').collect::<Vec<_>>());
         }
         let address = url.trim_start_matches("http://");
         let is_let_in = async |access: &EtcdConnections| {
@@ -300,10 +296,10 @@ mod tests {
         let (certificate, key) =
             (file("root.crt", &pair.certificate), file("root.key", pair.key.expose()));
         for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
-            let mut ctl = Command::new(Version::V3_6.program("etcdctl"));
-            ctl.args(["--endpoints", &place.client_url, "--cacert", &ca, "--cert", &certificate]);
-            ctl.args(["--key", &key, "--insecure-skip-tls-verify"]).args(words.split(' '));
-            assert!(ctl.output().unwrap().status.success(), "{words}");
+            let mut all = vec!["--cacert", &ca, "--cert", &certificate, "--key", &key];
+            all.push("--insecure-skip-tls-verify");
+            all.extend(words.split(' '));
+            Version::V3_6.etcdctl(&place.client_url, &all);
         }
         let is_let_in = async |access: &EtcdConnections| {
             let (client, status) = access.ask(address, "orders", ANSWER_TIMEOUT).await;

@@ -32,9 +32,9 @@ struct Watch {
 
 impl Watch {
     fn start(version: Version, place: &Place, more: &[&str]) -> Self {
-        let mut command = Command::new(version.program("etcdctl"));
-        command.args(["--endpoints", &place.client_url, "watch", "--prefix", "/leaf/"]);
-        command.args(more).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let watch = version.etcdctl_command(&place.client_url, &["watch", "--prefix", "/leaf/"]);
+        let mut command = Command::from(watch);
+        command.args(more).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.kill_on_drop(true).spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         Self { child, lines }

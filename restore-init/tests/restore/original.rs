@@ -2,7 +2,7 @@
 
 use std::{
     path::{Path, PathBuf},
-    process::{Command, Output, Stdio},
+    process::Output,
 };
 
 use serde_json::Value;
@@ -79,16 +79,11 @@ impl Original {
 
 /// Runs etcdctl on one member and returns its output.
 pub(crate) fn etcdctl(version: Version, place: &Place, args: &[&str]) -> String {
-    let output = run_etcdctl(version, place, args);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "etcdctl {args:?}: {stderr}");
-    String::from_utf8(output.stdout).unwrap()
+    version.etcdctl(&place.client_url, args)
 }
 
 pub(crate) fn run_etcdctl(version: Version, place: &Place, args: &[&str]) -> Output {
-    let mut etcdctl = Command::new(version.program("etcdctl"));
-    etcdctl.args(["--endpoints", &place.client_url]).args(args).stdin(Stdio::null());
-    etcdctl.output().unwrap()
+    version.etcdctl_command(&place.client_url, args).output().unwrap()
 }
 
 /// The keys and the leases of an etcd.

@@ -147,8 +147,7 @@ async fn read(store: &dyn Store, after: u64, until: u64) -> Vec<u64> {
 async fn two_writers_that_are_killed_between_any_two_calls_lose_nothing_that_is_kept() {
     for keep in [SignedDuration::ZERO, SignedDuration::from_hours(1)] {
         for calls in 0.. {
-            let store =
-                Arc::new(Mortal { store: Objects::memory(), left: AtomicUsize::new(usize::MAX) });
+            let store = Arc::new(Mortal::store());
             let first = write_from(&*store, None, 8).await;
             let runs = [first.run, write_from(&*store, Some(first), 6).await.run];
             back_up(&*store, 3, 5).await;
@@ -161,7 +160,7 @@ async fn two_writers_that_are_killed_between_any_two_calls_lose_nothing_that_is_
                 store.left.store(left, Ordering::SeqCst);
                 is_killed |=
                     maintenance.maintain(&mut Locks::default()).await.is_err() && left == calls;
-                assert_eq!(read(&store.store, 3, 11).await, [4, 5, 6, 7, 8, 9, 10, 11], "{calls}");
+                assert_eq!(read(&*store.store, 3, 11).await, [4, 5, 6, 7, 8, 9, 10, 11], "{calls}");
                 assert_eq!(maintenance.state.status().conflict, None);
             }
             let runs = log::list(&*store, &archive()).await.unwrap();

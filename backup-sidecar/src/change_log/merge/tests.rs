@@ -1,6 +1,6 @@
 //! Merging loses nothing, and reads each piece once.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
 use archive::{
     log::{Change, Entry, Mark, Row, path},
@@ -178,7 +178,7 @@ async fn a_group_ends_before_a_gap_and_before_a_large_or_merged_piece() {
 #[tokio::test]
 async fn killed_between_any_two_calls_a_merge_loses_nothing_and_the_next_one_ends_it() {
     for calls in 0..14 {
-        let store = Mortal { store: Objects::memory(), left: AtomicUsize::new(usize::MAX) };
+        let store = Mortal::store();
         let run = RunId::new(at(0), 1);
         let mut end = Position::begin(run, 0);
         for second in 1..=12 {
@@ -191,7 +191,7 @@ async fn killed_between_any_two_calls_a_merge_loses_nothing_and_the_next_one_end
             assert_eq!(merged.is_ok(), calls == 13, "{calls}: {merged:?}");
         }
         assert_eq!(changes(&store.store).await, before, "after {calls} calls");
-        piece(&store.store, run, end, 2, 13).await;
+        piece(&*store.store, run, end, 2, 13).await;
         merge_all(&store.store).await;
         let all = (1..=end.revision + 2).collect::<Vec<_>>();
         assert_eq!(changes(&store.store).await, all, "after {calls} calls");

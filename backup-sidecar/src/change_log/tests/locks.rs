@@ -2,66 +2,31 @@
 
 use std::sync::Mutex;
 
-use archive::{
-    Result,
-    key::Key,
-    store::{Entry, Put, Reading, Span, Unfinished, Upload},
-};
-use async_trait::async_trait;
-use bytes::Bytes;
-use futures::stream::BoxStream;
+use archive::{Result, key::Key};
 
 use super::*;
 use crate::clock::now;
+use crate::scheduler::tests::hooked::{Call, Hook, Hooked};
 
-/// A store that records the locks in whole hours from now.
-#[derive(Debug)]
-struct Locking(Objects, Mutex<Vec<(Key, Option<i64>)>>);
+/// Records the locks in whole hours from now.
+#[derive(Debug, Default)]
+struct Locking(Mutex<Vec<(Key, Option<i64>)>>);
 
-#[async_trait]
-impl Store for Locking {
-    fn name(&self) -> String {
-        self.0.name()
-    }
+impl Hook for Locking {
+    const HAS_LOCKS: bool = true;
 
-    async fn put_if_absent(&self, key: &Key, bytes: Bytes, lock: Option<Timestamp>) -> Result<Put> {
-        let hours = lock.map(|until| (until.duration_since(now()).as_mins() + 30) / 60);
-        self.1.lock().unwrap().push((key.clone(), hours));
-        self.0.put_if_absent(key, bytes, None).await
-    }
-
-    async fn begin_upload(&self, key: &Key, lock: Option<Timestamp>) -> Result<Box<dyn Upload>> {
-        self.0.begin_upload(key, lock).await
-    }
-
-    async fn get(&self, key: &Key, span: Span) -> Result<Reading> {
-        self.0.get(key, span).await
-    }
-
-    async fn head(&self, key: &Key) -> Result<Entry> {
-        self.0.head(key).await
-    }
-
-    fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
-        self.0.list(folder)
-    }
-
-    async fn delete(&self, key: &Key) -> Result<()> {
-        self.0.delete(key).await
-    }
-
-    async fn unfinished(&self, folder: &Key) -> Result<Vec<Unfinished>> {
-        self.0.unfinished(folder).await
-    }
-
-    async fn remove_unfinished(&self, upload: &Unfinished) -> Result<()> {
-        self.0.remove_unfinished(upload).await
+    fn before(&self, call: Call<'_>) -> Result<()> {
+        if let Call::Put(key, lock) = call {
+            let hours = lock.map(|until| (until.duration_since(now()).as_mins() + 30) / 60);
+            self.0.lock().unwrap().push((key.clone(), hours));
+        }
+        Ok(())
     }
 }
 
 #[tokio::test]
 async fn large_pieces_are_locked_at_once_and_run_json_outlasts_the_pieces_of_its_run() {
-    let store = Arc::new(Locking(Objects::memory(), Mutex::default()));
+    let store = Arc::new(Hooked::new(Locking::default()));
     let lock = Some(SignedDuration::from_hours(48));
     let mut stages = Stages::with_lock(store.clone(), Limits::default(), None, lock).await;
     for (length, hours_later) in [(10, 0), (1 << 20, 24), (10, 0), (10, 0)] {
@@ -73,7 +38,7 @@ async fn large_pieces_are_locked_at_once_and_run_json_outlasts_the_pieces_of_its
     let runs = list(&*store, &archive()).await.unwrap();
     let lock_of = |key: Result<Key>| {
         let key = key.unwrap();
-        store.1.lock().unwrap().iter().find(|(written, _)| *written == key).unwrap().1
+        store.hook.0.lock().unwrap().iter().find(|(written, _)| *written == key).unwrap().1
     };
     let locks = |run: &archive::log::Run| {
         let pieces = run.pieces.iter().map(|it| lock_of(run.id.piece(&archive(), &it.name)));

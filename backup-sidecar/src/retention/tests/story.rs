@@ -47,7 +47,7 @@ pub(super) struct Story {
 impl Story {
     pub(super) fn new(keys: &[&str]) -> Self {
         let faults = Arc::new(Faults::default());
-        let store = FailingStore { store: Arc::new(Objects::memory()), faults: faults.clone() };
+        let store = FailingStore { store: Arc::new(Objects::memory()), hook: faults.clone() };
         Self {
             store: Arc::new(store),
             faults,

@@ -1,16 +1,13 @@
 //! A store in memory with faults.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
-use ::archive::key::Key;
-use ::archive::store::{Entry, Put, Reading, Span, Store, Unfinished, Upload, objects::Objects};
+use ::archive::store::Entry;
 use ::archive::{Error, Result};
-use async_trait::async_trait;
-use bytes::Bytes;
-use futures::TryStreamExt;
-use futures::stream::{self, BoxStream, StreamExt};
 use jiff::{SignedDuration, Timestamp};
+
+use super::hooked::{Call, Hook, Hooked};
 
 /// The present faults.
 #[derive(Debug, Default)]
@@ -33,11 +30,7 @@ pub(crate) struct Faults {
 
 const TWO_DAYS: SignedDuration = SignedDuration::from_hours(48);
 
-#[derive(Debug)]
-pub(crate) struct FailingStore {
-    pub(crate) store: Arc<Objects>,
-    pub(crate) faults: Arc<Faults>,
-}
+pub(crate) type FailingStore = Hooked<Faults>;
 
 fn check(fails: &AtomicBool) -> Result<()> {
     if fails.load(Ordering::SeqCst) {
@@ -46,72 +39,32 @@ fn check(fails: &AtomicBool) -> Result<()> {
     Ok(())
 }
 
-#[async_trait]
-impl Store for FailingStore {
-    fn name(&self) -> String {
-        self.store.name()
-    }
-
-    async fn put_if_absent(
-        &self,
-        key: &Key,
-        bytes: Bytes,
-        lock_until: Option<Timestamp>,
-    ) -> Result<Put> {
-        if self.faults.is_full.load(Ordering::SeqCst) {
-            return Err(Error::Full("no space left".into()));
+impl Hook for Faults {
+    fn before(&self, call: Call<'_>) -> Result<()> {
+        if matches!(call, Call::Get(_) | Call::Head | Call::List) {
+            self.reads.fetch_add(1, Ordering::SeqCst);
         }
-        self.store.put_if_absent(key, bytes, lock_until).await
-    }
-
-    async fn begin_upload(
-        &self,
-        key: &Key,
-        lock_until: Option<Timestamp>,
-    ) -> Result<Box<dyn Upload>> {
-        self.store.begin_upload(key, lock_until).await
-    }
-
-    async fn get(&self, key: &Key, span: Span) -> Result<Reading> {
-        self.faults.reads.fetch_add(1, Ordering::SeqCst);
-        if self.faults.archived.lock().unwrap().iter().any(|text| key.as_str().contains(text)) {
-            return Err(Error::archived(key, "InvalidObjectState"));
-        }
-        self.store.get(key, span).await
-    }
-
-    async fn head(&self, key: &Key) -> Result<Entry> {
-        self.faults.reads.fetch_add(1, Ordering::SeqCst);
-        self.store.head(key).await
-    }
-
-    fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
-        self.faults.reads.fetch_add(1, Ordering::SeqCst);
-        match check(&self.faults.no_lists) {
-            Ok(()) if self.faults.is_old.load(Ordering::SeqCst) => self
-                .store
-                .list(folder)
-                .map_ok(|entry| Entry { modified: entry.modified - TWO_DAYS, ..entry })
-                .boxed(),
-            Ok(()) => self.store.list(folder),
-            Err(error) => stream::iter([Err(error)]).boxed(),
+        let is_archived =
+            |key: &str| self.archived.lock().unwrap().iter().any(|text| key.contains(text));
+        match call {
+            Call::Put(..) if self.is_full.load(Ordering::SeqCst) => {
+                Err(Error::Full("no space left".into()))
+            }
+            Call::Get(key) if is_archived(key.as_str()) => {
+                Err(Error::archived(key, "InvalidObjectState"))
+            }
+            Call::List => check(&self.no_lists),
+            Call::Delete(_) => check(&self.no_deletions),
+            Call::Unfinished => check(&self.no_unfinished),
+            _ => Ok(()),
         }
     }
 
-    async fn delete(&self, key: &Key) -> Result<()> {
-        check(&self.faults.no_deletions)?;
-        if self.faults.endless_deletions.load(Ordering::SeqCst) {
-            return std::future::pending().await;
-        }
-        self.store.delete(key).await
+    fn stalls_deletions(&self) -> bool {
+        self.endless_deletions.load(Ordering::SeqCst)
     }
 
-    async fn unfinished(&self, folder: &Key) -> Result<Vec<Unfinished>> {
-        check(&self.faults.no_unfinished)?;
-        self.store.unfinished(folder).await
-    }
-
-    async fn remove_unfinished(&self, upload: &Unfinished) -> Result<()> {
-        self.store.remove_unfinished(upload).await
+    fn modified(&self, entry: &Entry) -> Timestamp {
+        if self.is_old.load(Ordering::SeqCst) { entry.modified - TWO_DAYS } else { entry.modified }
     }
 }

@@ -293,8 +293,7 @@ impl World {
     }
 
     fn opener(&self) -> Open {
-        let store =
-            Arc::new(FailingStore { store: self.store.clone(), faults: self.faults.clone() });
+        let store = Arc::new(FailingStore { store: self.store.clone(), hook: self.faults.clone() });
         let closed = self.closed.clone();
         Box::new(move || {
             let left = closed.load(Ordering::SeqCst);

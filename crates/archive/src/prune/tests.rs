@@ -2,29 +2,24 @@
 
 use std::sync::Mutex;
 
-use async_trait::async_trait;
-use bytes::Bytes;
-use futures::stream::BoxStream;
-use jiff::Timestamp;
-
 use super::*;
 use crate::{
     abandoned,
     catalogue::fixture,
-    store::{Entry, Put, Reading, Span, Unfinished, Upload, objects::Objects},
+    hooked::{Call, Hook, Hooked},
+    store::objects::Objects,
 };
 
-/// A store in memory that refuses some deletions and records the names of all objects to delete.
+/// Refuses some deletions and records the names of all objects to delete.
 #[derive(Debug)]
 struct Stubborn {
-    inner: Objects,
     refuses: Mutex<Vec<(&'static str, Error)>>,
     asked: Mutex<Vec<String>>,
 }
 
 impl Stubborn {
-    fn new(refuses: Vec<(&'static str, Error)>) -> Self {
-        Self { inner: Objects::memory(), refuses: Mutex::new(refuses), asked: Mutex::default() }
+    fn store(refuses: Vec<(&'static str, Error)>) -> Hooked<Self> {
+        Hooked::new(Self { refuses: Mutex::new(refuses), asked: Mutex::default() })
     }
 
     fn refusal(&self, name: &str) -> Option<Error> {
@@ -38,47 +33,12 @@ impl Stubborn {
     }
 }
 
-#[async_trait]
-impl Store for Stubborn {
-    fn name(&self) -> String {
-        self.inner.name()
-    }
-
-    async fn put_if_absent(&self, key: &Key, bytes: Bytes, lock: Option<Timestamp>) -> Result<Put> {
-        self.inner.put_if_absent(key, bytes, lock).await
-    }
-
-    async fn begin_upload(&self, key: &Key, lock: Option<Timestamp>) -> Result<Box<dyn Upload>> {
-        self.inner.begin_upload(key, lock).await
-    }
-
-    async fn get(&self, key: &Key, span: Span) -> Result<Reading> {
-        self.inner.get(key, span).await
-    }
-
-    async fn head(&self, key: &Key) -> Result<Entry> {
-        self.inner.head(key).await
-    }
-
-    fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
-        self.inner.list(folder)
-    }
-
-    async fn delete(&self, key: &Key) -> Result<()> {
-        let name = key.as_str().rsplit('/').next().unwrap().to_owned();
-        self.asked.lock().unwrap().push(name.clone());
-        match self.refusal(&name) {
-            Some(error) => Err(error),
-            None => self.inner.delete(key).await,
-        }
-    }
-
-    async fn unfinished(&self, folder: &Key) -> Result<Vec<Unfinished>> {
-        self.inner.unfinished(folder).await
-    }
-
-    async fn remove_unfinished(&self, upload: &Unfinished) -> Result<()> {
-        self.inner.remove_unfinished(upload).await
+impl Hook for Stubborn {
+    fn before(&self, call: Call<'_>) -> Result<()> {
+        let Call::Delete(key) = call else { return Ok(()) };
+        let name = key.as_str().rsplit('/').next().unwrap();
+        self.asked.lock().unwrap().push(name.to_owned());
+        self.refusal(name).map_or(Ok(()), Err)
     }
 }
 
@@ -96,7 +56,7 @@ async fn objects(store: &dyn Store) -> usize {
 
 #[tokio::test]
 async fn the_manifest_goes_first_and_everything_else_with_it() {
-    let store = Stubborn::new(Vec::new());
+    let store = Stubborn::store(Vec::new());
     let [gone, stays] =
         [fixture::store(&store, 5, "10:00:00").await, fixture::store(&store, 9, "11:00:00").await];
     let verified = fixture::archive().verification(gone, fixture::at("12:00:00"), true).unwrap();
@@ -112,7 +72,7 @@ async fn the_manifest_goes_first_and_everything_else_with_it() {
 
 #[tokio::test]
 async fn what_a_broken_deletion_leaves_is_in_no_list_and_found_as_abandoned() {
-    let store = Stubborn::new(vec![("data", down())]);
+    let store = Stubborn::store(vec![("data", down())]);
     let id = fixture::store(&store, 5, "10:00:00").await;
     let all = listed(&store).await;
 
@@ -129,7 +89,7 @@ async fn what_a_broken_deletion_leaves_is_in_no_list_and_found_as_abandoned() {
 
 #[tokio::test]
 async fn a_locked_backup_stays_whole_for_later_and_holds_up_no_other() {
-    let store = Stubborn::new(vec![("0009.json", Error::Locked("plum".to_owned()))]);
+    let store = Stubborn::store(vec![("0009.json", Error::Locked("plum".to_owned()))]);
     let free = fixture::store(&store, 5, "10:00:00").await;
     let locked = fixture::store(&store, 9, "11:00:00").await;
     let all = listed(&store).await;
@@ -184,7 +144,7 @@ async fn a_recent_read_is_judged_by_the_clock_of_the_store_and_not_by_that_of_th
 #[tokio::test]
 async fn more_backups_than_go_at_once_go_all_and_each_error_is_its_own() {
     let name = "manifest-0000000000000003.json";
-    let store = Stubborn::new(vec![(name, down()), ("0004.json", Error::Locked("plum".into()))]);
+    let store = Stubborn::store(vec![(name, down()), ("0004.json", Error::Locked("plum".into()))]);
     let second = |second: i64| fixture::at("10:00:00") + jiff::SignedDuration::from_secs(second);
     for revision in 0..250 {
         let id = BackupId::new(revision, second(i64::try_from(revision).unwrap()));
@@ -202,7 +162,7 @@ async fn more_backups_than_go_at_once_go_all_and_each_error_is_its_own() {
 
 #[tokio::test]
 async fn data_that_another_manifest_speaks_of_stays() {
-    let store = Stubborn::new(Vec::new());
+    let store = Stubborn::store(Vec::new());
     let id = fixture::store(&store, 5, "10:00:00").await;
     let copy = BackupId::new(6, id.start());
     fixture::put(&store, fixture::archive().manifest(copy).unwrap(), "{}").await;
@@ -223,7 +183,7 @@ async fn a_backup_that_is_not_there_is_said_so() {
 
 #[tokio::test]
 async fn a_whole_archive_goes_with_all_that_lies_in_it_and_no_other() {
-    let store = Stubborn::new(Vec::new());
+    let store = Stubborn::store(Vec::new());
     fixture::store(&store, 5, "10:00:00").await;
     let stray = fixture::archive().folder().unwrap().join("notes.txt").unwrap();
     fixture::put(&store, stray, "mine").await;

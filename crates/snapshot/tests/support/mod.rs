@@ -66,9 +66,8 @@ impl Etcd {
     }
 
     pub fn ctl_with(&self, arguments: &[&str], input: &str) -> String {
-        let mut command = Command::new(self.version.program("etcdctl"));
-        command.args(["--endpoints", &self.cluster.members[0].place.client_url]);
-        command.args(["--command-timeout", "30s"]);
+        let url = &self.cluster.members[0].place.client_url;
+        let mut command = self.version.etcdctl_command(url, &["--command-timeout", "30s"]);
         command.args(self.user.into_iter().flat_map(|user| ["--user", user]));
         run(command.args(arguments), input)
     }

@@ -3,15 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use archive::{
-    key::Key,
-    store::{self, Put, Reading, Unfinished, Upload},
-};
-use async_trait::async_trait;
-use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream::BoxStream};
+use archive::{key::Key, store};
 
 use super::*;
+use crate::scheduler::tests::hooked::{Call, Hook, Hooked};
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 
@@ -21,10 +16,9 @@ type Times = (Timestamp, Option<Timestamp>);
 /// A bucket with a clock that the test sets.
 #[derive(Debug)]
 struct Vault {
-    store: Objects,
     default_retention: Option<SignedDuration>,
     time: Mutex<Timestamp>,
-    objects: Arc<Mutex<BTreeMap<Key, Times>>>,
+    objects: Mutex<BTreeMap<Key, Times>>,
     requests: AtomicUsize,
 }
 
@@ -39,84 +33,46 @@ impl Vault {
     }
 }
 
-#[async_trait]
-impl Store for Vault {
-    fn name(&self) -> String {
-        self.store.name()
-    }
+impl Hook for Vault {
+    const HAS_LOCKS: bool = true;
 
-    async fn put_if_absent(
-        &self,
-        key: &Key,
-        bytes: Bytes,
-        until: Option<Timestamp>,
-    ) -> archive::Result<Put> {
+    fn before(&self, call: Call<'_>) -> archive::Result<()> {
         let time = self.request();
-        let until = until.or(self.default_retention.map(|retention| time + retention));
-        self.objects.lock().unwrap().entry(key.clone()).or_insert((time, until));
-        self.store.put_if_absent(key, bytes, None).await
-    }
-
-    async fn begin_upload(
-        &self,
-        _: &Key,
-        _: Option<Timestamp>,
-    ) -> archive::Result<Box<dyn Upload>> {
-        unreachable!()
-    }
-
-    async fn get(&self, key: &Key, span: Span) -> archive::Result<Reading> {
-        self.request();
-        self.store.get(key, span).await
-    }
-
-    async fn head(&self, key: &Key) -> archive::Result<store::Entry> {
-        self.request();
-        self.store.head(key).await
-    }
-
-    fn list(&self, folder: &Key) -> BoxStream<'static, archive::Result<store::Entry>> {
-        self.request();
-        let objects = self.objects.clone();
-        let dated = move |entry: store::Entry| {
-            let modified = objects.lock().unwrap()[&entry.key].0;
-            store::Entry { modified, ..entry }
-        };
-        self.store.list(folder).map_ok(dated).boxed()
-    }
-
-    async fn delete(&self, key: &Key) -> archive::Result<()> {
-        if self.locked_until(key) > Some(self.request()) {
-            return Err(Error::Locked(key.to_string()));
+        match call {
+            Call::Put(key, until) => {
+                let until = until.or(self.default_retention.map(|retention| time + retention));
+                self.objects.lock().unwrap().entry(key.clone()).or_insert((time, until));
+            }
+            Call::Delete(key) if self.locked_until(key) > Some(time) => {
+                return Err(Error::Locked(key.to_string()));
+            }
+            Call::Delete(key) => {
+                self.objects.lock().unwrap().remove(key);
+            }
+            Call::Lock(key, until) => {
+                let mut objects = self.objects.lock().unwrap();
+                let (_, lock) =
+                    objects.get_mut(key).ok_or_else(|| Error::NotFound(key.to_string()))?;
+                *lock = Some(until).max(*lock);
+            }
+            Call::Get(_) | Call::Head | Call::List => {}
+            Call::Upload | Call::Unfinished | Call::RemoveUnfinished => unreachable!(),
         }
-        self.objects.lock().unwrap().remove(key);
-        self.store.delete(key).await
-    }
-
-    async fn unfinished(&self, _: &Key) -> archive::Result<Vec<Unfinished>> {
-        unreachable!()
-    }
-
-    async fn remove_unfinished(&self, _: &Unfinished) -> archive::Result<()> {
-        unreachable!()
-    }
-
-    async fn now(&self, _: &Key) -> archive::Result<Option<Timestamp>> {
-        Ok(Some(self.request()))
-    }
-
-    async fn lock(&self, key: &Key, until: Timestamp) -> archive::Result<()> {
-        self.request();
-        let mut objects = self.objects.lock().unwrap();
-        let (_, lock) = objects.get_mut(key).ok_or_else(|| Error::NotFound(key.to_string()))?;
-        *lock = Some(until).max(*lock);
         Ok(())
+    }
+
+    fn modified(&self, entry: &store::Entry) -> Timestamp {
+        self.objects.lock().unwrap()[&entry.key].0
+    }
+
+    fn time(&self) -> Option<Timestamp> {
+        Some(self.request())
     }
 }
 
 /// One writer and its maintenance.
 struct World {
-    vault: Arc<Vault>,
+    vault: Arc<Hooked<Vault>>,
     run: RunId,
     end: Position,
     maintenance: Maintenance,
@@ -126,13 +82,12 @@ struct World {
 impl World {
     async fn new(default_retention: Option<SignedDuration>, keep: SignedDuration) -> Self {
         let start = Timestamp::from_second(1_800_000_000).unwrap();
-        let vault = Arc::new(Vault {
-            store: Objects::memory(),
+        let vault = Arc::new(Hooked::new(Vault {
             default_retention,
             time: Mutex::new(start),
-            objects: Arc::default(),
+            objects: Mutex::default(),
             requests: AtomicUsize::new(0),
-        });
+        }));
         let run = RunId::new(start, 1);
         RunInfo::new(run, &archive(), EtcdId(7)).write(&*vault, &archive()).await.unwrap();
         let (maintenance, _) = maintenance(&vault, keep);
