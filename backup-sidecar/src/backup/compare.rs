@@ -42,10 +42,10 @@ pub(crate) async fn refuse_unencrypted(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
 ) -> Result<(), BackupError> {
-    let newest = newest_of_name(store, archive).await?;
-    let Some(newest) = newest.filter(catalogue::Listed::is_encrypted) else {
+    let Some(newest) = newest_of_name(store, archive).await? else { return Ok(()) };
+    if !is_encrypted(&**store, &newest).await {
         return Ok(());
-    };
+    }
     if !store.keys().is_empty() {
         warn_of_other_keys(&**store, &newest).await;
         return Ok(());
@@ -55,6 +55,17 @@ pub(crate) async fn refuse_unencrypted(
         newest.id
     );
     Err(BackupError::permanent("KeyMissing", message))
+}
+
+/// The name of its data tells, unless the data is lost.
+async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> bool {
+    if backup.stored_size.is_some() {
+        return backup.is_encrypted();
+    }
+    match catalogue::read(store, &backup.archive, backup.id).await {
+        Ok(committed) => committed.manifest.encryption().is_some(),
+        Err(error) => error.reason() == "KeyMissing",
+    }
 }
 
 /// Both cases may be intended, but are more often a wrong file or a forgotten flag.

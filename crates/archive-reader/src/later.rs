@@ -221,10 +221,17 @@ impl Place<'_> {
         self.is_later(last).then(|| self.found(kind, last.last))
     }
 
-    /// `serve` keeps its UID when etcd is replaced. What it stores then is not the end of its archive by revision. In
-    /// the held archive, the runs of the log show that.
+    /// `serve` keeps its UID when etcd is replaced, and so does `once` if the cluster ID is the same. What they store
+    /// then is not the end of the archive by revision.
     fn lower_revisions(&self) -> Option<Later> {
-        let contents = self.inventory.archives.get(self.archive).filter(|_| !self.is_own())?;
+        let contents = self.inventory.archives.get(self.archive)?;
+        if self.is_own() {
+            // The pieces of the held etcd itself may lag behind its backup, so only backups count.
+            let id = contents.last_started.filter(|id| Some(*id) < self.held.backup)?;
+            let is_unseen = Some(id.into()) > self.seen()?.last;
+            return is_unseen
+                .then(|| self.found(LaterKind::LowerRevisions(Some(id)), id.revision()));
+        }
         let last = contents.last_dated()?;
         let newest = self.newest()?.id.revision();
         let runs = &contents.runs;

@@ -231,3 +231,19 @@ fn an_etcd_with_lower_revisions_in_another_archive_is_later_unless_the_writer_ha
     add_log(&mut logged, "served", 2, 25, Usability::Usable);
     assert_eq!(kinds(&after, &[logged]), found);
 }
+
+#[test]
+fn an_etcd_with_lower_revisions_in_the_own_archive_is_later_but_a_backup_from_the_future_is_not() {
+    let with = |held: &Backup, last: &Backup| {
+        let mut inventory = store(&[held, last]);
+        inventory.archives.get_mut(&path("a")).unwrap().last_started = Some(last.id);
+        inventory
+    };
+    let held = backup("a", 30, 10, Some(&[]));
+    let lower = backup("a", 1, 20, Some(&[&held]));
+    assert_eq!(kinds(&held, &[with(&held, &lower)]), [LaterKind::LowerRevisions(Some(lower.id))]);
+
+    let future = backup("a", 1, 9000, Some(&[]));
+    let held = backup("a", 30, 10, Some(&[&future]));
+    assert_eq!(kinds(&held, &[with(&held, &future)]), []);
+}

@@ -82,6 +82,18 @@ impl Contents {
         branches.len() > branches.iter().map(|it| it.0).collect::<BTreeSet<_>>().len()
     }
 
+    /// Whether a UID's backup with the highest revision is followed by data of another etcd.
+    pub fn outranks_a_later_etcd(&self, ledger: &Ledger) -> bool {
+        let backups = self.backups();
+        self.objects.iter().any(|later| {
+            let own = backups.iter().filter(|it| it.uid == later.uid);
+            own.max_by_key(|it| it.id()).is_some_and(|highest| {
+                later.state > highest.state
+                    && ledger.branch(later.state) != ledger.branch(highest.state)
+            })
+        })
+    }
+
     /// Whether `latest` starts from the last backup that was taken, and that backup's UID has the latest state.
     /// Otherwise the manual calls it inexact.
     pub fn leads_to_latest(&self, ledger: &Ledger) -> bool {

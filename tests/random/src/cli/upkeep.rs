@@ -170,9 +170,7 @@ impl World {
             whole != usable || store.contents.backups().iter().any(|it| opens(it) && !it.is_intact);
         let has_log = !before.reach(&self.ledger, &keys).logged.is_empty();
         // If the latest changes are of an etcd with lower revisions, they do not continue the newest backup.
-        let is_outranked =
-            before.mixes_histories(&self.ledger) && !before.leads_to_latest(&self.ledger);
-        let is_sound = !store.is_tampered && !is_outranked;
+        let is_sound = !store.is_tampered && !before.outranks_a_later_etcd(&self.ledger);
         // Without a way to record its result, or a log to rebuild, it has done only a part of its job.
         let must_succeed = is_complete && is_sound && store.is_writable() && (has_log || !rebuild);
 
