@@ -131,7 +131,12 @@ impl Contents {
 
     /// Whether there is any sign of this state.
     pub fn mentions(&self, ledger: &Ledger, state: StateId) -> bool {
-        self.objects.iter().any(|it| match it.kind {
+        self.mentioned_by(ledger, state, i64::MAX)
+    }
+
+    /// The same, among the objects that were stored by this time.
+    pub fn mentioned_by(&self, ledger: &Ledger, state: StateId, time: i64) -> bool {
+        self.objects.iter().filter(|it| it.seen.right <= time).any(|it| match it.kind {
             Kind::Backup { .. } => it.state == state,
             Kind::Piece { first } => ledger.writes(first, it.state).iter().any(|it| it.1 == state),
         })

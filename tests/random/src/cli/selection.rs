@@ -175,7 +175,8 @@ impl World {
     /// Nobody can know that a clock was wrong unless it was seen to go back. Until then, its times count too.
     fn fits_time(&self, selection: &Selection, state: StateId, time: i64) -> bool {
         let is_limited = selection.request.scope != Scope::Name;
-        let is_stored = |it| !is_limited && selection.contents.mentions(&self.ledger, it);
+        // The manual promises the last stored state before a time, so another etcd counts once it is stored.
+        let is_stored = |it| !is_limited && selection.contents.mentioned_by(&self.ledger, it, time);
         self.ledger.was_current(state, time, |it| it.right, is_stored)
             || !selection.contents.shows_clock_set_back(time)
                 && self.ledger.was_current(state, time, |it| it.shown, is_stored)
