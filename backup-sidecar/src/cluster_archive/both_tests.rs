@@ -26,7 +26,7 @@ async fn the_copy_serves_an_archived_backup_but_no_older_one_in_its_place() {
         let store = Keyed::new(store, encryption::Keys::default());
         Arc::new(ClusterArchive::new(store, world.archive.clone(), url, world.clock.clone()))
     };
-    let failing = FailingStore { store: world.store.clone(), faults: world.faults.clone() };
+    let failing = FailingStore { store: world.store.clone(), hook: world.faults.clone() };
     let first = open(Arc::new(failing), "s3://near");
     let copy = CopyArchive::default();
     copy.archive.set(open(far.clone(), "s3://far")).unwrap();

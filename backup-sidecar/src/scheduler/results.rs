@@ -121,12 +121,7 @@ impl Scheduler {
     fn attempt_failed(&mut self, work: Work, problem: &BackupError) {
         tracing::warn!(reason = problem.reason, "the attempt failed: {problem}");
         self.context.metrics.failed(problem.reason);
-        // A store that could not be listed was already failing before a backup tried it.
-        let since = match self.failures.worst() {
-            Some(earlier) if self.failures.has(Work::List) => earlier.since,
-            _ => self.context.clock.now(),
-        };
-        self.failures.add(work, problem, since);
+        self.failures.add(work, problem, self.context.clock.now());
         self.publish();
     }
 

@@ -17,8 +17,8 @@ use crate::{
     meta::{META_BYTES, Meta},
     revision::{self, Revision},
 };
-pub(crate) use alarms::alarm;
 pub use accounts::{Accounts, Grant};
+pub(crate) use alarms::alarm;
 pub use alarms::{Alarm, AlarmKind, Patch};
 use crc32c::Crc32c;
 use walk::Walk;

@@ -12,6 +12,7 @@ use archive::{
     store::{Keyed, Store},
 };
 use archive_reader::{Backup, FileSource, Reader, Scope, StoreSource};
+use encryption::Keys;
 use tempfile::TempDir;
 
 use super::with_copy::add_copy;
@@ -41,7 +42,7 @@ impl OpenStore {
         escrow: &[String],
     ) -> anyhow::Result<Self> {
         let (location, keys) = (config::location(&args.store)?, config::keys(&args.key, escrow)?);
-        let keyed = Keyed::new(location.open(config::store_timeouts()?).await?, keys);
+        let keyed = open_store(&location, keys).await?;
         Ok(Self::of(location, keyed, args, scope))
     }
 
@@ -50,7 +51,7 @@ impl OpenStore {
         let location = config::location(&args.store)?;
         let keys = config::keys(&args.key, &[])?;
         let first = location.open(config::store_timeouts()?).await?;
-        let keyed = Keyed::new(Box::pin(add_copy(&args.store, first)).await?, keys);
+        let keyed = with_keys(Box::pin(add_copy(&args.store, first)).await?, keys);
         Ok(Self::of(location, keyed, args, scope))
     }
 
@@ -123,6 +124,15 @@ impl Opened {
             error => error.into(),
         }
     }
+}
+
+pub(super) async fn open_store(url: &StoreUrl, keys: Keys) -> anyhow::Result<Keyed> {
+    Ok(with_keys(url.open(config::store_timeouts()?).await?, keys))
+}
+
+/// The store warns of each folder that it cannot list, and continues.
+fn with_keys(store: Arc<dyn Store>, keys: Keys) -> Keyed {
+    Keyed::new(store, keys).skipping_unreadable(|warning| output::warn(warning))
 }
 
 pub(super) async fn open_file(path: &Path, is_quiet: bool) -> anyhow::Result<FileSource> {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use archive::{
     inventory::{Contents, StoredRun},
+    key::Key,
     layout::ArchivePath,
+    log,
 };
 use jiff::Timestamp;
 
@@ -37,6 +39,11 @@ impl Inventory {
         self.archives.get(archive).map_or(&[], |contents| &contents.runs)
     }
 
+    /// The folders of one archive that could not be listed.
+    pub fn unreadable_folders_of(&self, archive: &ArchivePath) -> &[Key] {
+        self.archives.get(archive).map_or(&[], |contents| &contents.unreadable_folders)
+    }
+
     /// When the newest backup or piece was written. The store's clock shows at least this time.
     pub fn last_write(&self) -> Option<Timestamp> {
         let backups = self.catalog.backups.iter().filter_map(|backup| backup.listed.as_ref());
@@ -44,4 +51,9 @@ impl Inventory {
         let pieces = runs.flat_map(|stored| &stored.run.pieces).map(|piece| piece.modified);
         backups.map(|listed| listed.committed).chain(pieces).max()
     }
+}
+
+/// Whether this is the folder of the archive's change log, or of one of its runs.
+pub(crate) fn is_of_log(folder: &Key, archive: &ArchivePath) -> bool {
+    log::folder(archive).is_ok_and(|log| *folder == log || folder.folder() == Some(log))
 }

@@ -82,6 +82,18 @@ impl Contents {
         branches.len() > branches.iter().map(|it| it.0).collect::<BTreeSet<_>>().len()
     }
 
+    /// Whether a UID's backup with the highest revision is followed by data of another etcd.
+    pub fn outranks_a_later_etcd(&self, ledger: &Ledger) -> bool {
+        let backups = self.backups();
+        self.objects.iter().any(|later| {
+            let own = backups.iter().filter(|it| it.uid == later.uid);
+            own.max_by_key(|it| it.id()).is_some_and(|highest| {
+                later.state > highest.state
+                    && ledger.branch(later.state) != ledger.branch(highest.state)
+            })
+        })
+    }
+
     /// Whether `latest` starts from the last backup that was taken, and that backup's UID has the latest state.
     /// Otherwise the manual calls it inexact.
     pub fn leads_to_latest(&self, ledger: &Ledger) -> bool {
@@ -119,7 +131,12 @@ impl Contents {
 
     /// Whether there is any sign of this state.
     pub fn mentions(&self, ledger: &Ledger, state: StateId) -> bool {
-        self.objects.iter().any(|it| match it.kind {
+        self.mentioned_by(ledger, state, i64::MAX)
+    }
+
+    /// The same, among the objects that were stored by this time.
+    pub fn mentioned_by(&self, ledger: &Ledger, state: StateId, time: i64) -> bool {
+        self.objects.iter().filter(|it| it.seen.right <= time).any(|it| match it.kind {
             Kind::Backup { .. } => it.state == state,
             Kind::Piece { first } => ledger.writes(first, it.state).iter().any(|it| it.1 == state),
         })
