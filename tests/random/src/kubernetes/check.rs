@@ -8,7 +8,7 @@ use super::{
     plan::Store,
     settle::{LIMIT, NOTICE, POLL},
     view::View,
-    world::World,
+    world::{Fault, World},
 };
 use crate::rules::Rule;
 
@@ -17,6 +17,8 @@ use crate::rules::Rule;
 const LOG_WINDOW: Duration = Duration::from_secs(30);
 /// The manual allows 30 seconds and a round of copying.
 const COPY_WINDOW: Duration = Duration::from_secs(75);
+/// The status reports a copy that holds backups and then hangs or refuses only after this long.
+const COPY_LAG: Duration = Duration::from_mins(15);
 const DRILL_AGAIN: Duration = Duration::from_secs(90);
 
 impl World<'_> {
@@ -34,6 +36,7 @@ impl World<'_> {
         let with_store = with_store && self.has("/backup/copy");
         let window = if with_store { COPY_WINDOW } else { LOG_WINDOW };
         let Some(view) = self.stays_healthy(window).await? else { return Ok(false) };
+        let with_store = with_store && !self.may_copy_lag(&view);
         self.observe().await?;
 
         let backed_up = view.status()["backupServiceStatus"]["recentBackup"]["revision"].as_i64();
@@ -58,6 +61,14 @@ impl World<'_> {
         self.settle().await?;
         self.is_exposed = is_emptied;
         Ok(true)
+    }
+
+    fn may_copy_lag(&self, view: &View) -> bool {
+        let obstacles = [Fault::Hang, Fault::Credentials(Store::Copy)];
+        let is_failing = obstacles.iter().any(|it| self.faults.contains(it));
+        let backups = view.status()["backupServiceStatus"]["copy"]["backups"].as_i64();
+        let is_recent = self.last_fault.is_some_and(|it| it.elapsed() < COPY_LAG);
+        is_failing && is_recent && backups.is_some_and(|count| count > 0)
     }
 
     /// Waits until the status has had the time to notice the last fault, and has been healthy for `window`. Returns
