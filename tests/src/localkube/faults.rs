@@ -63,6 +63,11 @@ impl LocalKube {
         Ok(())
     }
 
+    /// A command that sees and changes the mounts of the kubelets. Those of a scenario are only a copy.
+    pub fn command_on_nodes(&self, program: &str) -> tokio::process::Command {
+        MountNamespace::of_daemons(&self.paths).command(program)
+    }
+
     /// Kills the API server to simulate an interrupted start. The next start must clean up the other daemons. Waits
     /// until the process is gone, because a start would still find a dying process.
     pub async fn kill_api_server(&self) -> Result<(), Error> {

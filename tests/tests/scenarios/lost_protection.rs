@@ -1,7 +1,6 @@
 //! Protection that is lost while the cluster runs: it shows, and is repaired or worked around.
 
-use std::path::PathBuf;
-use std::process::Command;
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use api::condition::BACKUP_HEALTHY;
@@ -66,20 +65,40 @@ async fn an_emptied_store_and_a_deleted_key_are_reported_and_get_a_new_backup() 
 }
 
 /// A file system of four megabytes, unmounted at the end.
-struct SmallDisk(PathBuf);
+struct SmallDisk<'a> {
+    sandbox: &'a Sandbox,
+    folder: String,
+}
 
-impl SmallDisk {
-    fn mount(folder: PathBuf) -> Result<Self> {
-        let mut mount = Command::new("mount");
-        let status = mount.args(["-t", "tmpfs", "-o", "size=4m", "tmpfs"]).arg(&folder).status()?;
-        ensure!(status.success(), "cannot mount {}", folder.display());
-        Ok(Self(folder))
+impl<'a> SmallDisk<'a> {
+    fn mount(sandbox: &'a Sandbox, folder: &Path) -> Result<Self> {
+        let disk = Self { sandbox, folder: folder.display().to_string() };
+        disk.run("mount", &["-t", "tmpfs", "-o", "size=4m", "tmpfs", &disk.folder])?;
+        Ok(disk)
+    }
+
+    fn fill(&self) -> Result<()> {
+        let file = format!("of={}/other", self.folder);
+        let written = self.run("dd", &["if=/dev/zero", &file, "bs=1M", "count=8"]);
+        ensure!(written.is_err(), "the volume is not full");
+        Ok(())
+    }
+
+    fn clear(&self) -> Result<()> {
+        self.run("rm", &[&format!("{}/other", self.folder)])
+    }
+
+    fn run(&self, program: &str, args: &[&str]) -> Result<()> {
+        let mut command = self.sandbox.kube.command_on_nodes(program);
+        let status = command.args(args).as_std_mut().status()?;
+        ensure!(status.success(), "{program} {args:?} has failed");
+        Ok(())
     }
 }
 
-impl Drop for SmallDisk {
+impl Drop for SmallDisk<'_> {
     fn drop(&mut self) {
-        drop(Command::new("umount").arg("--lazy").arg(&self.0).status());
+        drop(self.run("umount", &["--lazy", &self.folder]));
     }
 }
 
@@ -98,13 +117,12 @@ async fn a_misspelt_copy_and_a_full_volume_are_reported_and_a_recovery_uses_the_
 
         server.create(FAR).await;
         let volume = backup_volume(sandbox, "kv").await?.context("no backup volume")?;
-        let disk = SmallDisk::mount(volume)?;
+        let disk = SmallDisk::mount(sandbox, &volume)?;
         // Only a new pod sees the mount.
         sandbox.kubectl(&["delete", "pod", "-l", "app=etcd_backup_tool"], "").await?;
         reason(&cluster, "BackedUp").await?;
         crate::data::backup_now(sandbox, "small").await?;
-        let other = disk.0.join("other");
-        ensure!(std::fs::write(&other, vec![7; 8 << 20]).is_err(), "the volume is not full");
+        disk.fill()?;
         sandbox.say("the volume is full");
         sandbox.say(&reason(&cluster, "Full").await?);
 
@@ -115,7 +133,7 @@ async fn a_misspelt_copy_and_a_full_volume_are_reported_and_a_recovery_uses_the_
         recovered(sandbox, &cluster, 3).await?;
         same(&before, &all_keys(&cluster).await?)?;
 
-        std::fs::remove_file(other)?;
+        disk.clear()?;
         reason(&cluster, "BackedUp").await.map(drop)
     })
     .await
