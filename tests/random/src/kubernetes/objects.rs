@@ -26,6 +26,7 @@ pub const RESTORE: Kind = Kind(OURS, "EtcdRestore", "etcdrestores");
 pub const POD: Kind = Kind("v1", "Pod", "pods");
 pub const SECRET: Kind = Kind("v1", "Secret", "secrets");
 pub const CLAIM: Kind = Kind("v1", "PersistentVolumeClaim", "persistentvolumeclaims");
+pub const EVENT: Kind = Kind("v1", "Event", "events");
 pub const QUOTA: Kind = Kind("v1", "ResourceQuota", "resourcequotas");
 pub const ENDPOINTS: Kind = Kind("discovery.k8s.io/v1", "EndpointSlice", "endpointslices");
 

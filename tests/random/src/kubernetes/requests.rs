@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 use tests::scenario::{Poll, protected::age, until};
 
 use super::{
-    objects::{BACKUP, CLUSTER, Kind, NAME, RESTORE, SECRET, set},
+    objects::{BACKUP, CLUSTER, EVENT, Kind, NAME, RESTORE, SECRET, set},
     plan::{Moment, Policy, Start, Store},
+    settle::POLL,
     setup::{encryption, version},
     world::{Fault, World},
 };
@@ -199,6 +200,9 @@ impl World<'_> {
     /// Deletes the Cluster, and creates one with this `spec.restore`.
     pub async fn replace_cluster(&mut self, restore: Value) -> Result<()> {
         self.delete_and_wait(CLUSTER, NAME, &json!(self.uid)).await?;
+        if self.has_final_backup_failed().await? {
+            self.expect_anything();
+        }
         set(&mut self.spec, "restore", restore);
         set(&mut self.spec, "paused", Value::Null);
         set(&mut self.spec, "hibernated", Value::Null);
@@ -206,6 +210,14 @@ impl World<'_> {
         self.is_exposed = true;
         self.work.may_be_down = true;
         self.apply().await
+    }
+
+    /// The manual lets the operator give up the final backup, if an Event says so.
+    async fn has_final_backup_failed(&self) -> Result<bool> {
+        tokio::time::sleep(POLL).await;
+        let events = self.objects.list(EVENT, "").await?;
+        let mut own = events.iter().filter(|it| it["involvedObject"]["uid"] == self.uid);
+        Ok(own.any(|it| it["reason"] == "FinalBackupFailed"))
     }
 
     async fn delete_and_wait(&mut self, kind: Kind, name: &str, uid: &Value) -> Result<()> {
