@@ -19,7 +19,7 @@ pub fn is_acknowledged(cluster: &Cluster) -> bool {
     value.is_some() && value == cluster.metadata.uid.as_ref()
 }
 
-/// The UID of the cluster whose volumes this one was told to take over.
+/// The UID in the annotation `take-over`, unless it is this cluster's own.
 pub fn predecessor(cluster: &Cluster) -> Option<&String> {
     let uid = cluster.annotations().get(annotations::TAKE_OVER);
     uid.filter(|uid| Some(*uid) != cluster.metadata.uid.as_ref())

@@ -29,7 +29,7 @@ pub async fn as_reported(plan: Plan, current: &ClusterState, client: &Client) ->
     Plan { phase: Phase::NoQuorum, message, ..plan }
 }
 
-/// The operator may not read namespaces, but the API server tells whoever tries to create something in one.
+/// The operator may not read namespaces, but the API server refuses to create objects in one that is being deleted.
 async fn is_being_deleted(client: &Client, namespace: &str) -> bool {
     let metadata = ObjectMeta { name: Some("etcd-operator-dry-run".into()), ..Default::default() };
     let map = ConfigMap { metadata, ..ConfigMap::default() };
