@@ -41,9 +41,12 @@ async fn a_backup_that_is_under_way_is_finished_before_the_end() {
     let (site, running) = in_mid_upload(&cluster, &archive).await;
 
     running.signal("TERM");
+    // An order that arrives before the signal is accepted, and is then answered as known.
+    let mut orders = 0;
     until("nothing new is begun", async || {
-        let order = r#"{"reason": "on-demand"}"#;
-        let answer = site.ask(Method::PUT, "/v1/requests/u-1", order).await;
+        orders += 1;
+        let path = format!("/v1/requests/u-{orders}");
+        let answer = site.ask(Method::PUT, &path, r#"{"reason": "on-demand"}"#).await;
         (answer.status == 503).then_some(())
     })
     .await;
