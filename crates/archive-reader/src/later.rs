@@ -237,17 +237,17 @@ impl Place<'_> {
         let runs = &contents.runs;
         let pieces = [false, true].into_iter().filter_map(|unsigned| last_piece(runs, unsigned));
         let highest = pieces.map(|piece| piece.last).fold(newest, u64::max);
-        let is_later = match self.seen() {
-            // A merge gives the same revision a later date.
-            Some(Seen { last: Some(seen), revision, .. }) => {
-                last > seen
-                    && last.revision <= revision
-                    && last.revision.min(seen.revision) < revision
+        let later = match self.seen() {
+            Some(Seen { last: Some(seen), revision, log, .. }) => {
+                let by_date = (last > seen).then_some(last.revision);
+                let by_run = contents.log_end().filter(|end| Some(*end) > log);
+                // A merge gives the same revision a later date, and a log may lag behind a backup.
+                let is_lower = |new: &u64| *new <= revision && seen.revision.min(*new) < revision;
+                by_date.into_iter().chain(by_run.map(|end| end.revision)).find(is_lower)
             }
-            _ => last.revision < highest && Some(last.time) > self.held.time,
+            _ => Some(last.revision).filter(|it| *it < highest && Some(last.time) > self.held.time),
         };
-        is_later
-            .then(|| self.found(LaterKind::LowerRevisions(contents.last_started), last.revision))
+        Some(self.found(LaterKind::LowerRevisions(contents.last_started), later?))
     }
 
     fn unsigned_log(&self) -> Option<Later> {

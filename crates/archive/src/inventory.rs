@@ -76,7 +76,26 @@ impl From<log::PieceName> for Dated {
     }
 }
 
+/// The last change of a change log. Runs sort in the order in which they began, whatever the clocks say.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LogEnd {
+    /// The last run that has a change.
+    pub run: log::RunId,
+    /// That run's last revision.
+    pub revision: u64,
+}
+
 impl Contents {
+    /// `None` if the log has no change.
+    pub fn log_end(&self) -> Option<LogEnd> {
+        let ends = self.runs.iter().flat_map(|one| {
+            let changes = one.run.pieces.iter().filter(|piece| !piece.name.is_empty());
+            changes.map(|piece| LogEnd { run: one.run.id, revision: piece.name.last })
+        });
+        ends.max()
+    }
+
     /// The backup or the change with the latest date, whatever its revision.
     pub fn last_dated(&self) -> Option<Dated> {
         let pieces = self.runs.iter().flat_map(|one| &one.run.pieces).map(|piece| piece.name);

@@ -227,9 +227,12 @@ fn an_etcd_with_lower_revisions_in_another_archive_is_later_unless_the_writer_ha
     let found = [LaterKind::LowerRevisions(Some(lower.id))];
     assert_eq!(kinds(&before, &[with(&before)]), found);
     assert_eq!(kinds(&after, &[with(&after)]), []);
-    let mut logged = with(&after);
-    add_log(&mut logged, "served", 2, 25, Usability::Usable);
-    assert_eq!(kinds(&after, &[logged]), found);
+    // A change may be dated before its backup, whose ID must differ from the last one's.
+    for second in [25, 19] {
+        let mut logged = with(&after);
+        add_log(&mut logged, "served", 2, second, Usability::Usable);
+        assert_eq!(kinds(&after, &[logged]), found, "{second}");
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    inventory::{Dated, Listing, StoredRun},
+    inventory::{Dated, Listing, LogEnd, StoredRun},
     layout::{ArchivePath, BackupId},
 };
 
@@ -31,6 +31,9 @@ pub struct Seen {
     /// Its backup or change with the latest date. This moves on even if the archive gets an etcd with lower revisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<Dated>,
+    /// The end of its change log, which also moves on if a clock goes back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<LogEnd>,
 }
 
 impl Follows {
@@ -42,7 +45,9 @@ impl Follows {
         }
         for (archive, contents) in &listing.archives {
             if let Some(revision) = contents.runs.iter().filter_map(last_change).max() {
-                follows.add(archive, Seen { backup: None, revision, last: contents.last_dated() });
+                let last = contents.last_dated();
+                let log = contents.log_end();
+                follows.add(archive, Seen { backup: None, revision, last, log });
             }
         }
         follows
@@ -52,7 +57,7 @@ impl Follows {
     pub fn add_backup(&mut self, archive: &ArchivePath, id: BackupId) {
         self.add(
             archive,
-            Seen { backup: Some(id), revision: id.revision(), last: Some(id.into()) },
+            Seen { backup: Some(id), revision: id.revision(), last: Some(id.into()), log: None },
         );
     }
 
@@ -79,6 +84,7 @@ impl Follows {
         seen.backup = seen.backup.max(found.backup);
         seen.revision = seen.revision.max(found.revision);
         seen.last = seen.last.max(found.last);
+        seen.log = seen.log.max(found.log);
     }
 }
 
