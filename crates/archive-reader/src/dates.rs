@@ -2,8 +2,12 @@
 
 use std::sync::Arc;
 
-use archive::{log::CLOCK_TOLERANCE, manifest::Follows, timeline::Moment};
-use jiff::Timestamp;
+use archive::{
+    log::{CLOCK_TOLERANCE, Run},
+    manifest::Follows,
+    timeline::{Moment, Timeline},
+};
+use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     backup::Backup,
@@ -11,29 +15,29 @@ use crate::{
     plan::{RestorePlan, seconds},
 };
 
+/// A running log has a mark at least once a minute.
+const MARK_INTERVAL: SignedDuration = SignedDuration::from_mins(2);
+/// IDs that collide are dated a second later each, so a smaller disorder is not blamed on a clock.
+const ID_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
+
 /// Why the dates of the backups cannot show that this plan is the state at its time. `catalog` has all backups.
-pub(crate) fn contradiction(catalog: &Catalog, plan: &RestorePlan) -> Option<String> {
+pub(crate) fn contradiction(
+    catalog: &Catalog,
+    timeline: &Timeline,
+    plan: &RestorePlan,
+) -> Option<String> {
     let Some(Moment::Time(wanted)) = plan.target.moment else { return None };
     let is_before = |one: &Arc<Backup>| one.is_good() && one.id.start() <= wanted;
-    let (newer, rest) = catalog.backups.split_at(catalog.backups.iter().position(is_before)?);
-    let (chosen, older) = rest.split_first()?;
+    let first_before = catalog.backups.iter().position(is_before);
+    let (newer, rest) = catalog.backups.split_at(first_before.unwrap_or(catalog.backups.len()));
     let wanted = seconds(wanted);
-    let older = older.iter().find(|one| one.is_good() && seconds(one.taken_by()) > wanted);
-    // Backups of one revision are in the order of their times, so only the record shows which was the first.
-    let recorded = chosen.follows.as_ref().and_then(Follows::last_started);
-    let bound = wanted.max(chosen.stored.finish_time);
-    let recorded = recorded.filter(|id| id.start().duration_since(bound) > CLOCK_TOLERANCE);
-    if let Some(older) = older.map(|one| one.id).or(recorded) {
-        return Some(format!(
-            "a clock was wrong, so the state at {wanted} is unknown: backup {} was taken after backup {older}, but has \
-             an earlier time",
-            chosen.id
-        ));
+    if let Some(why) = backdated(rest, wanted) {
+        return Some(why);
     }
-    if plan.is_marked {
+    if is_logged(timeline, plan, wanted) {
         return None;
     }
-    // Without a log, only a later backup of the same revision can show that nothing changed until the wanted time.
+    // Otherwise only a later sight of the same revision can show that nothing changed until the wanted time.
     let mut earliest = Timestamp::MAX;
     for one in newer.iter().filter(|one| one.is_good()) {
         let is_witness = one.archive == plan.archive && one.id.revision() == plan.revision;
@@ -45,5 +49,60 @@ pub(crate) fn contradiction(catalog: &Catalog, plan: &RestorePlan) -> Option<Str
         }
         earliest = earliest.min(one.id.start());
     }
-    None
+    let runs = timeline.logs.iter().flat_map(|log| &log.runs);
+    let in_logs = runs.filter_map(latest_time_undone);
+    let in_backups = catalog.backups.iter().filter_map(|one| time_undone_by(one));
+    let undone = in_logs.chain(in_backups).filter(|time| *time > wanted).min()?;
+    Some(format!(
+        "a clock was wrong, so the state at {wanted} is unknown: no change log covers that time, and the clock later \
+         went back from {}",
+        seconds(undone)
+    ))
+}
+
+/// Says so if the first of these backups is dated before the wanted time, but was taken after one that is dated later.
+fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> {
+    let (chosen, older) = newest_first.split_first()?;
+    let older = older.iter().find(|one| one.is_good() && seconds(one.taken_by()) > wanted);
+    // Backups of one revision are in the order of their times, so only the record shows which was the first.
+    let recorded = chosen.follows.as_ref().and_then(Follows::last_started);
+    let bound = wanted.max(chosen.stored.finish_time);
+    let recorded = recorded.filter(|id| id.start().duration_since(bound) > CLOCK_TOLERANCE);
+    let older = older.map(|one| one.id).or(recorded)?;
+    Some(format!(
+        "a clock was wrong, so the state at {wanted} is unknown: backup {} was taken after backup {older}, but has an \
+         earlier time",
+        chosen.id
+    ))
+}
+
+/// Whether the log was running at the wanted time, and shows the plan's revision for it.
+fn is_logged(timeline: &Timeline, plan: &RestorePlan, wanted: Timestamp) -> bool {
+    let log = timeline.logs.iter().find(|log| log.uid == plan.archive.uid());
+    log.and_then(|log| log.mark).is_some_and(|(_, mark)| {
+        mark.revision == plan.revision
+            && wanted.duration_since(mark.answered) <= CLOCK_TOLERANCE
+            && wanted.duration_since(mark.asked) <= MARK_INTERVAL
+    })
+}
+
+/// The latest time from which the clock of this run went back.
+fn latest_time_undone(run: &Run) -> Option<Timestamp> {
+    let mut names: Vec<_> = run.pieces.iter().map(|listed| listed.name).collect();
+    names.sort_unstable_by_key(|name| (name.last, name.time));
+    let mut reached = run.id.start();
+    let mut undone = None;
+    for name in names {
+        if reached.duration_since(name.time) > ID_TOLERANCE {
+            undone = Some(reached);
+        }
+        reached = reached.max(name.time);
+    }
+    undone
+}
+
+/// The latest date that this backup's writer found in its archive, if its own clock was behind that.
+fn time_undone_by(backup: &Backup) -> Option<Timestamp> {
+    let found = backup.follows.as_ref()?.seen(backup.archive.uid())?.last?.time;
+    (found.duration_since(backup.stored.finish_time) > ID_TOLERANCE).then_some(found)
 }

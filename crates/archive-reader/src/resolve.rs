@@ -195,7 +195,7 @@ impl Reader {
             let replaced = inexact::other_history(&timeline, choice.snapshot);
             plan.warnings.extend(replaced.filter(|_| plan.inexact.is_none()));
         } else if target.backup.is_none() {
-            note_doubts(&mut plan, &all.catalog, &backup);
+            note_doubts(&mut plan, &all.catalog, &timeline, &backup);
         }
         Ok(plan)
     }
@@ -348,11 +348,16 @@ fn archives_of(rows: &[Row]) -> BTreeSet<ArchivePath> {
 }
 
 /// Says what may have misled the choice for a revision or a time.
-fn note_doubts(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
+fn note_doubts(
+    plan: &mut RestorePlan,
+    catalog: &Catalog,
+    timeline: &Timeline,
+    chosen: &Arc<Backup>,
+) {
     let newer = catalog.backups.iter().take_while(|one| !Arc::ptr_eq(one, chosen));
     let unread = newer.filter(|one| one.state() == State::Unread).last();
     plan.warnings.extend(unread.map(|one| passed_over(one)));
-    match dates::contradiction(catalog, plan) {
+    match dates::contradiction(catalog, timeline, plan) {
         Some(why) if plan.inexact.is_some() => plan.warnings.push(why),
         Some(why) => plan.inexact = Some(why),
         None => {}

@@ -5,7 +5,7 @@
 
 use archive::{
     catalogue::Committed,
-    layout::ArchivePath,
+    layout::{ArchivePath, BackupId},
     manifest::Manifest,
     timeline::{self, Choice, Moment, Snapshot},
 };
@@ -32,8 +32,11 @@ impl Reader {
         let catalog = self.describe_all(rows).await?;
         let timeline =
             self.timeline(&catalog, &[plan.archive.clone()].into(), Moment::Latest).await?;
-        for way in timeline.earlier_ways(&Snapshot::from(newest)) {
-            let Some(committed) = self.usable(&plan.archive, &way, newest).await? else { continue };
+        let ways = timeline.earlier_ways(&Snapshot::from(newest));
+        let all: Vec<_> = ways.iter().map(|way| way.snapshot.id).chain([newest.id]).collect();
+        for way in ways {
+            let usable = self.usable(&plan.archive, &way, newest, &all).await?;
+            let Some(committed) = usable else { continue };
             plan.manifest = committed.manifest;
             plan.digest = committed.digest;
             plan.pieces = way.pieces;
@@ -46,16 +49,20 @@ impl Reader {
     }
 
     /// The manifest of a way that can replace `newest`. Reads all of its data, because the restore would fail at damage
-    /// that `newest` does not have.
+    /// that `newest` does not have. `all` are the backups of all ways.
     async fn usable(
         &self,
         archive: &ArchivePath,
         way: &Choice<'_>,
         newest: &Manifest,
+        all: &[BackupId],
     ) -> Result<Option<Committed>> {
         let reading = async {
             let committed = self.source.manifest(archive, way.snapshot.id).await?;
             let earlier = &committed.manifest;
+            if is_backdated(earlier, all) {
+                return Ok(None);
+            }
             // The etcd that will run may be too new for an older version.
             if has_users(earlier) || earlier.source.cluster_version != newest.source.cluster_version
             {
@@ -79,6 +86,12 @@ impl Reader {
         }
         Ok(Some(committed))
     }
+}
+
+/// Whether a clock that went back has sorted this backup before one that was already stored.
+fn is_backdated(manifest: &Manifest, all: &[BackupId]) -> bool {
+    let seen = manifest.follows().and_then(|follows| follows.seen(&manifest.cluster.uid)?.backup);
+    seen.is_some_and(|seen| seen > manifest.id && all.contains(&seen))
 }
 
 /// Whether the other members get the same error, and so make the same choice.

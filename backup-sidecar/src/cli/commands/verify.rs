@@ -116,6 +116,7 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     }
     if args.all {
         opened.for_reading().warn_of_later_data().await;
+        warn_of_unknown_runs(&timelines);
     }
     let count = results.len();
     ensure!(
@@ -154,6 +155,20 @@ async fn verify(opened: &OpenStore, backup: &Backup, args: &VerifyArgs) -> anyho
         warn_of_unrecorded(&error);
     }
     Ok(finding)
+}
+
+/// A run that is not known to belong to any backup is checked with none of them.
+fn warn_of_unknown_runs(timelines: &BTreeMap<ArchivePath, Timeline>) {
+    for (archive, timeline) in timelines {
+        let runs = timeline.logs.iter().flat_map(|log| &log.runs);
+        for run in runs.filter(|run| run.info.is_none() && !run.pieces.is_empty()) {
+            output::warn(format!(
+                "run {} of the change log of {archive} was not verified and cannot be restored, because neither its \
+                 run.json nor its first piece can be read",
+                run.id
+            ));
+        }
+    }
 }
 
 /// Warns only once, because a store that refuses one result usually refuses all.

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
+use super::LONGEST_PAUSE;
 use super::source::{self, Source};
 use crate::{
     download::retry,
@@ -48,7 +49,12 @@ pub(super) async fn last(
         sample.add_if_readable(run, listed).await?;
     }
     let Some(last) = sample.last() else { return Ok(None) };
-    let next = sample.next().filter(|next| is_idle(&last, next, time));
+    // If the clock has jumped over the time, a distant next mark may have been written before the last one.
+    let is_next = |next: &Found| {
+        !sample.was_skipped(&last)
+            || next.mark.answered.duration_since(last.mark.answered) < LONGEST_PAUSE
+    };
+    let next = sample.next().filter(|next| is_next(next) && is_idle(&last, next, time));
     let mut mark = last.mark;
     if let Some(by) = sample.contradiction(&last).await? {
         mark.asked = mark.answered.checked_add(by).unwrap_or(Timestamp::MAX);

@@ -86,6 +86,14 @@ impl<'a> Sample<'a> {
         after.min_by_key(|it| (it.mark.answered, it.mark.revision)).copied()
     }
 
+    /// Whether the clock of this mark's log has jumped over the time.
+    pub(super) fn was_skipped(&self, of: &Found) -> bool {
+        self.all().filter(|it| it.origin == of.origin).any(|Found { mark, .. }| {
+            mark.answered.duration_since(mark.asked) > CLOCK_TOLERANCE
+                && (mark.asked..mark.answered).contains(&self.time)
+        })
+    }
+
     /// How far the clock went back between this mark and one that contradicts it. Either may have the wrong time.
     pub(super) async fn contradiction(&mut self, of: &Found) -> Result<Option<SignedDuration>> {
         for (run, listed) in suspects(self.runs, of) {
@@ -93,10 +101,7 @@ impl<'a> Sample<'a> {
         }
         let related = || self.all().filter(|it| it.origin == of.origin).map(|it| it.mark);
         // After a jump over the time and a jump back, only one of the two clocks has ever shown that time.
-        let was_skipped = related().any(|mark| {
-            mark.answered.duration_since(mark.asked) > CLOCK_TOLERANCE
-                && (mark.asked..mark.answered).contains(&self.time)
-        });
+        let was_skipped = self.was_skipped(of);
         let counts = |mark: &Mark| {
             !was_skipped || mark.answered.duration_since(of.mark.answered).abs() <= NEAR
         };
