@@ -17,6 +17,7 @@ use kube::api::ListParams;
 use kube::runtime::{WatchStreamExt, watcher};
 use serde_json::json;
 use tests::previous_release;
+use tests::scenario::in_place;
 use tests::scenario::namespaced_operator::{self, Images};
 use tests::scenario::protected::{Protection, drill};
 use tests::scenario::{
@@ -84,6 +85,35 @@ async fn from_previous(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     recovered(sandbox, &cluster, 3).await?;
     tests::keys::same(&written, &all_keys(&cluster).await?)?;
     made_with(&cluster, &newer.init).await
+}
+
+/// `SIDECAR_IMAGE` and `INIT_IMAGE` may name the previous release for good.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn restores_work_with_the_images_of_the_previous_release() -> Result<()> {
+    in_a_bucket("pinned", async |sandbox, store| Box::pin(with_pinned_images(sandbox, store)).await)
+        .await
+}
+
+async fn with_pinned_images(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
+    let older = Images::tagged(previous_release::COMMIT);
+    let images = Images { operator: Images::tagged("dev").operator, ..older };
+    namespaced_operator::deploy(sandbox, &images, &[]).await?;
+    let cluster = filled_in(sandbox, "kv", 1, store).await?;
+    sidecar_of(sandbox, &images.sidecar).await?;
+    backup_now(sandbox, "named").await?;
+    let filled = keys(&cluster).await?;
+    cluster.client().await?.put(b"fill/later", b"undone").await?;
+
+    in_place::restore(sandbox, "back", json!({"backup": "named"})).await?;
+    cluster.ready(1).await?;
+    same_keys(&cluster, &filled).await?;
+
+    let spec =
+        json!({"size": 1, "backup": store.policy(&json!({})), "restore": {"backup": "named"}});
+    let copy = sandbox.cluster("copy", spec).await?;
+    copy.ready(1).await?;
+    same_keys(&copy, &filled).await
 }
 
 /// The type and the status of each condition.

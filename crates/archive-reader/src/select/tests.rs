@@ -9,7 +9,7 @@ use archive::{
     store::{Keyed, Store, objects::Objects},
 };
 use encryption::Keys;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::*;
 use crate::{Reader, Scope, StoreSource, input};

@@ -151,12 +151,7 @@ async fn select(
     let server = server_for(&query, at).await.map_err(NoData::Yet)?;
     let no_data = |unselected| match unselected {
         Unselected::Refused(why) => NoData::Missing(why),
-        Unselected::Failed(SidecarError::Refused { reason, message, .. })
-            if reason != "NoRoute" =>
-        {
-            NoData::Yet(message)
-        }
-        // It does not answer, or is of an earlier release and is being replaced.
+        Unselected::Failed(SidecarError::Refused { message, .. }) => NoData::Yet(message),
         Unselected::Failed(error) => {
             NoData::Yet(RestoreServer { backups: at }.problem(&error.to_string()))
         }

@@ -1,11 +1,11 @@
 //! Asks a sidecar which data a query means, for `spec.restore` and for an `EtcdRestore`, and puts its answer into words.
 //!
-//! The sidecar selects with `archive_reader::Catalog::select`.
+//! The rules are those of [`Selector`].
 
 #[cfg(test)]
 pub mod tests;
 
-use api::selection::{Purpose, Selected, Selection};
+use api::selection::{Purpose, Selected, Selection, Selector, Wanted};
 use api::sidecar::{RestorePoint, StoredBackup};
 
 use crate::error::SidecarError;
@@ -27,8 +27,40 @@ pub async fn select(
     query: &BackupQuery,
     purpose: Purpose,
 ) -> Result<Selected, Unselected> {
-    let selection = server.selection(&moment(query), query.uid.as_deref(), purpose).await;
+    let selection = match server.selection(&moment(query), query.uid.as_deref(), purpose).await {
+        Err(SidecarError::Refused { reason, .. }) if reason == "NoRoute" => {
+            Box::pin(from_list(server, query, purpose)).await
+        }
+        selection => selection,
+    };
     found(query, selection.map_err(Unselected::Failed)?).map_err(Unselected::Refused)
+}
+
+/// Selects on behalf of a sidecar from an earlier release, which `SIDECAR_IMAGE` may name for good.
+async fn from_list(
+    server: &SidecarClient,
+    query: &BackupQuery,
+    purpose: Purpose,
+) -> Result<Selection, SidecarError> {
+    let wanted = match (&query.id, query.target) {
+        (Some(id), _) => Wanted::Backup(id),
+        (None, BackupTarget::Latest) => Wanted::Latest,
+        (None, BackupTarget::Revision(revision)) => Wanted::Revision(revision),
+        (None, BackupTarget::Time(time)) => Wanted::Time(time),
+    };
+    let moment = &moment(query);
+    let resolve = |uid: String| async move {
+        if purpose.accepts_inexact() {
+            return server.restore_point(moment, &uid).await;
+        }
+        // Only this route resolves a time without a log. The caller makes the strict check.
+        Ok(Some(server.check(moment, &uid, "", true, true).await?.point))
+    };
+    let listed = server.all_backups().await?;
+    let selector = Selector::new(&query.cluster, &listed.backups);
+    let selection = selector.select(wanted, query.uid.as_deref(), purpose, resolve).await?;
+    selection
+        .ok_or_else(|| SidecarError::Unreadable("the selected backup is not listed yet".into()))
 }
 
 /// The backup or the target, as the sidecar reads it.

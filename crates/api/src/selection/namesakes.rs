@@ -1,0 +1,114 @@
+//! Which of several clusters with the same name a restore means.
+//!
+//! Deleting a Cluster and creating it again gives it another UID, and the store keeps the backups of each.
+
+use jiff::Timestamp;
+
+use super::Wanted;
+use crate::restore::REVISION_JUMP;
+use crate::sidecar::StoredBackup;
+
+/// The revision of an etcd that has no keys yet. An earlier cluster may have its data in the change log alone.
+const NEVER_WRITTEN: i64 = 1;
+
+pub(super) struct Namesakes<'a> {
+    cluster: &'a str,
+    /// Newest first.
+    all: &'a [&'a StoredBackup],
+    with_data: Vec<&'a StoredBackup>,
+}
+
+impl<'a> Namesakes<'a> {
+    pub(super) fn new(
+        cluster: &'a str,
+        all: &'a [&'a StoredBackup],
+        unsigned: &[&StoredBackup],
+    ) -> Self {
+        // A backup without its key is neither damaged nor absent, and its name still tells its revision. An unsigned
+        // one must not hold up a restore, because anybody could have written it.
+        let may_hold_data =
+            |one: &&StoredBackup| one.damaged.is_none() || one.is_unread && !unsigned.contains(one);
+        Self { cluster, all, with_data: all.iter().copied().filter(may_hold_data).collect() }
+    }
+
+    /// The UID of the cluster that is meant; `None` without backups. The error says why the user must choose.
+    pub(super) fn meant(&self, wanted: Wanted<'_>) -> Result<Option<&'a str>, String> {
+        let all = || self.all.iter().copied();
+        let Some(newest) = all().next() else { return Ok(None) };
+        let found = match wanted {
+            Wanted::Backup(id) => all().find(|one| one.id == id),
+            Wanted::Time(time) => {
+                all().find(|one| one.start_time <= time).or_else(|| all().next_back())
+            }
+            Wanted::Revision(revision) => self.with_revision(revision),
+            Wanted::Latest => {
+                let last = newest.revision;
+                // A restore raises the revision above that of all backups of the name. So a lower one shows a fresh start.
+                let is_ahead = |one: &&StoredBackup| {
+                    one.cluster_uid != newest.cluster_uid
+                        && (one.revision > last || last <= NEVER_WRITTEN)
+                };
+                if let Some(earlier) = self.with_data.iter().copied().find(is_ahead) {
+                    return Err(self.started_empty(newest, earlier));
+                }
+                None
+            }
+        };
+        Ok(Some(&found.unwrap_or(newest).cluster_uid))
+    }
+
+    /// A backup of the cluster that had this revision, or else of the one that came closest to it.
+    fn with_revision(&self, revision: i64) -> Option<&'a StoredBackup> {
+        let all = || self.with_data.iter().copied();
+        let reaching = || all().filter(|one| one.revision >= revision);
+        // A restored cluster begins with a compacted history, so its range lies above that of its source.
+        let has_begun =
+            |one: &StoredBackup| one.damaged.is_none() && one.compact_revision <= revision;
+        let spans = |one: &&StoredBackup| {
+            all().any(|own| own.cluster_uid == one.cluster_uid && has_begun(own))
+        };
+        // Without the manifest, only the distance shows that a restore lies in between.
+        let may_span = |one: &&StoredBackup| {
+            one.damaged.is_some() && one.revision.abs_diff(revision) < REVISION_JUMP / 2
+        };
+        let before = all().filter(|one| one.revision <= revision);
+        let closest = before.min_by_key(|one| one.revision.abs_diff(revision));
+        reaching().find(spans).or_else(|| reaching().find(may_span)).or(closest)
+    }
+
+    /// Says so if `time` lies between the last backup of the cluster `uid` and the oldest one of a later cluster. That
+    /// one may have existed then, and retention may have deleted its backups of that time.
+    pub(super) fn unknown_at(&self, uid: &str, time: Timestamp) -> Option<String> {
+        let last = self.all.iter().find(|one| one.cluster_uid == uid)?;
+        let next = self.all.iter().rfind(|one| one.cluster_uid != uid && one.start_time > time)?;
+        (last.finish_time < time).then(|| {
+            format!(
+                "no backup shows which cluster named {} existed at {time}: it is after the last backup of one ({}) and \
+                 before the oldest of the next ({})",
+                self.cluster,
+                describe(last),
+                describe(next)
+            )
+        })
+    }
+
+    fn started_empty(&self, newest: &StoredBackup, earlier: &StoredBackup) -> String {
+        format!(
+            "the last cluster named {} ({}) may have started empty, and may have less history than an earlier one ({})",
+            self.cluster,
+            describe(newest),
+            describe(earlier)
+        )
+    }
+}
+
+fn describe(backup: &StoredBackup) -> String {
+    let obstacle = match &backup.damaged {
+        Some(why) if backup.is_unread => format!(", which cannot be read now: {why}"),
+        _ => String::new(),
+    };
+    format!(
+        "UID {}, revision {}, at {:.0}{obstacle}",
+        backup.cluster_uid, backup.revision, backup.finish_time
+    )
+}
