@@ -86,15 +86,20 @@ pub fn event(before: &ClusterStatus, after: &ClusterStatus) -> Option<ClusterEve
     is_new.then_some(ClusterEvent { warning: true, reason: LATER_DATA, note, pod: None })
 }
 
-/// Whether the user has restored data of a cluster that the condition names.
+/// Whether the user has restored all of the data that the condition names first.
 fn is_restored(cluster: &Cluster, open: &Condition) -> bool {
-    let row = in_place::last_succeeded(cluster);
-    let uid = row.and_then(|row| uid_in(&row.selected.backup.location));
-    uid.is_some_and(|uid| open.message.contains(&named(&uid)))
+    let Some(row) = in_place::last_succeeded(cluster) else { return false };
+    let Some((uid, revision)) = first_named(&open.message) else { return false };
+    uid_in(&row.selected.backup.location).as_deref() == Some(uid)
+        && row.selected.revision >= revision
 }
 
-fn named(uid: &str) -> String {
-    format!("(UID {uid},")
+/// The UID and the revision that [`in_stores`] has written first. The status has no other place for them.
+fn first_named(message: &str) -> Option<(&str, i64)> {
+    let (_, rest) = message.split_once("(UID ")?;
+    let (uid, rest) = rest.split_once(", revision ")?;
+    let (revision, _) = rest.split_once(',')?;
+    Some((uid, revision.parse().ok()?))
 }
 
 /// `None` if nothing is later.
@@ -142,7 +147,7 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
     };
     let describe = |it: &LaterArchive| {
         let store = if it.store == drill::COPY { "the copy" } else { "the store" };
-        format!("{} revision {}, in {store})", named(&it.cluster_uid), it.revision)
+        format!("(UID {}, revision {}, in {store})", it.cluster_uid, it.revision)
     };
     let (name, command) = (cluster.name_any(), restore_command(cluster, newest));
     let mut parts = vec![

@@ -131,17 +131,17 @@ fn an_empty_cluster_names_the_copy_until_its_own_uid_acknowledges_that() {
 
 #[test]
 fn only_a_restore_of_the_later_data_ends_the_condition() {
-    for (uid, reason) in [("new", Some("LaterBackups")), ("old", None)] {
+    let open = Some("LaterBackups");
+    for (uid, revision, reason) in [("new", 23, open), ("old", 22, open), ("old", 23, None)] {
         let mut cluster = started(&json!({}));
         let found = answer(&cluster, later_in("first"));
         reconcile(&mut cluster, &found);
-        let selected =
-            json!({"backup": pinned(uid), "revision": 2, "message": "", "highestRevision": 2});
+        let selected = json!({"backup": pinned(uid), "revision": revision, "message": "", "highestRevision": 2});
         let row = json!({"name": "back", "uid": "r-1", "asked": "", "selected": selected, "began": TIME,
                          "finished": TIME, "undo": pinned("new")});
         status_of(&mut cluster).in_place_restores = vec![serde_json::from_value(row).unwrap()];
         reconcile(&mut cluster, &LaterData::default());
-        assert_eq!(reason_of(&cluster), reason, "{uid}");
+        assert_eq!(reason_of(&cluster), reason, "{uid} {revision}");
     }
 }
 
