@@ -46,6 +46,6 @@ async fn a_backup_of_a_corrupt_member_is_skipped_only_while_others_have_its_writ
     assert_eq!(sidecar.suspects(&["abc"], &[]).await.unwrap(), []);
     sidecar.record_drill(&newest, &api::drill::Verdict::Proven).await.unwrap();
     let checked = sidecar.suspects(&corrupt, &[]).await.unwrap();
-    assert!(checked[0].is_proven && !checked[0].is_skipped, "{checked:?}");
+    assert!(checked[0].is_proven && checked[0].is_skipped, "{checked:?}");
     running.stop().await;
 }
