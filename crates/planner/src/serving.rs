@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use crate::cluster_view::ClusterView;
 use crate::desired::Desired;
 use crate::member_health::MemberHealth;
+use crate::member_states::list;
 use crate::observed::{Member, Members, Observed, quorum};
 use crate::plan::{Decision, Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
 use crate::shutdown::wanted_members;
@@ -31,7 +32,7 @@ pub(crate) fn plan(
     let phase = phase(&view);
     let is_healthy = phase == Phase::Running && !maintenance::is_running(&view);
     let phase = rollout::phase(&view, maintenance::phase(&view, phase));
-    let mut waits: Vec<String> = view.all().filter_map(|member| problem(&view, member)).collect();
+    let mut waits = problems(&view);
     let mut step_of = |decision: Decision| {
         decision.unwrap_or_else(|why| {
             waits.push(why);
@@ -132,9 +133,25 @@ fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
     Plan::wait(phase, if is_short { Requeue::Soon } else { Requeue::Later }, message)
 }
 
-/// What is wrong with a member, and what happens next.
-fn problem(view: &ClusterView<'_>, member: &Member) -> Option<String> {
-    let name = view.name(member);
+/// What is wrong with the members. Those with the same problem are named together.
+fn problems(view: &ClusterView<'_>) -> Vec<String> {
+    let mut groups: Vec<(String, &Member, Vec<String>)> = Vec::new();
+    for member in view.all() {
+        let Some(words) = problem(view, member, "") else { continue };
+        match groups.iter_mut().find(|(other, ..)| *other == words) {
+            Some((.., names)) => names.push(view.name(member)),
+            None => groups.push((words, member, vec![view.name(member)])),
+        }
+    }
+    let said = groups.iter().filter_map(|(_, member, names)| {
+        let each = if names.len() > 1 { "each of " } else { "" };
+        problem(view, member, &format!("{each}{}", list(names)))
+    });
+    said.collect()
+}
+
+/// What is wrong with a member that is called `name`, and what happens next.
+fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String> {
     match view.health(member) {
         MemberHealth::Healthy => None,
         MemberHealth::Waiting(_) if maintenance::is_defragmenting(view, member) => None,

@@ -2,10 +2,11 @@
 //! it refuses them.
 
 use api::{annotations, labels, objects};
+use jiff::SignedDuration;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use planner::NodeState;
+use planner::{NodeState, UNUSUAL_WAIT};
 
 use crate::apply::create_pod::is_taken;
 use crate::apply::sidecar::BackupContext;
@@ -79,7 +80,8 @@ impl BackupContext<'_> {
                 NodeState::Unknown => by_pod(pod, now),
                 known => known,
             };
-            matches!(state, NodeState::Away(_)).then(|| remedy(&pod.name_any(), node))
+            let NodeState::Away(since) = state else { return None };
+            Some(held_by(&pod.name_any(), node, now.duration_since(since)))
         })
     }
 
@@ -90,9 +92,13 @@ impl BackupContext<'_> {
 
 /// How a user frees a volume that Kubernetes keeps on a node that does not answer.
 /// Source: Kubernetes documentation, "Non-graceful node shutdown handling".
-fn remedy(pod: &str, node: &str) -> String {
+fn held_by(pod: &str, node: &str, away_for: SignedDuration) -> String {
+    let problem = format!("node {node} is unreachable and still holds the backup volume");
+    if away_for < UNUSUAL_WAIT {
+        return problem;
+    }
     format!(
-        "node {node} is unreachable and still holds the backup volume; if that machine is off, release the volume \
+        "{problem}; if that machine is off, release the volume \
          with `kubectl taint nodes {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, or with `kubectl \
          delete pod {pod} --force`, which takes a few minutes"
     )
@@ -112,6 +118,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn tainting_the_node_of_the_volume_is_advised_only_after_an_unusual_wait() {
+        assert!(!held_by("p", "n1", SignedDuration::from_secs(5)).contains("taint"));
+        assert!(held_by("p", "n1", UNUSUAL_WAIT).contains("kubectl taint nodes n1"));
+    }
 
     #[test]
     fn a_refusal_is_reported_without_the_name_of_the_pod() {
