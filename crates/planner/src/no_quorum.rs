@@ -10,13 +10,16 @@ use jiff::Timestamp;
 use crate::desired::Desired;
 use crate::node::UNUSUAL_WAIT;
 use crate::observed::{Observed, PodState};
-use crate::plan::{Phase, Plan};
+use crate::plan::{Phase, Plan, RecordChange, Step};
 use crate::quorum_loss::QuorumLoss;
 use crate::quorum_wait::wait_for_quorum;
 use crate::{recovery, return_on_volume, rollout};
 
 /// `why`: the reason for which there is no membership.
 pub(crate) fn plan(desired: &Desired, observed: &Observed, why: &str, now: Timestamp) -> Plan {
+    if let Some(plan) = record_served(observed) {
+        return plan;
+    }
     // Members can only return if their pods can start, so a failed template is recorded first.
     if let Some(plan) =
         rollout::fail_template_without_quorum(desired, observed, Phase::NoQuorum, now)
@@ -38,6 +41,19 @@ pub(crate) fn plan(desired: &Desired, observed: &Observed, why: &str, now: Times
         Some(advice) => Plan { message: format!("{}; {advice}", plan.message), ..plan },
         None => plan,
     }
+}
+
+/// A first member may lose its pod after its volume was marked and before that was recorded. It can return only once
+/// the record names the cluster on its volume.
+fn record_served(observed: &Observed) -> Option<Plan> {
+    let record = &observed.record;
+    let is_unrecorded = record.cluster_id.is_none() && record.restore.is_none();
+    if !is_unrecorded || !observed.pods.is_empty() || observed.volumes.len() != 1 {
+        return None;
+    }
+    let cluster_id = observed.volumes.values().find(|volume| !volume.terminating)?.holds?;
+    let step = Step::SaveRecord(RecordChange::Served(cluster_id));
+    Some(Plan::act(Phase::Creating, step, "recording which cluster the only volume holds"))
 }
 
 /// The way out for a single member that keeps crashing. Only its log says whether its data is the cause, and that data

@@ -13,6 +13,7 @@ pub(crate) fn chosen() -> Vec<Scenario> {
     let troubled = |trouble| Budget { trouble: Some(trouble), ..restored() };
     let mut all = vec![
         // Members join, leave and return.
+        of(0, 1, &[], Budget { losses: 1, crashes: 1, ..none() }),
         of(1, 2, SOUND, Budget { losses: 1, crashes: 1, ..none() }),
         of(2, 1, SOUND, Budget { losses: 1, ..none() }),
         of(3, 3, SOUND, Budget { losses: 2, ..none() }),
