@@ -99,12 +99,15 @@ pub struct Expired {
 pub fn expired(runs: &[Run], bases: &[Base], now: Timestamp, keep: SignedDuration) -> Expired {
     let border = now.checked_sub(keep).unwrap_or(Timestamp::MIN);
     let (first, newest) = (first(bases, border), newest(runs));
-    let current = first.map(|base| current(runs, &base)).unwrap_or_default();
+    let current = current(runs, first.map_or(border, |base| base.committed));
     let is_over = |listed: &Listed, has_ended: bool| {
         let piece = &listed.name;
         let is_in = |base: Base| piece.last <= base.revision && listed.modified < base.committed;
+        // A piece that continues a young backup looks old only if the store's clock was wrong.
+        let continues_none =
+            || bases.iter().all(|base| !base.is_sound || piece.last <= base.revision);
         listed.modified < border
-            && (has_ended || first.is_none_or(is_in))
+            && (has_ended || first.map_or_else(continues_none, is_in))
             && !bases.iter().any(|base| base.is_read && follows(piece, base, bases))
     };
     let mut expired = Expired::default();
@@ -188,10 +191,10 @@ pub fn discontinued(runs: &[Run], bases: &[Base], now: Timestamp) -> Expired {
     Expired { pieces, runs: runs.iter().map(|run| run.id).collect() }
 }
 
-/// The origins of the runs that may continue from this backup. The other runs ended before the backup by the store's
+/// The origins of the runs that may continue a backup from this time. The other runs ended before it by the store's
 /// clock, and may have higher revisions from an earlier history.
-fn current(runs: &[Run], base: &Base) -> BTreeSet<RunId> {
-    let later = runs.iter().filter(|run| run.pieces.iter().any(|it| it.modified >= base.committed));
+fn current(runs: &[Run], since: Timestamp) -> BTreeSet<RunId> {
+    let later = runs.iter().filter(|run| run.pieces.iter().any(|it| it.modified >= since));
     later.chain(runs.last()).map(|run| origin(runs, run.id)).collect()
 }
 

@@ -80,6 +80,14 @@ fn the_clock_of_the_pod_that_took_a_backup_does_not_count() {
 }
 
 #[test]
+fn a_piece_that_a_wrong_clock_has_aged_stays_while_it_continues_a_young_backup() {
+    let mut runs = [run(1, 150..200, None)];
+    runs[0].pieces[20].modified = at(0);
+    assert_eq!(expired(&runs, &[base(150, 0)], at(200), HOUR), Expired::default());
+    assert_eq!(expired(&runs, &[base(190, 0)], at(200), HOUR).pieces.len(), 1);
+}
+
+#[test]
 fn an_earlier_history_goes_although_its_revisions_are_higher() {
     let mut earlier = run(1, 0..50, None);
     for Listed { name, .. } in &mut earlier.pieces {
