@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 
 use archive::{
     layout::ArchivePath,
-    log::{self, PieceReader, Position, Run, RunId, Step},
+    log::{self, PieceReader, Position, Run, RunId, RunInfo, Step},
     store::Store,
 };
 
-use super::begin::Written;
+use super::begin::{Present, Written};
 
 /// The most revisions that are compared when a watch continues the log.
 const COMPARED: usize = 1000;
@@ -21,16 +21,33 @@ pub(super) struct Tail {
     pub(super) positions: Vec<Position>,
 }
 
+/// The newest stored run.
+#[derive(Debug)]
+pub(super) struct Newest {
+    pub(super) run: RunId,
+    info: Option<RunInfo>,
+}
+
+impl Newest {
+    /// Whether etcd is behind the start of this run. A log without changes has no other sign of a restore.
+    pub(super) fn is_ahead_of(&self, present: &Present) -> bool {
+        self.info.as_ref().is_some_and(|info| {
+            info.cluster.etcd_cluster_id.0 == present.cluster
+                && (info.after > Some(present.revision) || info.raft_index > present.raft_index)
+        })
+    }
+}
+
 /// Returns the newest run and the end. There is no end if there is no log, or if its last piece is damaged or needs
 /// another key.
 pub(super) async fn read(
     store: &dyn Store,
     archive: &ArchivePath,
-) -> log::Result<(Option<RunId>, Option<Tail>)> {
+) -> log::Result<(Option<Newest>, Option<Tail>)> {
     let mut newest = None;
     let reading = async {
         let runs = log::list(store, archive).await?;
-        newest = runs.last().map(|run| run.id);
+        newest = runs.last().map(|run| Newest { run: run.id, info: run.info.clone() });
         read_last_piece(store, archive, &runs).await
     };
     let tail = match reading.await {

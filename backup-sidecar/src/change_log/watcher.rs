@@ -66,7 +66,7 @@ pub(super) struct Memory {
     /// The last positions of the log that an earlier process wrote.
     positions: Vec<Position>,
     /// The newest run that was in the store when this process began to write.
-    newest_stored: Option<RunId>,
+    newest_stored: Option<tail::Newest>,
     /// The run of this process, once it has one.
     run: Option<RunId>,
     /// Why the last watch has ended, if another watch from the same position would end likewise.
@@ -304,6 +304,13 @@ impl Watcher {
         why: RestartReason,
     ) -> Result<Follower, Interruption> {
         let (present, is_restored) = self.present_in_archive(client, cluster).await?;
+        let stored = self.memory.newest_stored.as_ref();
+        let has_gone_back = stored.is_some_and(|newest| newest.is_ahead_of(&present));
+        let why = if why == RestartReason::First && has_gone_back {
+            RestartReason::WentBack
+        } else {
+            why
+        };
         if let Some(pause) = self.memory.overloads.pause().filter(|_| why.is_overload()) {
             return Err(Interruption::Overload(why, pause));
         }
@@ -355,7 +362,8 @@ impl Watcher {
     }
 
     fn new_id(&self) -> RunId {
-        new_id(now(), self.memory.run.max(self.memory.newest_stored))
+        let stored = self.memory.newest_stored.as_ref().map(|newest| newest.run);
+        new_id(now(), self.memory.run.max(stored))
     }
 
     fn run_info(&self, id: RunId, written: &Written) -> RunInfo {
