@@ -33,6 +33,8 @@ pub struct Backup {
     /// What its writer found under the cluster's name, if its manifest was read from a store and records that.
     pub follows: Option<Follows>,
     pub(crate) locked_until: Option<Timestamp>,
+    /// The number of keys, if its manifest was read from a store and has it.
+    pub(crate) live_keys: Option<u64>,
     /// Why the manifest cannot be read.
     unreadable: Option<Usability>,
     /// `None` if the manifest cannot be read.
@@ -81,6 +83,7 @@ impl Backup {
             encryption: manifest.encryption(),
             follows: manifest.follows(),
             locked_until,
+            live_keys: manifest.counts.live_keys,
             unreadable: None,
             snapshot,
         }
@@ -108,6 +111,7 @@ impl Backup {
             encryption: None,
             follows: None,
             locked_until: None,
+            live_keys: None,
             unreadable,
             snapshot: None,
         }
@@ -139,6 +143,7 @@ impl Backup {
             encryption: None,
             follows: None,
             locked_until: None,
+            live_keys: None,
             unreadable,
             snapshot,
         })

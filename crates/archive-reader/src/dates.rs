@@ -1,10 +1,10 @@
-//! Notices backups that a wrong clock has dated on the other side of a wanted time.
+//! Notices when the dates of backups cannot show what etcd held at a wanted time.
 
 use std::sync::Arc;
 
 use archive::{
     log::{CLOCK_TOLERANCE, Run},
-    manifest::Follows,
+    manifest::{Follows, Manifest},
     timeline::{Moment, Timeline},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -47,6 +47,12 @@ pub(crate) fn contradiction(
                 one.id
             ));
         }
+        if is_witness && is_other_etcd(one, &plan.manifest) {
+            return Some(format!(
+                "etcd was restored or replaced before backup {}, so the state at {wanted} is unknown",
+                one.id
+            ));
+        }
         earliest = earliest.min(one.id.start());
     }
     let runs = timeline.logs.iter().flat_map(|log| &log.runs);
@@ -74,6 +80,16 @@ fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> 
          earlier time",
         chosen.id
     ))
+}
+
+/// Whether a later backup has only reached the same revision again, although it has the same cluster ID.
+fn is_other_etcd(later: &Backup, earlier: &Manifest) -> bool {
+    if later.id <= earlier.id || later.id.revision() != earlier.revision {
+        return false;
+    }
+    let index = later.stored.raft_applied_index;
+    index.is_some_and(|index| index < earlier.raft_applied_index)
+        || later.live_keys.zip(earlier.counts.live_keys).is_some_and(|(one, other)| one != other)
 }
 
 /// Whether the log was running at the wanted time, and shows the plan's revision for it.
