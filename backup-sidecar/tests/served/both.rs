@@ -58,7 +58,9 @@ async fn what_the_first_store_lacks_comes_from_the_copy() {
     assert_eq!(site.backups().await[0].damaged, None);
     assert_eq!(site.get("/v1/backup").await.body, database);
 
-    std::fs::remove_dir_all(first.scratch("v1")).unwrap();
+    // A repair that is still running would write the backup again. It writes the manifest last.
+    until("the repair has ended", async || repaired().filter(|()| file.exists())).await;
+    std::fs::rename(first.scratch("v1"), first.scratch("gone")).unwrap();
     assert_eq!(site.backups().await.last().unwrap().id, id);
     assert_eq!(site.get(&format!("/v1/backups/{id}/manifest")).await.status, 200);
     assert_eq!(site.get(&format!("/v1/backups/{id}/manifest?store=first")).await.status, 404);

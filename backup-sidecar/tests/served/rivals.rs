@@ -1,6 +1,6 @@
 //! Two sidecars with the same archive, by mistake: each takes backups, prunes and cleans up.
 
-use testbed::{cluster::Cluster, programs::Version, s3};
+use testbed::{cluster::Cluster, eventually, programs::Version, s3};
 
 use crate::{harness::Archive, sidecar::Site};
 
@@ -26,6 +26,11 @@ async fn both_are_safe(archive: &Archive) {
             assert!(there.iter().any(|one| one.damaged.is_none()), "{there:?}");
         }
     }
+    // Both successes may have been runs that read etcd before the last put.
+    eventually("the last change is backed up", async || {
+        sites[0].backups().await.iter().any(|one| one.revision == newest).then_some(())
+    })
+    .await;
     for one in running {
         one.stop().await;
     }

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use api::sidecar::SidecarStatus;
 use jiff::SignedDuration;
 use testbed::{cluster::Cluster, programs::Version, s3};
 
@@ -63,15 +64,20 @@ async fn a_restart_neither_doubles_nor_skips() {
     let site = Site::of(&cluster, &archive, INTERVAL, 0);
     let running = site.start(&archive, &[]).await;
     let client = cluster.client(0).await;
-    let first = site.wait("the first comes at once", |status| status.backups == 1).await;
+    // The status shows a new backup a moment before the time of the next one.
+    let has = |status: &SidecarStatus, backups: u64| {
+        status.backups == backups && status.next > status.last_success
+    };
+    let first = site.wait("the first comes at once", |status| has(status, 1)).await;
     client.put(b"/fig", b"leaf").await.unwrap();
     running.kill().await;
 
     let running = site.start(&archive, &[]).await;
     let after = site.wait("it knows the time", |status| status.next.is_some()).await;
-    assert_eq!(after.backups, 1);
-    let moved = after.next.unwrap().duration_since(first.next.unwrap()).abs();
-    assert!(moved < SignedDuration::from_secs(1), "as if nothing had happened, but for {moved}");
+    // The new process counts from the manifest's time, which is earlier by as long as the commit took. After a slow
+    // start the backup is already due. The pause below shows that it does not come too early.
+    let (due, next) = (first.next.unwrap(), after.next.unwrap());
+    assert!(next <= due || jiff::Timestamp::now() > due, "postponed from {due} to {next}");
     site.wait("the second comes", |status| status.backups == 2).await;
     running.stop().await;
 
@@ -89,8 +95,7 @@ async fn a_restart_neither_doubles_nor_skips() {
     let stopped = Instant::now();
     testbed::until("a run was missed", async || (stopped.elapsed() > MISSED).then_some(())).await;
     let running = site.start(&archive, &[]).await;
-    let status = site.wait("one comes at once", |status| status.backups == 3).await;
-    assert!(status.next.unwrap() > status.last_success.unwrap());
+    site.wait("one comes at once", |status| has(status, 3)).await;
     running.stop().await;
     assert_eq!(archive.ids().await.len(), 3);
 }

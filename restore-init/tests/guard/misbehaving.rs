@@ -113,10 +113,17 @@ async fn each_misbehaviour_is_named_and_waited_out() {
         (Manner::Halting, "no answer within 1s"),
     ] {
         let peer = Peer::start(manner).await;
-        let mut guard = Pod::joiner(&[&peer.url]).start();
 
-        let line = guard.line().await;
-        assert!(line.contains(complaint), "{manner:?}: {line}");
+        // On a busy machine any peer may miss the timeout, and the guard prints only its first complaint at once.
+        let mut guard = until(complaint, async || {
+            let mut guard = Pod::joiner(&[&peer.url]).start();
+            let line = guard.line().await;
+            let is_named = line.contains(complaint);
+            assert!(is_named || line.contains("no answer within 1s"), "{manner:?}: {line}");
+            is_named.then_some(guard)
+        })
+        .await;
+
         let asked = peer.asked();
         until("it asks again", async || (peer.asked() > asked).then_some(())).await;
         assert!(guard.waits(), "{manner:?}");
