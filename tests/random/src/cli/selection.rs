@@ -33,6 +33,8 @@ pub struct Selection {
     pub keys: Held,
     /// The store before the command.
     pub contents: Contents,
+    /// etcd's state before the command.
+    state: StateId,
 }
 
 impl Selection {
@@ -102,7 +104,7 @@ impl World {
             request.scope = Scope::Name;
         }
         let keys = self.keyring.hold(request.keys)?;
-        Ok(Some(Selection { request, target, scope, keys, contents }))
+        Ok(Some(Selection { request, target, scope, keys, contents, state: self.ledger.current() }))
     }
 
     /// Judges a command's choice. `states` are those that equal what it returned.
@@ -201,7 +203,10 @@ impl World {
                     && selection.contents.latest().is_some_and(is_reached)
             }
             Target::Revision(state) => {
-                let is_unique = !self.ledger.is_ambiguous(self.ledger[*state].revision)
+                // If a restored etcd has just taken over, the follower may have recorded that and no backup of it yet.
+                let may_mix = self.follower.is_some() && selection.state != self.ledger.current();
+                let is_unique = !may_mix
+                    && !self.ledger.is_ambiguous(self.ledger[*state].revision)
                     && !store.contents.mixes_histories(&self.ledger)
                     && !store.contents.has_twice(&self.ledger, *state);
                 is_sound && is_unique && is_reached(*state)
