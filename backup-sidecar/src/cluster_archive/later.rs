@@ -89,10 +89,12 @@ fn held(own: &ClusterArchive, origin: &Origin, all: &[Listed<'_>]) -> Result<Hel
     Ok(held)
 }
 
-/// Whether one of these clusters had the same `spec.restore`. A manifest that cannot be read may have it.
+/// Whether one of these clusters had the same `spec.restore`. It may have if its manifest cannot be read, or omits the
+/// spec because the backup is encrypted.
 async fn is_repeated(found: &[Found<'_>], chosen: &RestorePolicy) -> Result<bool> {
     for one in found {
-        let Some(backup) = one.start().filter(|backup| backup.is_good()) else { return Ok(true) };
+        let has_spec = |backup: &&Arc<Backup>| backup.is_good() && backup.encryption.is_none();
+        let Some(backup) = one.start().filter(has_spec) else { return Ok(true) };
         let committed = one.listed.store.committed(backup.id, Some(one.archive.uid())).await?;
         let restore = committed.manifest.spec.and_then(|spec| spec.get("restore").cloned());
         let restore = restore.and_then(|it| serde_json::from_value::<RestorePolicy>(it).ok());

@@ -1,4 +1,5 @@
 use archive::{
+    attempt::Attempt,
     catalogue,
     log::{PieceName, RunId},
     store::{Keyed, objects::Objects},
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::clock::Clock;
 use crate::cluster_archive::both::CopyArchive;
-use crate::scheduler::tests::world::{GZIPPED, manifest, put};
+use crate::scheduler::tests::world::{GZIPPED, manifest};
 
 fn path(uid: &str) -> ArchivePath {
     ArchivePath::new("shop", "kv", uid).unwrap()
@@ -22,14 +23,23 @@ fn at(hour: i64) -> Timestamp {
 
 /// A store as the sidecar of the cluster `new` sees it.
 fn store() -> Arc<ClusterArchive> {
-    let keyed = Keyed::new(Arc::new(Objects::memory()), Keys::default());
+    store_with(Keys::default())
+}
+
+fn store_with(keys: Keys) -> Arc<ClusterArchive> {
+    let keyed = Keyed::new(Arc::new(Objects::memory()), keys);
     Arc::new(ClusterArchive::new(keyed, path("new"), "memory://", Clock::new(|| at(99))))
 }
 
 async fn back_up(store: &ClusterArchive, uid: &str, revision: u64, hour: i64, restore: &Value) {
     let mut manifest = manifest(&path(uid), revision, at(hour), at(hour));
     manifest.spec = Some(json!({"restore": restore}));
-    put(&*store.store, &path(uid), &manifest, GZIPPED.into()).await;
+    let attempt = Attempt::begin(store.store.clone(), path(uid), at(hour)).await.unwrap();
+    let mut upload = attempt.upload(None).await.unwrap();
+    upload.write(GZIPPED.into()).await.unwrap();
+    upload.finish().await.unwrap();
+    attempt.seal(&mut manifest).await.unwrap();
+    attempt.commit(&manifest).await.unwrap();
 }
 
 async fn log(store: &ClusterArchive, uid: &str, last: u64, hour: i64) {
@@ -103,6 +113,20 @@ async fn a_chosen_moment_is_reported_only_when_it_is_restored_again() {
     back_up(&first, "old", 2_000_000_020, 4, &to(5)).await;
     let found = later(&first, restored("source", 5, 1, &to(5))).await;
     assert_eq!(found, ["old 2000000020 first", "other-try 1000000010 first"]);
+}
+
+#[tokio::test]
+async fn an_encrypted_backup_may_be_of_the_same_restore() {
+    let first = store_with(Keys::parse("the keys", Keys::generate().as_bytes()).unwrap());
+    let chosen = json!({"backupClusterName": "kv", "target": {"revision": 5}});
+    back_up(&first, "source", 5, 1, &Value::Null).await;
+    let again = restored("source", 5, 1, &chosen);
+    assert_eq!(later(&first, again.clone()).await, [""; 0]);
+    back_up(&first, "old", 1_000_000_020, 4, &chosen).await;
+    let origin = serde_json::from_value(again).unwrap();
+    let stores = Stores { first: &first, copy: None };
+    let found = Box::pin(compare(stores, &origin)).await.unwrap().later;
+    assert!(found[0].cluster_uid == "old" && found[0].obstacle.is_none(), "{found:?}");
 }
 
 #[tokio::test]
