@@ -9,7 +9,7 @@ use std::sync::Arc;
 use api::sidecar::{RequestState, SidecarStatus};
 use archive::manifest::Encryption;
 use archive::store::{Keyed, Store};
-use archive_reader::Backup;
+use archive_reader::{Backup, State};
 use jiff::Timestamp;
 use schedule::Last;
 use tokio::time::Instant;
@@ -79,11 +79,14 @@ impl Scheduler {
     fn begin_with_listing(&mut self) {
         let own = self.listing.iter().flat_map(|listing| &listing.own);
         let now = self.context.clock.now();
-        // After a change of the key or the escrow recipients, a backup is due at once.
+        // After a change of the key or the escrow recipients, a backup is due at once. So it is if the newest one cannot
+        // be read, as after encryption was turned off and on again, because a recovery never skips such a backup.
         let is_current = |newest: &Arc<Backup>| {
-            Encryption::is_current(newest.encryption.as_ref(), &self.context.keys)
+            newest.is_good()
+                && Encryption::is_current(newest.encryption.as_ref(), &self.context.keys)
         };
-        let is_current = own.clone().find(|known| known.is_good()).is_some_and(is_current);
+        let newest = own.clone().find(|known| !matches!(known.state(), State::Damaged(_)));
+        let is_current = newest.is_some_and(is_current);
         self.last = last_success(own.map(|known| &**known), now)
             .filter(|_| is_current || !self.takes_backups() || self.context.is_suspended);
         if self.takes_backups() {

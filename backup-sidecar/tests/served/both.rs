@@ -121,3 +121,23 @@ async fn a_new_key_gets_a_backup_at_once_and_a_missing_one_is_reported() {
     std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace(&old, "")).unwrap();
     assert_eq!(run_until(&[(Some(1), 1), (None, 1)]).await.unwrap().reason, "KeyMissing");
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn each_time_that_encryption_is_turned_on_or_off_a_backup_is_taken_at_once() {
+    let (cluster, archive) = (Cluster::start(Version::V3_6, 1).await, Archive::in_a_folder());
+    let (site, file) = (Site::of(&cluster, &archive, 3600, 9), archive.scratch("key.txt"));
+    add_key(&file);
+    for (count, is_encrypted) in [(1, true), (2, false), (3, true), (4, false)] {
+        let mut policy = json!({"backupIntervalInSecond": 3600, "maxBackups": 9});
+        let mut flags = Vec::new();
+        if is_encrypted {
+            policy["encryption"] = json!({"keySecret": "k"});
+            flags = vec!["--key-file", file.to_str().unwrap()];
+        }
+        site.change("policy", policy);
+        let running = site.start(&archive, &flags).await;
+        site.wait("the new setting has a backup", |status| status.backups == count).await;
+        running.stop().await;
+    }
+}

@@ -100,7 +100,7 @@ async fn survey(
     Ok(forgery(&all, &checked).map(|problem| ApiError {
         reason: reason::NOT_AUTHENTIC.to_owned(),
         message: format!(
-            "{problem}; find out who can write to {}, then delete that backup",
+            "{problem}; find out who can write to {}; unless that backup is your own, move it out of the store",
             archive.store().name()
         ),
     }))
