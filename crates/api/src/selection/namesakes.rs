@@ -67,13 +67,24 @@ impl<'a> Namesakes<'a> {
         let spans = |one: &&StoredBackup| {
             all().any(|own| own.cluster_uid == one.cluster_uid && has_begun(own))
         };
+        // A restore in place keeps the UID, but its etcd has not had the revisions that it has jumped over.
+        let has_had = |one: &&StoredBackup| {
+            let is_same_etcd = |own: &StoredBackup| {
+                own.cluster_uid == one.cluster_uid && own.etcd_cluster_id == one.etcd_cluster_id
+            };
+            all().any(|own| is_same_etcd(own) && has_begun(own))
+        };
         // Without the manifest, only the distance shows that a restore lies in between.
         let may_span = |one: &&StoredBackup| {
             one.damaged.is_some() && one.revision.abs_diff(revision) < REVISION_JUMP / 2
         };
         let before = all().filter(|one| one.revision <= revision);
         let closest = before.min_by_key(|one| one.revision.abs_diff(revision));
-        reaching().find(spans).or_else(|| reaching().find(may_span)).or(closest)
+        reaching()
+            .find(has_had)
+            .or_else(|| reaching().find(spans))
+            .or_else(|| reaching().find(may_span))
+            .or(closest)
     }
 
     /// Says so if `time` lies between the last backup of the cluster `uid` and the oldest one of a later cluster. That

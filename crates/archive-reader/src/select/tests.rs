@@ -46,6 +46,7 @@ impl Site {
         manifest.id = BackupId::new(revision, start);
         manifest.cluster.uid = uid.to_owned();
         manifest.revision = revision;
+        manifest.cluster.etcd_cluster_id.0 += u64::from(revision >= RAISED);
         manifest.compact_revision = if revision >= RAISED { RAISED } else { 1 };
         manifest.started = start;
         manifest.finished = start + SignedDuration::from_secs(40);
@@ -154,6 +155,15 @@ async fn a_target_means_the_cluster_that_existed_then() {
         ("00000000000001f4-20200101T030500Z", None, ["first 500"; 3]),
     ];
     restored_once().await.check(&table).await;
+}
+
+#[tokio::test]
+async fn a_cluster_has_not_had_the_revisions_that_its_restore_in_place_has_jumped_over() {
+    let site = Site::new(Keys::default());
+    site.back_up("first", 5, 5).await;
+    site.back_up("second", 2, 15).await;
+    site.back_up("second", RAISED, 20).await;
+    site.check(&[("3", None, ["first 3"; 3])]).await;
 }
 
 #[tokio::test]
