@@ -42,6 +42,8 @@ pub const STORAGE_READY: &str = "StorageReady";
 
 /// True while backups succeed and the newest one is recent enough. Only with `spec.backup`.
 pub const BACKUP_HEALTHY: &str = "BackupHealthy";
+/// Is in the message of [`BACKUP_HEALTHY`] for a day after backups were lost, before the time of the loss.
+pub const BACKUPS_DISAPPEARED: &str = "disappeared from the store shortly before ";
 
 /// True while drills restore the data from each store in time. Only with `spec.backup.drill`.
 pub const RESTORE_PROVEN: &str = "RestoreProven";

@@ -119,7 +119,7 @@ fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<(&'st
     let Some(policy) = &cluster.spec.backup else { return vec![("Backups", "none".into())] };
     let service = status.backup_service_status.clone().unwrap_or_default();
     let restorable = match policy.change_log {
-        Some(_) => restorable(&service, now),
+        Some(_) => restorable(&service, end_of_log(status), now),
         None => "only the backups; set spec.backup.changeLog".into(),
     };
     let mut facts = vec![("Backups", backups(&service, now)), ("Restorable", restorable)];
@@ -166,12 +166,18 @@ fn backups(service: &BackupServiceStatus, now: Timestamp) -> String {
     )
 }
 
-fn restorable(service: &BackupServiceStatus, now: Timestamp) -> String {
+/// Where a log ends that has reported no problem.
+fn end_of_log(status: &ClusterStatus) -> &'static str {
+    let is_silent = status.conditions.iter().any(|it| it.reason == reason::SIDECAR_UNREACHABLE);
+    if is_silent { "when the sidecar stopped answering" } else { "now" }
+}
+
+fn restorable(service: &BackupServiceStatus, end: &str, now: Timestamp) -> String {
     let log = service.change_log.as_ref();
     let Some((log, since)) = log.and_then(|log| Some((log, log.since.as_ref()?))) else {
         return "only the backups, until the change log has started".into();
     };
-    let until = log.until.as_ref().map_or_else(|| "now".into(), |until| until.0.to_string());
+    let until = log.until.as_ref().map_or_else(|| end.into(), |until| until.0.to_string());
     let holes = log.holes.iter().map(|hole| format!("; not from {} to {}", hole.from.0, hole.to.0));
     format!(
         "any moment from {} ({} ago) to {until}{}",
@@ -209,7 +215,9 @@ fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
     for it in &status.conditions {
         let is_bad = match it.status.as_str() {
             "True" => {
-                BAD_IF_TRUE.contains(&it.type_.as_str()) || it.reason == reason::CERTIFICATE_ENDING
+                BAD_IF_TRUE.contains(&it.type_.as_str())
+                    || it.reason == reason::CERTIFICATE_ENDING
+                    || it.message.contains(condition::BACKUPS_DISAPPEARED)
             }
             "False" => BAD_IF_FALSE.contains(&it.type_.as_str()) && it.reason != reason::HIBERNATED,
             _ => BAD_IF_UNKNOWN.contains(&it.type_.as_str()),

@@ -86,3 +86,14 @@ fn later_data_and_backups_of_which_nothing_is_known_need_attention() {
         assert_eq!(attention(&cluster, now()), [format!("{type_} is {status} (Why): details")]);
     }
 }
+
+#[test]
+fn lost_backups_and_a_silent_sidecar_are_shown() {
+    let message = format!("9 backups {}03:00", condition::BACKUPS_DISAPPEARED);
+    let lost = cluster(&json!([condition("BackupHealthy", "True", &message)]));
+    assert!(attention(&lost, now())[0].contains(&message));
+    let mut silent = condition("BackupHealthy", "Unknown", "no answer");
+    silent["reason"] = json!(reason::SIDECAR_UNREACHABLE);
+    let shown = screen(&cluster(&json!([silent])), now());
+    assert!(shown.contains("to when the sidecar stopped answering"), "{shown}");
+}

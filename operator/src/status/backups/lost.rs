@@ -1,6 +1,6 @@
 //! Backups that have disappeared from the store, in the condition `BackupHealthy`. Pure.
 
-use api::condition::reason;
+use api::condition::{BACKUPS_DISAPPEARED, reason};
 use api::sidecar::{LostBackups, SidecarStatus};
 use jiff::{SignedDuration, Timestamp};
 
@@ -9,8 +9,6 @@ use crate::status::backups::health::{BackupCondition, unhealthy};
 
 /// For how long the message names a loss that a new backup has made up for.
 const NAMED_FOR: SignedDuration = SignedDuration::from_hours(24);
-/// Comes before the time of the loss in the message.
-const DISAPPEARED: &str = "disappeared from the store shortly before ";
 
 fn lost(status: Option<&SidecarStatus>) -> Option<&LostBackups> {
     status?.protection.as_ref()?.lost.as_ref()
@@ -33,7 +31,7 @@ pub(super) fn note(status: Option<&SidecarStatus>, now: Timestamp) -> Option<Str
         count => format!("{count} backups"),
     };
     Some(format!(
-        "{backups} {DISAPPEARED}{}: find out what deletes them, such as a lifecycle rule. In a bucket with \
+        "{backups} {BACKUPS_DISAPPEARED}{}: find out what deletes them, such as a lifecycle rule. In a bucket with \
          versioning, `etcd-backup-sidecar undelete` brings them back",
         seconds(lost.noticed).0
     ))
@@ -41,5 +39,5 @@ pub(super) fn note(status: Option<&SidecarStatus>, now: Timestamp) -> Option<Str
 
 /// The time of the loss that a message names.
 pub(super) fn named_in(message: &str) -> Option<&str> {
-    message.split_once(DISAPPEARED)?.1.split(' ').next()
+    message.split_once(BACKUPS_DISAPPEARED)?.1.split(' ').next()
 }
