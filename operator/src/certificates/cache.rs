@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use api::condition::{BACKUP_HEALTHY, TLS_READY, status};
+use api::condition::{BACKUP_HEALTHY, TLS_READY, reason, status};
 use api::v1beta1::{AuthPolicy, Cluster, ClusterSpec, JwtPolicy, ServicePolicy, TlsPolicy};
 use etcd::User;
 use jiff::{SignedDuration, Timestamp};
@@ -27,6 +27,8 @@ use crate::spec::{keeps_backups, validate};
 const REREAD: SignedDuration = SignedDuration::from_mins(5);
 /// Those of the user, who may renew them.
 const REREAD_OF_USER: SignedDuration = SignedDuration::from_mins(1);
+/// All, while the sidecar does not answer: its pod may be waiting for a Secret that was deleted.
+const REREAD_WITHOUT_SIDECAR: SignedDuration = SignedDuration::from_secs(30);
 /// All, while something is wrong with them: the user may be correcting it.
 const REREAD_WITH_PROBLEM: SignedDuration = SignedDuration::from_secs(5);
 
@@ -123,13 +125,15 @@ pub async fn ensure(
     }
     // The sidecar may be the first to see a changed password, since the kubelet updates its files.
     let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
-    let backups_fail =
-        conditions.any(|it| it.type_ == BACKUP_HEALTHY && it.status == status::FALSE);
+    let backups = conditions.find(|it| it.type_ == BACKUP_HEALTHY);
+    let backups_fail = backups.is_some_and(|it| it.status == status::FALSE);
+    let is_sidecar_silent = backups.is_some_and(|it| it.reason == reason::SIDECAR_UNREACHABLE);
     let freshness = if backups_fail { ReadFrom::Fresh } else { freshness };
     let now = clock::now();
     let last = memory.0.as_ref().filter(|last| last.policy == policy);
     if let Some(last) = last
         && now.duration_since(last.at) < last.is_valid_for(settings, freshness)
+        && !(is_sidecar_silent && now.duration_since(last.at) >= REREAD_WITHOUT_SIDECAR)
     {
         return Ok(Arc::clone(&last.certificates));
     }
