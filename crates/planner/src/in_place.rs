@@ -60,7 +60,7 @@ pub(crate) fn begin(
 ) -> Plan {
     // A refusal does not pass by itself, so the restore is recorded and fails before it changes anything.
     match obstacle(desired, observed, now).or_else(|| way.failure.clone()) {
-        None => record(Some(requested.clone()), "recording that the cluster is restored in place"),
+        None => record(Some(requested.clone()), "recording the request to restore in place"),
         Some(_) if usual.step.is_some() => usual,
         Some(why) => Plan {
             message: format!("{}; an EtcdRestore is waiting: {why}", usual.message),

@@ -51,7 +51,8 @@ pub(super) fn behind(
     if let Some(conflict) = &report.conflict {
         return Some(unhealthy(reason::LOG_CONFLICT, conflict.clone()));
     }
-    let slow = (report.waiting > 0)
+    // The first changes wait without being late. If they stay, the sidecar reports a problem.
+    let slow = (report.waiting > 0 && report.until.is_some())
         .then(|| "clients are writing faster than the store accepts changes".to_owned());
     let problem = report.problem.clone().or(slow)?;
     let max_loss = policy.max_loss.map_or(DEFAULT_MAX_LOSS, api::duration::Duration::get);
