@@ -152,7 +152,9 @@ impl World {
         let said = fs::read_to_string(&follower.log)?;
         println!("the follower exited with {status}: {said}");
         self.scan()?;
-        let has_cause = is_killed || status.code() == Some(ABORTED);
+        // A backup fails if its own reservation is harmed while it runs, and the follower has had no time to retry it.
+        let is_harmed = self.store(Which::First).is_tampered && said.contains("/attempt.json");
+        let has_cause = is_killed || is_harmed || status.code() == Some(ABORTED);
         if !status.success() && !has_cause && !self.may_refuse(&follower.keys) {
             self.unavailable("follower", Which::First, format!("{status} after SIGTERM: {said}"));
         }
