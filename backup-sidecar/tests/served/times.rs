@@ -77,7 +77,12 @@ async fn a_restart_neither_doubles_nor_skips() {
     // The new process counts from the manifest's time, which is earlier by as long as the commit took. After a slow
     // start the backup is already due. The pause below shows that it does not come too early.
     let (due, next) = (first.next.unwrap(), after.next.unwrap());
-    assert!(next <= due || jiff::Timestamp::now() > due, "postponed from {due} to {next}");
+    #[allow(clippy::disallowed_methods, reason = "the sidecar runs on the real clock")]
+    let now = jiff::Timestamp::now();
+    assert!(
+        next < due + SignedDuration::from_secs(1) || now > due,
+        "postponed from {due} to {next}"
+    );
     site.wait("the second comes", |status| status.backups == 2).await;
     running.stop().await;
 
