@@ -226,7 +226,9 @@ fn a_member_s_volume_is_marked_as_soon_as_it_holds_data() {
 #[test]
 fn without_a_status_a_volume_with_data_shows_that_the_cluster_served() {
     let lost = unserved().volume(0, holding(CLUSTER_ID));
-    assert_eq!(lost.step(), None, "nothing starts empty");
+    let served = Step::SaveRecord(planner::RecordChange::Served(CLUSTER_ID));
+    assert_eq!(lost.step(), Some(served), "so that its member can return");
+    assert_eq!(lost.volume(1, holding(CLUSTER_ID)).step(), None, "nothing starts empty");
     let mut never = unserved().volume(0, empty());
     assert_eq!(never.step(), Some(Step::DeleteVolume { number: 0 }));
     never.observed.volumes.clear();

@@ -83,6 +83,11 @@ fn only_an_etcd_cluster_in_managed_pods_is_recorded(input: &Planned) -> TestCase
     let Some(Step::SaveRecord(RecordChange::Served(cluster_id))) = input.step() else {
         return Ok(());
     };
+    if input.observed.pods.is_empty() && input.observed.record.cluster_id.is_none() {
+        let held: Vec<_> = input.observed.volumes.values().map(|volume| volume.holds).collect();
+        prop_assert_eq!(held, [Some(cluster_id)]);
+        return Ok(());
+    }
     let members = input.members().expect("a membership");
     prop_assert_eq!(members.cluster_id, cluster_id);
     let (pods, record) = (&input.observed.pods, &input.observed.record);
