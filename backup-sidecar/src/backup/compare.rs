@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{catalogue, layout::ArchivePath, manifest::Manifest, store::Store};
+use archive::{catalogue, layout::ArchivePath, log, manifest::Manifest, store::Store};
 
 use super::earlier;
 use crate::error::BackupError;
@@ -16,6 +16,7 @@ use crate::members::source::ReachableMember;
 
 /// Enough for a database of 8 GB.
 const HASH_TIMEOUT: Duration = Duration::from_mins(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The manifest of the newest good backup. Nothing if it cannot be read: then a new backup is taken.
 pub(crate) async fn newest(
@@ -126,6 +127,23 @@ pub(super) fn why_other_cluster(newest: &Manifest, all: &[ReachableMember]) -> O
     let by_index =
         is_same.then(|| went_back(newest, "raft index", applied, newest.raft_applied_index));
     why_lower_revision(newest, all).or(by_index.flatten())
+}
+
+/// Why etcd is not the one that wrote the end of the change log. A restore would apply that log to its backup.
+pub(super) async fn why_behind_log(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    member: &ReachableMember,
+) -> Option<String> {
+    let run = log::list(store, archive).await.ok()?.pop()?;
+    let end = run.pieces.iter().map(|piece| piece.name.last).max()?;
+    if run.info?.cluster.etcd_cluster_id.0 != member.status.cluster_id.0 || revision(member) >= end
+    {
+        return None;
+    }
+    // A running log has moved on since the member was asked.
+    let now = member.client.moment(READ_TIMEOUT).await.ok()?.revision;
+    (now < end).then(|| format!("the change log has revision {end}, but etcd has {now}"))
 }
 
 /// Whether the revision of etcd is lower than that of the newest backup: a new backup would count as an older one.

@@ -133,7 +133,14 @@ impl EtcdBackup {
                           the newer ones";
             return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
         }
-        match compare::why_other_cluster(&newest, all) {
+        let mut why_other = compare::why_other_cluster(&newest, all);
+        if let (None, Some(member)) = (&why_other, all.first())
+            && has_no_operator
+            && !job.is_for_log()
+        {
+            why_other = Box::pin(compare::why_behind_log(store, archive, member)).await;
+        }
+        match why_other {
             Some(why) if is_by_etcd && job.reason != Reason::BeforeRecovery => {
                 let advice = "is this another etcd with the same cluster ID, or a restored one? Pass --uid NAME to \
                               keep its backups separate from the existing ones";
