@@ -240,10 +240,13 @@ impl Place<'_> {
         let later = match self.seen() {
             Some(Seen { last: Some(seen), revision, log, .. }) => {
                 let by_date = (last > seen).then_some(last.revision);
-                let by_run = contents.log_end().filter(|end| Some(*end) > log);
+                let new_end = contents.log_end().filter(|end| Some(*end) > log);
+                // A new run has only its backup at first. An idle log of the held etcd has nothing later.
+                let by_run = new_end.map(|end| end.revision.unwrap_or(newest));
+                let by_run = by_run.filter(|end| *end != self.held.revision);
                 // A merge gives the same revision a later date, and a log may lag behind a backup.
                 let is_lower = |new: &u64| *new <= revision && seen.revision.min(*new) < revision;
-                by_date.into_iter().chain(by_run.map(|end| end.revision)).find(is_lower)
+                by_date.into_iter().chain(by_run).find(is_lower)
             }
             _ => Some(last.revision).filter(|it| *it < highest && Some(last.time) > self.held.time),
         };

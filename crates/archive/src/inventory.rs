@@ -76,24 +76,22 @@ impl From<log::PieceName> for Dated {
     }
 }
 
-/// The last change of a change log. Runs sort in the order in which they began, whatever the clocks say.
+/// The end of a change log. Runs sort in the order in which they began, whatever the clocks say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LogEnd {
-    /// The last run that has a change.
+    /// The last run.
     pub run: log::RunId,
-    /// That run's last revision.
-    pub revision: u64,
+    /// That run's last revision, if it has a piece.
+    pub revision: Option<u64>,
 }
 
 impl Contents {
-    /// `None` if the log has no change.
+    /// `None` without a change log.
     pub fn log_end(&self) -> Option<LogEnd> {
-        let ends = self.runs.iter().flat_map(|one| {
-            let changes = one.run.pieces.iter().filter(|piece| !piece.name.is_empty());
-            changes.map(|piece| LogEnd { run: one.run.id, revision: piece.name.last })
-        });
-        ends.max()
+        let last = &self.runs.last()?.run;
+        let revision = last.pieces.iter().map(|piece| piece.name.last).max();
+        Some(LogEnd { run: last.id, revision })
     }
 
     /// The backup or the change with the latest date, whatever its revision.

@@ -233,6 +233,12 @@ fn an_etcd_with_lower_revisions_in_another_archive_is_later_unless_the_writer_ha
         add_log(&mut logged, "served", 2, second, Usability::Usable);
         assert_eq!(kinds(&after, &[logged]), found, "{second}");
     }
+    for (revision, expected) in [(30, &found[..]), (40, &[])] {
+        let mut idle = with(&after);
+        add_log(&mut idle, "served", revision, 5, Usability::Usable);
+        idle.archives.get_mut(&path("served")).unwrap().runs[0].run.pieces[0].name.first += 1;
+        assert_eq!(kinds(&after, &[idle]), expected, "{revision}");
+    }
 }
 
 #[test]

@@ -44,10 +44,14 @@ impl Follows {
             follows.add_backup(&listed.archive, listed.id);
         }
         for (archive, contents) in &listing.archives {
-            if let Some(revision) = contents.runs.iter().filter_map(last_change).max() {
-                let last = contents.last_dated();
-                let log = contents.log_end();
-                follows.add(archive, Seen { backup: None, revision, last, log });
+            let revision = contents.runs.iter().filter_map(last_change).max();
+            let log = contents.log_end();
+            if revision.is_some() || log.is_some() && follows.seen(archive.uid()).is_some() {
+                let revision = revision.unwrap_or_default();
+                follows.add(
+                    archive,
+                    Seen { backup: None, revision, last: contents.last_dated(), log },
+                );
             }
         }
         follows
