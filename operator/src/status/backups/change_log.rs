@@ -126,5 +126,9 @@ mod tests {
         assert_eq!(behind(&quick, &ChangeLog::default(), at("05:00:00")), None);
         let slow = ChangeLogReport { waiting: 9, ..quick };
         assert!(behind(&slow, &ChangeLog::default(), at("05:00:00")).is_some());
+        let starting = ChangeLogReport { until: None, ..slow };
+        assert_eq!(behind(&starting, &ChangeLog::default(), at("05:00:00")), None);
+        let stalled = ChangeLogReport { problem: Some("it stalls".into()), ..starting };
+        assert!(behind(&stalled, &ChangeLog::default(), at("05:00:00")).is_some());
     }
 }
