@@ -196,7 +196,7 @@
     history, diff and put-back by kubectl's names: api_server::undoing::deleted_objects_are_found_and_put_back_by_their_names
 
 - area: the history page
-  code: [backup-sidecar/src/cli/commands/ui]
+  code: [backup-sidecar/src/page]
   features:
     the page through the plugin: plugin::the_documented_rights_are_enough_and_a_missing_one_is_named
   without_kubernetes:
@@ -205,7 +205,7 @@
 - area: TLS and users
   code:
     - backup-sidecar/src/server/tls.rs
-    - backup-sidecar/src/cli/user.rs
+    - backup-sidecar/src/flags/user.rs
     - operator/src/apply/authentication.rs
     - operator/src/certificates
     - operator/src/resources/certificates.rs

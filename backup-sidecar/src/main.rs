@@ -10,11 +10,16 @@ mod clock;
 mod cluster_archive;
 mod copy;
 mod error;
+mod flags;
 mod members;
 mod metrics;
+mod page;
+mod put_back;
+mod reading;
 mod retention;
 mod scheduler;
 mod server;
+mod terminal;
 
 use std::process::ExitCode;
 

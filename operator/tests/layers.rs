@@ -45,6 +45,11 @@ const SIDECAR: &[&str] = &[
     "copy",
     "scheduler",
     "server",
+    "terminal",
+    "flags",
+    "reading",
+    "put_back",
+    "page",
     "cli",
 ];
 

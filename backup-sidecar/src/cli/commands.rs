@@ -10,23 +10,18 @@ mod history;
 mod import;
 mod keys;
 mod list;
-mod moment;
 mod once;
-mod opened;
 mod prune;
-mod put_back;
-mod selection;
 mod serve;
 mod show;
-mod ui;
 mod undelete;
 mod users;
 mod verify;
-mod with_copy;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use super::signals::until_interrupted;
+use crate::terminal::signals::until_interrupted;
+use crate::{page, put_back};
 
 /// The examples are part of the template, because clap wraps all other text, and wrapped commands cannot be pasted.
 const HELP_TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{all-args}
@@ -107,7 +102,7 @@ pub(crate) enum Command {
     /// Compare the keys of a running etcd with those at a revision or a time. With --yes, restore the earlier keys
     PutBack(put_back::PutBackArgs),
     /// Serve a read-only page on localhost that shows writes and deletes over time, and the command to undo them
-    Ui(ui::UiArgs),
+    Ui(page::UiArgs),
     /// Write every change of an etcd to the store, until stopped
     Follow(follow::FollowArgs),
     /// Copy backups and change logs to a second store, read them back, and repair damaged backups in either store
@@ -159,7 +154,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
                 "the keys that were already put back stay, and a new preview shows the rest";
             until_interrupted(Box::pin(put_back::run(args)), state).await
         }
-        Command::Ui(args) => Box::pin(ui::run(args)).await,
+        Command::Ui(args) => Box::pin(page::run(args)).await,
         Command::Copy(args) => {
             until_interrupted(Box::pin(copy::run(args)), "the next run continues the copy").await
         }

@@ -14,13 +14,15 @@ use archive::{
 use archive_reader::{ArchiveSource, LaterKind, Reader, Scope, StoreSource, input};
 use jiff::SignedDuration;
 
-use super::opened::open_store;
 use crate::change_log::Locks;
-use crate::cli::args::{KeepArgs, KeyArgs, ScopeArgs};
-use crate::cli::{config, output, progress::Bar};
 use crate::clock::Clock;
 use crate::copy::{Copier, Side, Summary};
 use crate::error::Usage;
+use crate::flags::args::{KeepArgs, KeyArgs, ScopeArgs};
+use crate::flags::config;
+use crate::reading::opened::open_store;
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct CopyArgs {

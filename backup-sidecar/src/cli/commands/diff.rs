@@ -7,11 +7,13 @@ use archive::layout::LATEST;
 use archive_reader::{Difference, RestorePlan, Rows, Target, Values, differences, input};
 use serde::Serialize;
 
-use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::opened::Opened;
-use super::selection::{FilterArgs, Selected, objects::Unmatched};
-use crate::cli::args::{ScopeArgs, SourceArgs};
-use crate::cli::{output, progress::Bar};
+use crate::flags::args::{ScopeArgs, SourceArgs};
+use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
+use crate::reading::opened::Opened;
+use crate::reading::selection::objects::Unmatched;
+use crate::reading::selection::{FilterArgs, Selected};
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
 use patch::Patches;
 

@@ -9,11 +9,12 @@ use archive::timeline::{Moment, OtherUsers};
 use archive_reader::{DatabaseFile, RestorePlan, Target, input};
 use tempfile::TempDir;
 
-use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::opened::{Opened, private_folder};
-use crate::cli::args::{ScopeArgs, SourceArgs};
-use crate::cli::{output, progress::Bar};
 use crate::error::Usage;
+use crate::flags::args::{ScopeArgs, SourceArgs};
+use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
+use crate::reading::opened::{Opened, private_folder};
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FetchArgs {

@@ -14,17 +14,18 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::opened::open_store;
 use crate::backup::pipeline::Rate;
 use crate::backup::{EtcdBackup, Owner, compare};
 use crate::change_log::members::find;
 use crate::change_log::{BackupRequests, Backups, ChangeLog, Ending, Limits, Settings};
-use crate::cli::args::{EncryptionArgs, EtcdArgs, OwnerArgs, StoreArgs};
-use crate::cli::{config, output};
 use crate::error::BackupError;
+use crate::flags::args::{EncryptionArgs, EtcdArgs, OwnerArgs, StoreArgs};
+use crate::flags::config;
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
+use crate::reading::opened::open_store;
+use crate::terminal::output;
 
 /// How long the exit waits for a backup that the log needs.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -14,12 +14,15 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::json;
 use snapshot::Record;
 
-use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::selection::objects::{Named, ObjectArgs, hint};
-use super::{keys::Key, opened::Opened, selection};
-use crate::cli::args::{ScopeArgs, SourceArgs};
-use crate::cli::{output, progress::Bar};
+use super::keys::Key;
 use crate::error::Usage;
+use crate::flags::args::{ScopeArgs, SourceArgs};
+use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
+use crate::reading::opened::Opened;
+use crate::reading::selection;
+use crate::reading::selection::objects::{Named, ObjectArgs, hint};
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
 use objects::{Format, Printer};
 

@@ -9,13 +9,14 @@ use archive_reader::{Change, Event, Target, input, parse_key};
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::mpsc;
 
-use super::moment::{ChoiceArgs, announce, blocking};
-use super::opened::{Opened, temporary_folder};
-use super::selection::SelectionArgs;
-use super::selection::objects::{Unmatched, hint};
-use crate::cli::args::{ScopeArgs, SourceArgs};
-use crate::cli::{output, progress::Bar};
 use crate::clock::now;
+use crate::flags::args::{ScopeArgs, SourceArgs};
+use crate::reading::moment::{ChoiceArgs, announce, blocking};
+use crate::reading::opened::{Opened, temporary_folder};
+use crate::reading::selection::SelectionArgs;
+use crate::reading::selection::objects::{Unmatched, hint};
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
 /// Events that wait for the output. A key may have megabytes.
 const WAITING: usize = 16;

@@ -5,11 +5,12 @@ use std::pin::pin;
 
 use archive::{layout::ArchivePath, manifest::ImportedFile};
 
-use super::opened::{OpenStore, open_file};
 use crate::backup::{compare::refuse_unencrypted, import, job::Progress};
-use crate::cli::args::{EncryptionArgs, FILE, ScopeArgs, StoreArgs};
-use crate::cli::{output, progress::Bar};
 use crate::error::Usage;
+use crate::flags::args::{EncryptionArgs, FILE, ScopeArgs, StoreArgs};
+use crate::reading::opened::{OpenStore, open_file};
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ImportArgs {

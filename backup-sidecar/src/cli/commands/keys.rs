@@ -7,11 +7,13 @@ use archive_reader::{KeyName, Target, input, show_key};
 use serde::Serialize;
 use snapshot::Record;
 
-use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::opened::Opened;
-use super::selection::{FilterArgs, objects::Unmatched};
-use crate::cli::args::{ScopeArgs, SourceArgs};
-use crate::cli::{output, progress::Bar};
+use crate::flags::args::{ScopeArgs, SourceArgs};
+use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
+use crate::reading::opened::Opened;
+use crate::reading::selection::FilterArgs;
+use crate::reading::selection::objects::Unmatched;
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct KeysArgs {

@@ -2,9 +2,10 @@
 
 use archive_reader::{Backup, Range};
 
-use super::opened::OpenStore;
-use crate::cli::args::{ScopeArgs, StoreArgs};
-use crate::cli::{output, progress::Bar};
+use crate::flags::args::{ScopeArgs, StoreArgs};
+use crate::reading::opened::OpenStore;
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListArgs {

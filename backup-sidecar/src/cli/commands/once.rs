@@ -12,17 +12,19 @@ use archive::{
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::opened::OpenStore;
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use crate::backup::pipeline::Rate;
 use crate::backup::{EtcdBackup, Owner};
-use crate::cli::args::{EncryptionArgs, EtcdArgs, OwnerArgs, ScopeArgs, StoreArgs};
-use crate::cli::config::client_url;
-use crate::cli::{output, progress::Bar, signals::interrupted};
 use crate::clock::now;
 use crate::error::BackupError;
+use crate::flags::args::{EncryptionArgs, EtcdArgs, OwnerArgs, ScopeArgs, StoreArgs};
+use crate::flags::config::client_url;
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
+use crate::reading::opened::OpenStore;
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
+use crate::terminal::signals::interrupted;
 
 /// The removal of an interrupted backup takes a few small calls.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);

@@ -10,11 +10,12 @@ use archive::{
 };
 use archive_reader::{Backup, Inventory, Rules};
 
-use super::opened::OpenStore;
-use crate::cli::args::{KeepArgs, ScopeArgs, StoreArgs};
-use crate::cli::{output, progress::Bar};
 use crate::clock::now;
+use crate::flags::args::{KeepArgs, ScopeArgs, StoreArgs};
+use crate::reading::opened::OpenStore;
 use crate::retention;
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
 #[derive(Debug, clap::Args)]
 #[command(mut_group("keep", |group| group.required(true)))]

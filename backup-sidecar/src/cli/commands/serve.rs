@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use crate::backup::pipeline::Rate;
-use crate::cli::{args::KeyArgs, config::keys, user::UserArgs};
+use crate::flags::args::KeyArgs;
+use crate::flags::config::keys;
+use crate::flags::user::UserArgs;
 use crate::server::{self, Options};
 
 /// Run the backup scheduler and the HTTP API.

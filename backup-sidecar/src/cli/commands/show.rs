@@ -11,10 +11,10 @@ use archive::{
 };
 use archive_reader::{Around, Backup, Target, input, object_url, reason_name};
 
-use super::moment::{self, ChoiceArgs, announce};
-use super::opened::{Opened, temporary_folder};
-use crate::cli::args::{ScopeArgs, SourceArgs};
-use crate::cli::output;
+use crate::flags::args::{ScopeArgs, SourceArgs};
+use crate::reading::moment::{self, ChoiceArgs, announce};
+use crate::reading::opened::{Opened, temporary_folder};
+use crate::terminal::output;
 
 /// The record of a verification has some hundred bytes.
 const MAX_VERIFICATION_SIZE: u64 = 1 << 16;

@@ -7,10 +7,10 @@ use archive::{
 };
 use serde_json::json;
 
-use super::opened::OpenStore;
-use crate::cli::args::{ScopeArgs, StoreArgs};
-use crate::cli::output::{self, counted};
-use crate::cli::progress::Bar;
+use crate::flags::args::{ScopeArgs, StoreArgs};
+use crate::reading::opened::OpenStore;
+use crate::terminal::output::{self, counted};
+use crate::terminal::progress::Bar;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct UndeleteArgs {

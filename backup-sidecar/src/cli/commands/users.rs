@@ -4,12 +4,12 @@ use api::users::UsersAndRoles;
 use archive_reader::{Target, input, show_key};
 use etcd::Window;
 
-use super::moment::blocking;
-use super::opened::Opened;
-use crate::cli::args::{EtcdArgs, ScopeArgs, SourceArgs};
-use crate::cli::output;
+use crate::flags::args::{EtcdArgs, ScopeArgs, SourceArgs};
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
+use crate::reading::moment::blocking;
+use crate::reading::opened::Opened;
+use crate::terminal::output;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct UsersArgs {

@@ -11,11 +11,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::history::is_stale;
-use super::opened::{OpenStore, Opened, temporary_folder};
 use crate::backup::verification;
-use crate::cli::args::{ScopeArgs, SourceArgs};
-use crate::cli::{output, progress::Bar};
+use crate::flags::args::{ScopeArgs, SourceArgs};
+use crate::reading::opened::{OpenStore, Opened, temporary_folder};
 use crate::retention::how_to_retire;
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyArgs {

@@ -9,8 +9,9 @@ use kube_objects::{Error, Object};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::cli::commands::selection::{self, objects::Named};
-use crate::cli::output::{self, Streamed, counted};
+use crate::reading::selection;
+use crate::reading::selection::objects::Named;
+use crate::terminal::output::{self, Streamed, counted};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Format {

@@ -141,7 +141,7 @@ fn usage(error: &archive::Error) -> Usage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::user::UserArgs;
+    use crate::flags::user::UserArgs;
 
     fn members(endpoints: &[&str], cacert: Option<&str>) -> Result<EtcdConnection, Usage> {
         members_on(Path::new("/nowhere"), endpoints, cacert)

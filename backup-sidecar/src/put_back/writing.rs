@@ -10,7 +10,8 @@ use etcd::MemberClient;
 use tokio::sync::mpsc;
 
 use super::difference::Difference;
-use crate::cli::{commands::moment::blocking, progress::Bar};
+use crate::reading::moment::blocking;
+use crate::terminal::progress::Bar;
 
 /// By default etcd limits a transaction to 128 operations and 1.5 MiB.
 const MOST: usize = 100;

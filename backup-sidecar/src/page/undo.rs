@@ -3,7 +3,7 @@
 use archive::timeline::Moment;
 use archive_reader::Target;
 
-use crate::cli::args::{KeyArgs, ScopeArgs};
+use crate::flags::args::{KeyArgs, ScopeArgs};
 
 /// The program that the commands run.
 pub(super) enum Undo {

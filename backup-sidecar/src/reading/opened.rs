@@ -16,10 +16,12 @@ use encryption::Keys;
 use tempfile::TempDir;
 
 use super::with_copy::add_copy;
-use crate::cli::args::{ScopeArgs, SourceArgs, StoreArgs};
-use crate::cli::{config, output, progress::Bar};
+use crate::flags::args::{ScopeArgs, SourceArgs, StoreArgs};
+use crate::flags::config;
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
-pub(super) struct OpenStore {
+pub(crate) struct OpenStore {
     pub location: StoreUrl,
     pub store: Arc<dyn Store>,
     pub scope: Scope,
@@ -80,7 +82,7 @@ impl OpenStore {
 }
 
 /// What commands that only read need.
-pub(super) struct Opened {
+pub(crate) struct Opened {
     pub reader: Reader,
     /// `None` for a snapshot file.
     pub store: Option<Arc<dyn Store>>,
@@ -126,7 +128,7 @@ impl Opened {
     }
 }
 
-pub(super) async fn open_store(url: &StoreUrl, keys: Keys) -> anyhow::Result<Keyed> {
+pub(crate) async fn open_store(url: &StoreUrl, keys: Keys) -> anyhow::Result<Keyed> {
     Ok(with_keys(url.open(config::store_timeouts()?).await?, keys))
 }
 
@@ -135,19 +137,19 @@ fn with_keys(store: Arc<dyn Store>, keys: Keys) -> Keyed {
     Keyed::new(store, keys).skipping_unreadable(|warning| output::warn(warning))
 }
 
-pub(super) async fn open_file(path: &Path, is_quiet: bool) -> anyhow::Result<FileSource> {
+pub(crate) async fn open_file(path: &Path, is_quiet: bool) -> anyhow::Result<FileSource> {
     let _bar = Bar::new("checking the file", is_quiet);
     Ok(FileSource::open(path).await?)
 }
 
 /// A folder in `TMPDIR` for a database or a change log.
-pub(super) fn temporary_folder() -> anyhow::Result<TempDir> {
+pub(crate) fn temporary_folder() -> anyhow::Result<TempDir> {
     private_folder(&std::env::temp_dir(), "etcd-backup".as_ref())
         .context("cannot create a temporary folder; set TMPDIR to a writable folder")
 }
 
 /// A new folder that only this user can read, whatever the umask. `purpose` identifies it after a crash.
-pub(super) fn private_folder(within: &Path, purpose: &OsStr) -> std::io::Result<TempDir> {
+pub(crate) fn private_folder(within: &Path, purpose: &OsStr) -> std::io::Result<TempDir> {
     let prefix = format!(".{:.40}.", purpose.to_string_lossy());
     tempfile::Builder::new()
         .prefix(&prefix)

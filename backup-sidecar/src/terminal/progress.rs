@@ -14,7 +14,7 @@ const KEYS: &str = "{msg} {wide_bar} {human_pos}/{human_len} keys {eta}";
 const COUNTING: &str = "{spinner} {msg} {human_pos} keys {elapsed}";
 
 /// A bar that disappears when it is dropped.
-pub(super) struct Bar(ProgressBar);
+pub(crate) struct Bar(ProgressBar);
 
 impl Bar {
     /// For work without a measure, or before and after a download.

@@ -16,8 +16,9 @@ use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use jiff::Timestamp;
 use tokio::time::{Instant, timeout};
 
-use crate::cli::{config, output};
 use crate::cluster_archive::both::{empty_if_gone, is_absent};
+use crate::flags::config;
+use crate::terminal::output;
 
 /// The URL of the copy of the store in [`STORE`].
 const COPY: &str = "ETCD_BACKUP_COPY";
@@ -27,7 +28,7 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_mins(1);
 
 /// `first`, whose URL is `url`, together with its copy if it has one.
-pub(super) async fn add_copy(url: &str, first: Arc<dyn Store>) -> anyhow::Result<Arc<dyn Store>> {
+pub(crate) async fn add_copy(url: &str, first: Arc<dyn Store>) -> anyhow::Result<Arc<dyn Store>> {
     let is_own_store = std::env::var(STORE).is_ok_and(|own| own == url);
     let copy = std::env::var(COPY).unwrap_or_default();
     if !is_own_store || copy.is_empty() {

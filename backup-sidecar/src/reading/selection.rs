@@ -1,6 +1,6 @@
 //! Keys, prefixes and Kubernetes objects on the command line.
 
-pub(super) mod objects;
+pub(crate) mod objects;
 
 use std::ffi::OsString;
 use std::io::Read;
@@ -17,11 +17,11 @@ use objects::{Named, Naming, ObjectArgs};
 /// etcd accepts 1.5 MiB by default, and advises against more than 10 MiB.
 const LONGEST_KEY: u64 = 16 << 20;
 
-pub(super) const KEY_HELP: &str = "A key, as raw bytes or with the escapes that `keys` prints, such as \\xff and \\n. \
+pub(crate) const KEY_HELP: &str = "A key, as raw bytes or with the escapes that `keys` prints, such as \\xff and \\n. \
      With -n or -A: Kubernetes objects, as TYPE or TYPE/NAME";
-pub(super) const PREFIX_HELP: &str =
+pub(crate) const PREFIX_HELP: &str =
     "Select the keys with this prefix; '' selects all. Can be repeated";
-pub(super) const KEY_FROM_HELP: &str = "Read a key from this file, byte for byte, if it is too long for an argument; \
+pub(crate) const KEY_FROM_HELP: &str = "Read a key from this file, byte for byte, if it is too long for an argument; \
      - means standard input";
 
 /// Single keys, prefixes or objects, of which at least one must be given.
@@ -128,13 +128,13 @@ impl Selected {
     }
 }
 
-pub(super) fn of_objects(keys: &Keys) -> Selection {
+pub(crate) fn of_objects(keys: &Keys) -> Selection {
     let (description, keys) = (format!("{keys:?}"), keys.clone());
     Selection::new(Vec::new(), vec![keys.start().to_vec()])
         .filtered(description, move |key| keys.contains(key))
 }
 
-pub(super) fn prefixes(prefixes: &[OsString]) -> Selection {
+pub(crate) fn prefixes(prefixes: &[OsString]) -> Selection {
     Selection::new(Vec::new(), readings(prefixes))
 }
 
@@ -144,7 +144,7 @@ fn readings(prefixes: &[OsString]) -> Vec<Vec<u8>> {
     raw.flat_map(|raw| [raw.to_vec(), parse_key(raw)]).collect()
 }
 
-pub(super) fn key_from(path: &Path) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn key_from(path: &Path) -> anyhow::Result<Vec<u8>> {
     let read = || {
         let file: Box<dyn Read> = if path == "-" {
             Box::new(std::io::stdin())

@@ -1,7 +1,7 @@
 //! Ends a command on SIGTERM or SIGINT, so that its temporary files are removed.
 
 /// Waits for SIGTERM or SIGINT.
-pub(super) async fn interrupted() {
+pub(crate) async fn interrupted() {
     match telemetry::StopSignals::new() {
         Ok(mut signals) => drop(signals.next().await),
         Err(_) => std::future::pending().await,
@@ -9,7 +9,7 @@ pub(super) async fn interrupted() {
 }
 
 /// Drops `work` on a signal. `state` says what that leaves behind.
-pub(super) async fn until_interrupted(
+pub(crate) async fn until_interrupted(
     work: impl Future<Output = anyhow::Result<()>>,
     state: &str,
 ) -> anyhow::Result<()> {

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use archive_reader::{Keyspace, RestorePlan, Selection};
 use kube_objects::{Keys, NameError, Names, Namespaces};
 
-use crate::cli::commands::{moment::blocking, opened::Opened};
-use crate::cli::output;
 use crate::error::Usage;
+use crate::reading::moment::blocking;
+use crate::reading::opened::Opened;
+use crate::terminal::output;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ObjectArgs {
@@ -114,7 +115,7 @@ impl Naming {
     }
 
     /// Like [`Self::learn`], but downloads the database, and only if it is needed.
-    pub(in crate::cli::commands) async fn learn_at(
+    pub(crate) async fn learn_at(
         self,
         opened: &Opened,
         plan: &RestorePlan,

@@ -10,9 +10,10 @@ use archive::digest::Digest;
 use archive_reader::{KeyRow, Keyspace, Rows, Selection, Sorted, Sorter, show_key};
 use etcd::{KeyValue, MemberClient};
 
-use crate::cli::commands::moment::blocking;
-use crate::cli::commands::selection::{self, Selected, objects::Unmatched};
-use crate::cli::progress::Bar;
+use crate::reading::moment::blocking;
+use crate::reading::selection::objects::Unmatched;
+use crate::reading::selection::{self, Selected};
+use crate::terminal::progress::Bar;
 
 /// Leases whose state is remembered. With more, some are looked up twice.
 const MAX_LEASES: usize = 100_000;

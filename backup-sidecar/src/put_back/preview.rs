@@ -14,7 +14,7 @@ use archive_reader::{RestorePlan, Selection, Sorted};
 use sha2::{Digest as _, Sha256};
 
 use super::difference::Difference;
-use crate::cli::output;
+use crate::terminal::output;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Token {

@@ -1,4 +1,4 @@
-//! The arguments that several commands share; [`crate::cli::config`] has the checked types.
+//! The arguments that several commands share; [`super::config`] has the checked types.
 
 use std::path::PathBuf;
 

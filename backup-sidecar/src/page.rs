@@ -24,10 +24,11 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::opened::{OpenStore, temporary_folder};
-use crate::cli::args::{KeyArgs, STORE, ScopeArgs, StoreArgs};
-use crate::cli::{output, signals::interrupted};
+use crate::flags::args::{KeyArgs, STORE, ScopeArgs, StoreArgs};
+use crate::reading::opened::{OpenStore, temporary_folder};
 use crate::server::listener::Server;
+use crate::terminal::output;
+use crate::terminal::signals::interrupted;
 
 use access::Token;
 use answers::Answers;
@@ -52,7 +53,7 @@ pub(crate) struct UiArgs {
     pub plugin_command: Option<String>,
 }
 
-pub(super) async fn run(args: UiArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(args: UiArgs) -> anyhow::Result<()> {
     let has_plugin = args.plugin_command.is_some();
     tokio::select! {
         biased;

@@ -21,14 +21,16 @@ use archive::{manifest::Manifest, timeline::Moment};
 use archive_reader::{RestorePlan, Target, input, show_key};
 use etcd::{MemberClient, Window};
 
-use super::moment::{self, ChoiceArgs, announce, blocking};
-use super::opened::Opened;
-use super::selection::{SelectionArgs, objects::hint};
-use crate::cli::args::{EtcdArgs, ScopeArgs, SourceArgs};
-use crate::cli::{config::own_cluster, output};
+use crate::flags::args::{EtcdArgs, ScopeArgs, SourceArgs};
+use crate::flags::config::own_cluster;
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
 use crate::members::source::ReachableMember;
+use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
+use crate::reading::opened::Opened;
+use crate::reading::selection::SelectionArgs;
+use crate::reading::selection::objects::hint;
+use crate::terminal::output;
 
 use difference::{Comparison, Request};
 use preview::{Remembered, Token};
@@ -73,7 +75,7 @@ pub(crate) struct PutBackArgs {
     pub scope: ScopeArgs,
 }
 
-pub(super) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     let (mut selected, naming) = args.selection.read()?;
     let own = own_cluster(&args.etcd)?.map(|SidecarConfig { cluster, .. }| cluster);
     if let Some(own) = own.as_ref().filter(|_| args.scope.cluster.is_none()) {

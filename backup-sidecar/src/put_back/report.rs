@@ -5,7 +5,7 @@ use archive_reader::{KeyName, RestorePlan, Sorted, show_key};
 use serde::Serialize;
 
 use super::{difference::Difference, preview::Token, writing::Done};
-use crate::cli::output::{self, Streamed, counted};
+use crate::terminal::output::{self, Streamed, counted};
 
 pub(super) fn preview(mut differences: Sorted, revision: u64) -> anyhow::Result<Sorted> {
     if differences.count() == 0 {

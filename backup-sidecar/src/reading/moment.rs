@@ -7,10 +7,12 @@ use archive::timeline::Moment;
 use archive_reader::{DatabaseFile, Destination, Keyspace, RestorePlan, Target};
 
 use super::opened::{Opened, temporary_folder};
-use crate::cli::{config, output, progress::Bar};
 use crate::error::Usage;
+use crate::flags::config;
+use crate::terminal::output;
+use crate::terminal::progress::Bar;
 
-pub(super) const HELP: &str = "A revision, a time such as 2026-11-24T03:00:00Z or '10m ago', a backup's ID, or \
+pub(crate) const HELP: &str = "A revision, a time such as 2026-11-24T03:00:00Z or '10m ago', a backup's ID, or \
                                `latest`, which is the end of the change log";
 
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -55,7 +57,7 @@ impl ChoiceArgs {
 }
 
 /// The target of `show` and `fetch`, which also take a backup as an argument and a revision as a flag.
-pub(super) fn combined(
+pub(crate) fn combined(
     id: Option<&str>,
     revision: Option<u64>,
     at: Option<Target>,
@@ -67,12 +69,12 @@ pub(super) fn combined(
 }
 
 impl Opened {
-    pub(super) async fn plan(&self, target: Target) -> anyhow::Result<RestorePlan> {
+    pub(crate) async fn plan(&self, target: Target) -> anyhow::Result<RestorePlan> {
         self.reader.plan(target).await.map_err(|error| self.explain(error))
     }
 
     /// Writes and checks the database.
-    pub(super) async fn database(
+    pub(crate) async fn database(
         &self,
         plan: &mut RestorePlan,
         folder: &Path,
@@ -85,7 +87,7 @@ impl Opened {
     }
 
     /// The keys of a plan, in a file that has no name any more.
-    pub(super) async fn keyspace(&self, plan: &mut RestorePlan) -> anyhow::Result<Keyspace> {
+    pub(crate) async fn keyspace(&self, plan: &mut RestorePlan) -> anyhow::Result<Keyspace> {
         let folder = temporary_folder()?;
         // All revisions stay, because they show when keys were deleted.
         Ok(Keyspace::open(&self.database(plan, folder.path(), true).await?)?)
@@ -93,13 +95,13 @@ impl Opened {
 }
 
 /// Says which data is used, and whether that is what was asked for. `verb` is a word such as `using`.
-pub(super) fn announce(verb: &str, plan: &RestorePlan) {
+pub(crate) fn announce(verb: &str, plan: &RestorePlan) {
     plan.warnings.iter().chain(&plan.inexact).for_each(output::warn);
     output::note(format!("{verb} {plan}"));
 }
 
 /// Runs work that reads files or prints on another thread, so that signals are still handled.
-pub(super) async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
 ) -> anyhow::Result<T> {
     tokio::task::spawn_blocking(work).await?

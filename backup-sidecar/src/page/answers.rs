@@ -14,8 +14,8 @@ use tokio::sync::Semaphore;
 use super::counting::{Counting, Counts};
 use super::undo::{Keys, Undo};
 use super::{query::Query, value};
-use crate::cli::output::merged;
 use crate::clock;
+use crate::terminal::output::merged;
 
 /// Questions that read the log or a backup at the same time. The sidecar's pod has little memory.
 const READERS: usize = 1;

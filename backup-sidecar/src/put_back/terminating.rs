@@ -9,7 +9,8 @@ use archive_reader::{Keyspace, Selection, Sorted, Sorter, show_key};
 use kube_objects::Names;
 
 use super::difference::Difference;
-use crate::cli::{commands::moment::blocking, output};
+use crate::reading::moment::blocking;
+use crate::terminal::output;
 
 /// A deleted namespace can have thousands of such pods.
 const SHOWN: u64 = 10;
