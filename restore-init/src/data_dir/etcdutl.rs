@@ -1,4 +1,4 @@
-//! Lets etcdutl create the data directory.
+//! Lets etcdutl create the data directory. For etcd 3.4, its etcdctl takes that place.
 
 mod watch;
 
@@ -12,7 +12,7 @@ use crate::problem::RestoreError;
 use crate::stop_signals::StopSignals;
 
 /// The remark for an etcdutl without `--bump-revision`.
-const NO_BUMP: &str = "this etcdutl cannot bump revisions, so a client that saw revisions later than the backup's \
+const NO_BUMP: &str = "this etcdutl or etcdctl cannot bump revisions, so a client that saw revisions later than the backup's \
                        will miss changes; restart all clients that watch this etcd";
 
 /// The number that is added to the revisions, and a remark for users.
@@ -37,7 +37,11 @@ impl Etcdutl {
             program::output(&program, &["snapshot", "restore", "--help"])
         )
         .map_err(|what| no_etcdutl(&program, &what))?;
-        let version = program::version(&version, "etcdutl version: ");
+        let of_etcdctl = program::version(&version, "etcdctl version: ");
+        if of_etcdctl.as_deref().is_some_and(|version| !is_3_4(version)) {
+            return Err(no_etcdutl(&program, "etcdctl is only used for etcd 3.4"));
+        }
+        let version = program::version(&version, "etcdutl version: ").or(of_etcdctl);
         let version =
             version.ok_or_else(|| no_etcdutl(&program, "it does not report its version"))?;
         let can_bump_revision =
@@ -80,6 +84,10 @@ impl Etcdutl {
         let child = with_pipes(&mut command).spawn().map_err(starting())?;
         watch::run(child, &workspace.database(), size, signals).await
     }
+}
+
+pub(crate) fn is_3_4(version: &str) -> bool {
+    version.starts_with("3.4.")
 }
 
 fn no_etcdutl(program: &Path, what: &str) -> RestoreError {

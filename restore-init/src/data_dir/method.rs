@@ -4,7 +4,7 @@ use std::path::Path;
 
 use archive::manifest::Manifest;
 
-use super::etcdutl::{Bump, Etcdutl};
+use super::etcdutl::{Bump, Etcdutl, is_3_4};
 use super::program;
 use crate::{output::print, problem::RestoreError};
 
@@ -28,6 +28,11 @@ impl Method {
         let etcdutl = Some(etcd.with_file_name("etcdutl")).filter(|beside| beside.is_file());
         let answer = program::output(&etcd, &["--version"]).await.ok();
         let version = answer.and_then(|answer| program::version(&answer, "etcd Version: "));
+        if version.as_deref().is_some_and(is_3_4)
+            && let Some(etcdctl) = etcdctl_of(&etcd).await
+        {
+            return Ok(Some(Self::Etcdutl(etcdctl)));
+        }
         let etcdutl = match version.clone() {
             Some(version) if is_known(&version) => return Ok(Some(Self::Direct(version))),
             _ => Some(program::locate("etcdutl")).filter(|it| it.is_file()).or(etcdutl),
@@ -74,10 +79,21 @@ fn is_known(version: &str) -> bool {
     matches!(numbers.as_deref(), Ok([3, 5, 11..=u32::MAX] | [3, 6 | 7, _]))
 }
 
+/// etcd 3.4 has no etcdutl. Its etcdctl has the same command for a restore.
+async fn etcdctl_of(etcd: &Path) -> Option<Etcdutl> {
+    for path in [etcd.with_file_name("etcdctl"), program::locate("etcdctl")] {
+        if let Ok(etcdctl) = Etcdutl::at(path).await {
+            return Some(etcdctl);
+        }
+    }
+    None
+}
+
 fn needs_etcdutl(version: &str) -> RestoreError {
+    let tool = if is_3_4(version) { "the etcdctl of 3.4" } else { "etcdutl" };
     RestoreError::NoEtcdutl(format!(
-        "a restore for etcd {version} needs etcdutl, which is not installed: run this in the image of the etcd version \
-         that you want, or pass its etcdutl with --etcdutl"
+        "a restore for etcd {version} needs {tool}, which is not installed: run this in the image of the etcd version \
+         that you want, or pass that program with --etcdutl"
     ))
 }
 

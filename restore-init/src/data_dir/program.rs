@@ -41,5 +41,7 @@ pub(super) fn version(output: &str, label: &str) -> Option<String> {
 }
 
 pub(super) fn with_pipes(command: &mut Command) -> &mut Command {
+    // With the user's ETCDCTL_API=2, etcdctl would have other commands.
+    command.env_remove("ETCDCTL_API");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true)
 }
