@@ -193,6 +193,7 @@
   code: [backup-sidecar/src/cli, crates/kube-objects]
   features:
     decoding, and --for-apply: api_server::decoding::every_stored_kind_is_decoded_as_the_api_server_returns_it_and_can_be_applied_again
+    put-back --deleted beside the garbage collector: api_server::families::a_deleted_namespace_comes_back_and_stays
     history, diff and put-back by kubectl's names: api_server::undoing::deleted_objects_are_found_and_put_back_by_their_names
 
 - area: the history page
@@ -200,6 +201,7 @@
   features:
     the page through the plugin: plugin::the_documented_rights_are_enough_and_a_missing_one_is_named
   without_kubernetes:
+    what fills a snapshot file: backup-sidecar/tests/commands/ui.rs::the_bars_of_a_snapshot_file_lead_to_single_keys
     from a spike to the command: backup-sidecar/tests/commands/ui.rs::a_spike_leads_to_commands_that_bring_the_deleted_keys_back
 
 - area: TLS and users

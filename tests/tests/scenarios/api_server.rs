@@ -11,8 +11,12 @@
 //! Two API servers share the etcd. `first` is restarted after the restore. `second` is not: its watch cache has
 //! newer objects than the backup.
 
+mod bindings;
 mod control_plane;
 mod decoding;
+mod encrypted;
+mod families;
+mod live;
 mod objects;
 mod undoing;
 mod watches;

@@ -1,6 +1,8 @@
-//! A control plane: one etcd, API servers that use it, and its backups.
+//! A control plane: one etcd, API servers that use it, a controller manager, and the backups.
 
-use std::path::PathBuf;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -10,13 +12,30 @@ use testbed::member::{Place, Process};
 use testbed::programs::Version;
 pub(crate) use tests::api_server::ApiServer;
 use tests::command::{command, run};
-use tests::localkube::images;
-use tests::scenario::{Poll, TIMEOUT, until};
+use tests::localkube::{cache, images};
+use tests::scenario::{Poll, TIMEOUT, until, within};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
+use tokio::process::Child;
 
 /// The etcd version of Kubernetes 1.36.
 const V: Version = Version::V3_6;
 /// Time limit of a backup or a restore of a few megabytes.
 const LIMIT: Duration = Duration::from_mins(1);
+/// The controllers that delete, recreate or bind objects. The others would only cost CPU time.
+const CONTROLLERS: [&str; 10] = [
+    "deployment-controller",
+    "garbage-collector-controller",
+    "namespace-controller",
+    "persistentvolume-binder-controller",
+    "persistentvolume-protection-controller",
+    "persistentvolumeclaim-protection-controller",
+    "replicaset-controller",
+    "root-ca-certificate-publisher-controller",
+    "serviceaccount-controller",
+    "serviceaccount-token-controller",
+];
+const CONTROLLERS_LOG: &str = "controller-manager.log";
 
 /// The revisions of etcd after a restore.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,6 +44,20 @@ pub(crate) enum Revisions {
     Kept,
     /// They go on far above every revision that clients may have seen. This is the default.
     Raised,
+}
+
+/// How a run of `put-back` ended.
+pub(crate) struct PutBack {
+    pub(crate) code: Option<i32>,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
+}
+
+impl PutBack {
+    pub(crate) fn ensure_success(&self) -> Result<()> {
+        ensure!(self.code == Some(0), "put-back failed: {}\n{}", self.stderr, self.stdout);
+        Ok(())
+    }
 }
 
 /// The etcd of a control plane, and the folder of its backups.
@@ -62,6 +95,64 @@ impl ControlPlane {
         flags: &[&str],
     ) -> Result<ApiServer> {
         ApiServer::start_with(name, self.folder.path(), self.endpoint(), flags).await
+    }
+
+    /// Starts a kube-controller-manager, which opens no port and ends when the result is dropped.
+    pub(crate) fn controller_manager(&self, server: &ApiServer) -> Result<Child> {
+        let program = cache::folder()?.join("kubernetes").join("kube-controller-manager");
+        let kubeconfig = server.kubeconfig();
+        let mut manager = command(&program);
+        manager.arg("--kubeconfig").arg(&kubeconfig);
+        manager.arg("--service-account-private-key-file").arg(kubeconfig.with_file_name("sa.key"));
+        manager.arg("--root-ca-file").arg(kubeconfig.with_file_name("certificates/apiserver.crt"));
+        manager.arg(format!("--controllers={}", CONTROLLERS.join(",")));
+        manager.args(["--secure-port=0", "--leader-elect=false"]);
+        // The default of 20 requests a second would slow the garbage collector down, and hide races with it.
+        manager.args(["--kube-api-qps=1000", "--kube-api-burst=1000"]);
+        let log = File::create(self.folder.path().join(CONTROLLERS_LOG))?;
+        manager.stdout(Stdio::null()).stderr(log);
+        manager.spawn().with_context(|| format!("starting {}", program.display()))
+    }
+
+    /// The last line in the controller manager's log.
+    pub(crate) fn last_words_of_controllers(&self) -> String {
+        let log = std::fs::read_to_string(self.folder.path().join(CONTROLLERS_LOG));
+        log.unwrap_or_default().lines().last().unwrap_or_default().to_owned()
+    }
+
+    /// Runs `put-back --yes --json` with these arguments. After each transaction it waits for `between`.
+    pub(crate) async fn put_back(
+        &self,
+        line: &str,
+        between: impl AsyncFn() -> Result<()>,
+    ) -> Result<PutBack> {
+        let points = TcpListener::bind("127.0.0.1:0").await?;
+        let mut sidecar = command(with_fault_points("etcd-backup-sidecar")?);
+        sidecar.arg("put-back").args(line.split(' ')).args(["--yes", "--json"]);
+        sidecar.args(["--store", &self.store(), "--endpoints", self.endpoint()]);
+        sidecar.env("ETCD_FAULT_POINT", format!("tcp://{}", points.local_addr()?));
+        let mut running = Box::pin(within("put-back ends", 2 * TIMEOUT, sidecar.output()));
+        let mut delays = 0;
+        let output = loop {
+            tokio::select! {
+                output = &mut running => break output??,
+                asking = points.accept() => {
+                    let mut point = BufReader::new(asking?.0);
+                    let mut name = String::new();
+                    within("the point is named", LIMIT, point.read_line(&mut name)).await??;
+                    if name.starts_with("mid-put-back ") {
+                        Box::pin(between()).await?;
+                        delays += 1;
+                    }
+                    point.write_all(b"go\n").await?;
+                }
+            }
+        };
+        let stderr = String::from_utf8(output.stderr)?;
+        self.say(&format!("put-back {line} has ended after {delays} delays:\n{stderr}"));
+        ensure!(delays > 0, "put-back reached no fault point: {stderr}");
+        let stdout = String::from_utf8(output.stdout)?;
+        Ok(PutBack { code: output.status.code(), stdout, stderr })
     }
 
     /// The client URL of etcd.
@@ -143,5 +234,13 @@ impl ControlPlane {
 fn ours(name: &str) -> Result<PathBuf> {
     let program = images::project_folder().join("files").join(name);
     ensure!(program.is_file(), "{} is missing: run `cargo xtask images`", program.display());
+    Ok(program)
+}
+
+/// The debug build of one of the project's programs. The image may have the release build, which has no fault points.
+fn with_fault_points(name: &str) -> Result<PathBuf> {
+    let tests = std::env::current_exe()?;
+    let program = tests.parent().and_then(Path::parent).context("no target folder")?.join(name);
+    ensure!(program.is_file(), "{} is missing: run `cargo build --workspace`", program.display());
     Ok(program)
 }
