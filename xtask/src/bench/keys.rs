@@ -1,6 +1,8 @@
-//! `cargo xtask bench keys`: the time and memory of `keys`, `diff`, `history` and `put-back`, with a number of keys
-//! and with a tenth of it.
+//! `cargo xtask bench keys`: the time and memory of `keys`, `usage`, `diff`, `history` and `put-back`, with a number
+//! of keys and with a tenth of it.
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -8,9 +10,10 @@ use ::tests::command::command;
 use ::tests::localkube::workspace;
 use ::tests::progress::Progress;
 use anyhow::{Context, Result};
+use clap::ValueEnum;
 use etcd::MemberClient;
+use tempfile::TempDir;
 use testbed::{cluster::Cluster, programs::Version};
-use tokio::process::Command;
 
 use super::backup::Programs;
 use super::backup::cost::{self, Cost};
@@ -20,20 +23,37 @@ use crate::servers;
 const VALUE_SIZE: usize = 900;
 /// Keys in one transaction; etcd allows 128.
 const BATCH: u32 = 125;
-const MOST_MIB: f64 = 128.0;
+pub(super) const MOST_MIB: f64 = 128.0;
 
-/// The arguments of each command, and the names of its time and its memory. The last one writes, so it runs last.
-const COMMANDS: [(&[&str], &str, &str); 5] = [
-    (&["keys"], "keys (goal 12 ×)", "  peak memory"),
-    (&["diff", "--from=2"], "diff, all keys differ (goal 12 ×)", "  peak memory"),
-    (&["history", "--prefix="], "history of all keys (goal 12 ×)", "  peak memory"),
-    (&["put-back", "--at=latest", "--prefix=/"], "put-back, preview (goal 12 ×)", "  peak memory"),
-    (
-        &["put-back", "--at=latest", "--prefix=/", "--yes"],
-        "put-back, all keys written (goal 12 ×)",
-        "  peak memory",
-    ),
-];
+/// What is measured, in this order. The last one writes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+enum Part {
+    Keys,
+    Usage,
+    Diff,
+    History,
+    Preview,
+    Write,
+}
+
+impl Part {
+    /// The arguments of the command, and the name of its time.
+    fn command(self) -> (&'static [&'static str], &'static str) {
+        match self {
+            Self::Keys => (&["keys"], "keys (goal 12 ×)"),
+            Self::Usage => (&["usage"], "usage (goal 12 ×)"),
+            Self::Diff => (&["diff", "--from=2"], "diff, all keys differ (goal 12 ×)"),
+            Self::History => (&["history", "--prefix="], "history of all keys (goal 12 ×)"),
+            Self::Preview => {
+                (&["put-back", "--at=latest", "--prefix=/"], "put-back, preview (goal 12 ×)")
+            }
+            Self::Write => (
+                &["put-back", "--at=latest", "--prefix=/", "--yes", "--allow-other-cluster"],
+                "put-back, all keys written (goal 12 ×)",
+            ),
+        }
+    }
+}
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -43,6 +63,9 @@ pub(crate) struct Options {
     /// How often each figure is taken; the median is printed
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=20))]
     runs: u8,
+    /// Only these commands, separated by commas
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Part>,
     /// Measure the programs that were built last, and build none
     #[arg(long)]
     as_built: bool,
@@ -55,27 +78,23 @@ pub(super) async fn run(options: &Options) -> Result<()> {
     let progress = Progress::new();
     let programs = Programs::get(options.as_built, &progress).await?;
     let measure = async |keys: u32| {
-        let (name, work) =
-            (format!("{keys} keys"), Box::pin(measure(&programs, keys, options.runs)));
+        let (name, work) = (format!("{keys} keys"), Box::pin(measure(&programs, keys, options)));
         progress.step(&name, Duration::from_secs(u64::from(keys / 4000)), work).await
     };
     let (few, many) = (measure(options.keys / 10).await?, measure(options.keys).await?);
-    let seconds = |costs: &Vec<Cost>| costs.iter().map(|cost| cost.seconds).collect::<Vec<_>>();
     let mut figures = Vec::new();
-    for ((_, time, memory), (few, many)) in COMMANDS.into_iter().zip(few.iter().zip(&many)) {
-        figures.push(
-            Figure::new(time, "s", None, seconds(many)).beside("a tenth of the keys", seconds(few)),
-        );
-        figures.push(Figure::new(
-            memory,
-            "MiB",
-            Some(MOST_MIB),
-            many.iter().map(|it| it.peak_mib).collect(),
-        ));
+    for ((part, few), many) in few.iter().zip(many.values()) {
+        let time = Figure::new(part.command().1, "s", None, seconds(many));
+        figures.push(time.beside("a tenth of the keys", seconds(few)));
+        figures.push(Figure::new("  peak memory", "MiB", Some(MOST_MIB), peaks(many)));
     }
-    if let [keys, _, _, preview, _] = many.as_slice() {
-        let figure = Figure::new("put-back, preview (goal 3 ×)", "s", None, seconds(preview));
-        figures.push(figure.beside("keys", seconds(keys)));
+    for (part, name) in
+        [(Part::Usage, "usage (goal 1.5 ×)"), (Part::Preview, "put-back, preview (goal 3 ×)")]
+    {
+        if let Some((costs, keys)) = many.get(&part).zip(many.get(&Part::Keys)) {
+            let figure = Figure::new(name, "s", None, seconds(costs));
+            figures.push(figure.beside("keys", seconds(keys)));
+        }
     }
     let figures = Figures { runs: options.runs, figures };
     if options.json {
@@ -86,54 +105,91 @@ pub(super) async fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// The costs of each of [`COMMANDS`].
-async fn measure(programs: &Programs, keys: u32, runs: u8) -> Result<Vec<Vec<Cost>>> {
-    // Not below /tmp, which may be in memory.
-    let folder = tempfile::tempdir_in(workspace().join("target"))?;
-    let sidecar = |etcd: &Cluster, words: &[&str]| -> Result<Command> {
-        let mut sidecar = command(&programs.sidecar);
-        sidecar
-            .args(words)
-            .arg("--cluster=kv")
-            .envs(programs.environment.clone())
-            .stderr(Stdio::null());
-        sidecar
-            .env("ETCDCTL_ENDPOINTS", &etcd.members.first().context("no member")?.place.client_url);
-        sidecar.env("ETCD_BACKUP_STORE", folder.path()).env("TMPDIR", folder.path());
-        Ok(sidecar)
-    };
-    let etcd = start().await?;
-    let client = servers::started(Box::pin(etcd.client(0))).await?;
-    fill(&client, keys).await?;
-    cost::measure(&mut sidecar(&etcd, &["once"])?).await?;
-    client.put(b"/bench/changed", b"since the backup").await?;
-    let mut all = Vec::new();
-    for (words, ..) in COMMANDS {
+pub(super) fn seconds(costs: &[Cost]) -> Vec<f64> {
+    costs.iter().map(|cost| cost.seconds).collect()
+}
+
+pub(super) fn peaks(costs: &[Cost]) -> Vec<f64> {
+    costs.iter().map(|cost| cost.peak_mib).collect()
+}
+
+async fn measure(
+    programs: &Programs,
+    keys: u32,
+    options: &Options,
+) -> Result<BTreeMap<Part, Vec<Cost>>> {
+    let setup = Setup::start(programs).await?;
+    fill(&setup.client, "/registry/pods", keys).await?;
+    setup.measure(&["once"]).await?;
+    setup.client.put(b"/bench/changed", b"since the backup").await?;
+    let is_chosen = |part: &&Part| options.only.is_empty() || options.only.contains(part);
+    let mut all = BTreeMap::new();
+    for &part in Part::value_variants().iter().filter(is_chosen) {
+        let (words, _) = part.command();
         let mut costs = Vec::new();
-        for _ in 0..runs {
-            costs.push(if words.contains(&"--yes") {
-                cost::measure(sidecar(&start().await?, words)?.arg("--allow-other-cluster")).await?
+        for _ in 0..options.runs {
+            costs.push(if part == Part::Write {
+                setup.measure_on(&programs.sidecar, &start().await?, words).await?
             } else {
-                cost::measure(&mut sidecar(&etcd, words)?).await?
+                setup.measure(words).await?
             });
         }
-        all.push(costs);
+        all.insert(part, costs);
     }
     Ok(all)
 }
 
-async fn start() -> Result<Cluster> {
+/// An etcd and a folder for its backups.
+pub(super) struct Setup<'a> {
+    programs: &'a Programs,
+    folder: TempDir,
+    pub(super) etcd: Cluster,
+    pub(super) client: MemberClient,
+}
+
+impl<'a> Setup<'a> {
+    pub(super) async fn start(programs: &'a Programs) -> Result<Self> {
+        // Not below /tmp, which may be in memory.
+        let folder = tempfile::tempdir_in(workspace().join("target"))?;
+        let etcd = start().await?;
+        let client = servers::started(Box::pin(etcd.client(0))).await?;
+        Ok(Self { programs, folder, etcd, client })
+    }
+
+    /// Runs a command of the sidecar.
+    pub(super) async fn measure(&self, words: &[&str]) -> Result<Cost> {
+        self.measure_on(&self.programs.sidecar, &self.etcd, words).await
+    }
+
+    /// Like [`Self::measure`], with any binary and any etcd.
+    pub(super) async fn measure_on(
+        &self,
+        binary: &Path,
+        etcd: &Cluster,
+        words: &[&str],
+    ) -> Result<Cost> {
+        let mut sidecar = command(binary);
+        sidecar.args(words).arg("--cluster=kv").stderr(Stdio::null());
+        sidecar.envs(self.programs.environment.clone());
+        sidecar
+            .env("ETCDCTL_ENDPOINTS", &etcd.members.first().context("no member")?.place.client_url);
+        sidecar.env("ETCD_BACKUP_STORE", self.folder.path()).env("TMPDIR", self.folder.path());
+        cost::measure(&mut sidecar).await
+    }
+}
+
+pub(super) async fn start() -> Result<Cluster> {
     let flags = ["--quota-backend-bytes=8589934592", "--log-level=error"];
     servers::started(Box::pin(Cluster::start_with(Version::V3_6, 1, &flags))).await
 }
 
 /// The keys are not written in their order, so that they must be sorted.
-async fn fill(client: &MemberClient, keys: u32) -> Result<()> {
+pub(super) async fn fill(client: &MemberClient, prefix: &str, keys: u32) -> Result<()> {
     let mut random = fastrand::Rng::with_seed(1);
     for first in (0..keys).step_by(usize::try_from(BATCH)?) {
         let mut transaction = client.transaction();
         for number in first..keys.min(first + BATCH) {
-            let key = format!("/registry/pods/team-{}/app-{number:07}", number % 40);
+            let key = format!("{prefix}/team-{}/app-{number:07}", number % 40);
             // A third is random, so that the values compress like real objects.
             let mut value: Vec<_> = (0..VALUE_SIZE / 3).map(|_| random.u8(b'0'..=b'z')).collect();
             value.resize(VALUE_SIZE, b' ');

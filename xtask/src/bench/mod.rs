@@ -18,6 +18,7 @@ mod moving;
 mod operator;
 mod protection;
 mod restore;
+mod undo;
 mod upgrade;
 
 use std::process::{ExitCode, Stdio};
@@ -44,8 +45,10 @@ pub(crate) enum Bench {
     Backup(backup::Options),
     /// How soon changes are stored, and what the change log costs etcd's writers
     Log(log::Options),
-    /// The time and memory of keys, diff, history and put-back with a million keys
+    /// The time and memory of keys, usage, diff, history and put-back with a million keys
     Keys(keys::Options),
+    /// The time and memory of putting back a deleted Kubernetes namespace
+    Undo(undo::Options),
     /// With a day of change log: how soon the page shows its chart, and what `history` of one key costs
     History(history::Options),
     /// What a restore costs, beside `etcdutl snapshot restore`, and how long a cluster does not serve
@@ -84,6 +87,9 @@ impl Bench {
             }
             Self::Keys(options) => {
                 return Box::pin(keys::run(&options)).await.map(|()| ExitCode::SUCCESS);
+            }
+            Self::Undo(options) => {
+                return Box::pin(undo::run(&options)).await.map(|()| ExitCode::SUCCESS);
             }
             Self::History(options) => {
                 return Box::pin(history::run(&options)).await.map(|()| ExitCode::SUCCESS);
