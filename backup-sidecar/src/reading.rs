@@ -2,5 +2,7 @@
 
 pub(crate) mod moment;
 pub(crate) mod opened;
+pub(crate) mod plain;
 pub(crate) mod selection;
+pub(crate) mod usage;
 mod with_copy;

@@ -7,6 +7,7 @@ mod fetch;
 mod follow;
 mod get;
 mod history;
+mod hold;
 mod import;
 mod keys;
 mod list;
@@ -15,6 +16,7 @@ mod prune;
 mod serve;
 mod show;
 mod undelete;
+mod usage;
 mod users;
 mod verify;
 
@@ -99,9 +101,11 @@ pub(crate) enum Command {
     Diff(diff::DiffArgs),
     /// List every change of a key or a prefix with its revision and time. Use it to find a deletion
     History(history::HistoryArgs),
+    /// Show what fills the database, and whether deleting, compacting or defragmenting would help
+    Usage(usage::UsageArgs),
     /// Compare the keys of a running etcd with those at a revision or a time. With --yes, restore the earlier keys
     PutBack(put_back::PutBackArgs),
-    /// Serve a read-only page on localhost that shows writes and deletes over time, and the command to undo them
+    /// Serve a read-only page on localhost that shows changes over time, the commands to undo them, and what fills the database
     Ui(page::UiArgs),
     /// Write every change of an etcd to the store, until stopped
     Follow(follow::FollowArgs),
@@ -112,6 +116,9 @@ pub(crate) enum Command {
     /// Print users and roles as JSON, for `kubectl etcd restore`
     #[command(hide = true)]
     Users(users::UsersArgs),
+    /// Keep a file from standard input in memory and print its path, for `kubectl etcd --encryption-config`
+    #[command(hide = true)]
+    Hold(hold::HoldArgs),
     /// Print a completion script for a shell
     Completions(completions::CompletionsArgs),
 }
@@ -149,6 +156,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
         Command::Get(args) => until_interrupted(get::run(args), unchanged).await,
         Command::Diff(args) => until_interrupted(diff::run(args), unchanged).await,
         Command::History(args) => until_interrupted(history::run(args), unchanged).await,
+        Command::Usage(args) => until_interrupted(Box::pin(usage::run(args)), unchanged).await,
         Command::PutBack(args) => {
             let state =
                 "the keys that were already put back stay, and a new preview shows the rest";
@@ -160,6 +168,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
         }
         Command::Undelete(args) => undelete::run(args).await,
         Command::Users(args) => until_interrupted(Box::pin(users::run(args)), unchanged).await,
+        Command::Hold(args) => hold::run(args).await,
         Command::Follow(args) => follow::run(args).await,
         Command::Completions(args) => completions::run(&args, Args::command()),
     }

@@ -10,7 +10,9 @@
 )]
 
 mod access;
+mod at_rest;
 mod auth;
+mod brought_files;
 mod copies;
 mod damage;
 mod encrypted;
@@ -22,6 +24,7 @@ mod files;
 mod followed;
 mod harness;
 mod histories;
+mod hold;
 mod interrupted;
 mod known_damage;
 mod kubeadm;
@@ -42,7 +45,9 @@ mod taking;
 mod tls;
 mod typing;
 mod ui;
+mod undoing;
 mod unreadable;
+mod usage;
 mod users;
 mod verifying;
 mod warnings;

@@ -4,7 +4,7 @@
 //! ArchiveSource ─> Reader ─> Catalog                          which backups exist
 //!                     ├────> Inventory                        what must be kept, and what can be restored
 //!                     ├────> RestorePlan ─> DatabaseFile      the data at a moment
-//!                     │                        └─> Keyspace   its keys
+//!                     │                        └─> Keyspace   its keys, and their KeySizes
 //!                     ├────> Finding, LogFinding              whether all of it can be read
 //!                     ├────> ranges, changes, history         what the change log holds
 //!                     └────> Outline ─> Activity              how much changed when, and in which keys
@@ -57,7 +57,7 @@ pub use order::newest_first;
 pub use plan::{RestorePlan, Target};
 pub use reader::Reader;
 pub use sort::{Entries, Sorted, Sorter};
-pub use source::file::FileSource;
+pub use source::file::{FileOptions, FileSource};
 pub use source::sidecar::SidecarSource;
 pub use source::store::{Scope, StoreSource};
 pub use source::{ArchiveSource, Row};
@@ -73,6 +73,9 @@ pub use views::keyspace::{KeyRow, Keyspace, Rows};
 pub use views::outline::{Outline, Point, Span};
 pub use views::prefixes::{ChangedKeys, KeyGroup, Tally};
 pub use views::ranges::Range;
+pub use views::usage::groups::{ByName, ByPrefix, SizeGroup, SizeGroups};
+pub use views::usage::sizes::Sizes;
+pub use views::usage::{KeySizes, Totals};
 pub use views::versions::{Version, Versions};
 
 /// Gets the number of bytes that have arrived, and the number of all.

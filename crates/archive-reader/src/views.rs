@@ -11,4 +11,5 @@ pub(crate) mod outline;
 pub(crate) mod prefixes;
 pub(crate) mod ranges;
 mod scan;
+pub(crate) mod usage;
 pub(crate) mod versions;

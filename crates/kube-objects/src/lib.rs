@@ -9,11 +9,15 @@
 //! Whatever cannot be decoded is named: a whole value by an [`Error`], a part of one by an [`UnknownField`]. The crate
 //! does no I/O, and links no Kubernetes client.
 
+mod applying;
 mod error;
 mod keys;
 mod manifest;
+mod metadata;
 mod names;
 mod object;
+mod order;
+mod place;
 mod protobuf;
 mod resources;
 mod schema;
@@ -22,6 +26,9 @@ mod wire;
 
 pub use error::Error;
 pub use keys::Keys;
+pub use metadata::{Identity, Metadata};
 pub use names::{NameError, Names, Namespaces};
-pub use object::{Object, decode, display, is_being_deleted};
+pub use object::{Object, decode, display, is_being_deleted, is_object};
+pub use order::{Order, Turn};
+pub use place::Place;
 pub use protobuf::UnknownField;

@@ -6,6 +6,7 @@ pub(crate) mod crc32c;
 mod difference;
 mod edge;
 mod position;
+mod space;
 mod walk;
 
 use std::collections::HashMap;
@@ -21,6 +22,7 @@ pub use accounts::{Accounts, Grant};
 pub(crate) use alarms::alarm;
 pub use alarms::{Alarm, AlarmKind, Patch};
 use crc32c::Crc32c;
+pub use space::{Packing, RecordSize, Space};
 use walk::Walk;
 pub(crate) use walk::{Reason, Visit};
 

@@ -3,7 +3,7 @@
 use std::fs::File;
 
 use archive::digest::Digest;
-use snapshot::{Database, Record};
+use snapshot::{Database, Record, RecordSize, Space};
 
 use crate::database::file::DatabaseFile;
 use crate::error::{Error, Result};
@@ -50,6 +50,20 @@ impl Keyspace {
         walked.map_err(|error| unreadable(&error)).and(result)
     }
 
+    /// Like [`Self::records`], with the sizes of all changes.
+    pub(super) fn space(
+        &self,
+        mut visit: impl FnMut(RecordSize<'_>) -> Result<()>,
+    ) -> Result<Space> {
+        let mut result = Ok(());
+        let walked = self.0.space(|record| {
+            if result.is_ok() {
+                result = visit(record);
+            }
+        });
+        result.and(walked.map_err(|error| unreadable(&error)))
+    }
+
     /// The last change of a key, with its value. It may be a deletion.
     pub fn get(&self, key: &[u8]) -> Result<Option<Record>> {
         let mut last = None;
@@ -67,8 +81,19 @@ impl Keyspace {
 
     /// Sorts the selected keys in temporary files.
     pub fn rows(&self, selection: &Selection, with_digests: bool) -> Result<Rows> {
+        self.rows_seeing(selection, with_digests, |_| {})
+    }
+
+    /// Like [`Self::rows`], and shows `see` every stored change of the selected keys, which saves a second pass.
+    pub fn rows_seeing(
+        &self,
+        selection: &Selection,
+        with_digests: bool,
+        mut see: impl FnMut(&Record),
+    ) -> Result<Rows> {
         let mut sorter = Sorter::default();
         self.records(selection, |record| {
+            see(&record);
             let digest = with_digests.then(|| *Digest::of(&record.value).as_bytes());
             sorter.push(&record.key, &encode(&record, digest))
         })?;

@@ -23,6 +23,8 @@ pub(crate) trait Visit {
     fn is_wanted(&self, _name: &[u8]) -> bool {
         true
     }
+    /// A page of a tree was read. `size` includes its overflow.
+    fn page(&mut self, _size: usize, _in_root: bool) {}
     /// The next entries are in the page that begins at this byte.
     fn leaf(&mut self, _offset: u64) {}
     /// An entry of the last bucket.
@@ -82,6 +84,7 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
             return Ok(());
         }
         let (header, bytes) = self.load(place)?;
+        self.visitor.page(bytes.len(), place.in_root);
         let flawed = |flaw| self.database.flawed(place.page, flaw);
         let kind = header.kind().map_err(flawed)?;
         let slots = Slots::new(&bytes, kind, header.count, bytes.len()).map_err(flawed)?;
