@@ -8,35 +8,54 @@ use std::sync::Arc;
 use anyhow::{Context, anyhow};
 use archive::catalogue::Listed;
 use archive_reader::{Backup, Reader, Target};
+use encryption::AtRest;
+use kube_objects::Names;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use super::counting::{Counting, Counts};
+use super::measuring::Measuring;
 use super::undo::{Keys, Undo};
 use super::{query::Query, value};
 use crate::clock;
+use crate::error::Usage;
+use crate::reading::usage::Question;
 use crate::terminal::output::merged;
 
 /// Questions that read the log or a backup at the same time. The sidecar's pod has little memory.
 const READERS: usize = 1;
+/// The groups of keys that are drawn as bars.
+const BARS: usize = 200;
 
 pub(super) struct Answers {
     reader: Reader,
-    undo: Undo,
+    /// `None` for a snapshot file.
+    undo: Option<Undo>,
+    at_rest: AtRest,
+    /// One for each --etcd-prefix.
+    names: Vec<Names>,
     /// A folder for temporary files, or why there is none.
     scratch: Result<PathBuf, String>,
     counting: Counting,
+    measuring: Measuring,
     readers: Semaphore,
 }
 
 impl Answers {
-    pub fn new(reader: Reader, undo: Undo, scratch: Result<PathBuf, String>) -> Self {
+    pub fn new(
+        reader: Reader,
+        undo: Option<Undo>,
+        at_rest: AtRest,
+        names: Vec<Names>,
+        scratch: Result<PathBuf, String>,
+    ) -> Self {
         let (counting, readers) = (Counting::default(), Semaphore::new(READERS));
-        Self { reader, undo, scratch, counting, readers }
+        let measuring = Measuring::new(names.clone());
+        Self { reader, undo, at_rest, names, scratch, counting, measuring, readers }
     }
 
     pub fn is_for_plugin(&self) -> bool {
-        matches!(self.undo, Undo::Plugin(_))
+        self.undo.as_ref().is_some_and(Undo::is_plugin)
     }
 
     /// Counts the log for as long as the page is served.
@@ -53,6 +72,7 @@ impl Answers {
             "cluster": cluster.map(|it| json!({"namespace": it.namespace(), "name": it.cluster()})),
             "store": self.reader.source().name(),
             "isPlugin": self.is_for_plugin(),
+            "isFile": self.undo.is_none(),
             "now": clock::now().as_second(),
             "logged": outline.logged(),
             "grain": self.counting.read(|counts| counts.activity.grain()),
@@ -94,26 +114,50 @@ impl Answers {
         let (key, point) = (query.key("key")?, query.point()?);
         let (_turn, outline) = (self.readers.acquire().await?, self.reader.outline().await?);
         let found = self.reader.value(&outline, &key, &point, self.scratch()?).await?;
-        Ok(json!(found.map(|found| value::shown(&found))))
+        Ok(json!(found.map(|found| value::shown(&self.at_rest, &key, &found))))
+    }
+
+    pub async fn usage(&self, query: &Query) -> anyhow::Result<Value> {
+        let optional = |name: &str| query.has(name).then(|| query.key(name)).transpose();
+        let question = Question {
+            by: query.has("by").then(|| query.choice("by")).transpose()?,
+            prefix: optional("prefix")?.unwrap_or_default(),
+            resource: optional("resource")?,
+            namespace: optional("namespace")?,
+            top: BARS,
+        };
+        let backup = query.get("backup")?;
+        let _turn = self.readers.acquire().await?;
+        Ok(json!(self.measuring.report(&self.reader, backup, question, self.scratch()?).await?))
     }
 
     pub async fn commands(&self, query: &Query) -> anyhow::Result<Value> {
+        let no_log = || Usage("a snapshot file has no changes to undo".into());
+        let undo = self.undo.as_ref().ok_or_else(no_log)?;
         let outline = self.reader.outline().await?;
         let newest = outline.catalog.backups.first().context("the store has no backup any more")?;
         let cluster = newest.archive.cluster();
         if query.has("backup") {
             let backup = outline.catalog.by_id(query.get("backup")?)?;
             let at = Target::new(Some(backup.id), None);
-            return Ok(json!({"putBack": null, "restore": self.undo.restore(cluster, at)}));
+            return Ok(
+                json!({"object": null, "putBack": null, "restore": undo.restore(cluster, at)}),
+            );
         }
         let keys = if query.has("key") {
             Keys::One(query.key("key")?)
         } else {
             Keys::Below { prefix: query.key("prefix")?, only_missing: query.get("deleted")? }
         };
+        let object = match &keys {
+            Keys::One(key) if query.has("deleted") && query.get("deleted")? => {
+                undo.deleted(cluster, &self.names, key)
+            }
+            _ => None,
+        };
         let at = self.reader.target(&outline, &query.point()?).await?;
-        let put_back = self.undo.put_back(cluster, &keys, at);
-        Ok(json!({"putBack": put_back, "restore": self.undo.restore(cluster, at)}))
+        let put_back = undo.put_back(cluster, &keys, at);
+        Ok(json!({"object": object, "putBack": put_back, "restore": undo.restore(cluster, at)}))
     }
 
     fn scratch(&self) -> anyhow::Result<&Path> {

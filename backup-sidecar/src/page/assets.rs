@@ -21,6 +21,7 @@ pub(super) fn find(path: &str) -> Option<(&'static str, &'static str)> {
         "main.js" => (SCRIPT, include_str!("../../ui/page/main.js")),
         "summary.js" => (SCRIPT, include_str!("../../ui/page/summary.js")),
         "timeline.js" => (SCRIPT, include_str!("../../ui/page/timeline.js")),
+        "usage.js" => (SCRIPT, include_str!("../../ui/page/usage.js")),
         "values.js" => (SCRIPT, include_str!("../../ui/page/values.js")),
         "versions.js" => (SCRIPT, include_str!("../../ui/page/versions.js")),
         "vendor/LICENSE" => (TEXT, include_str!("../../ui/page/vendor/LICENSE")),

@@ -21,7 +21,12 @@ impl Query {
     pub fn get<T: FromStr>(&self, name: &str) -> Result<T, Usage> {
         let found = self.0.iter().find(|(key, _)| key == name);
         let parsed = found.and_then(|(_, value)| value.parse().ok());
-        parsed.ok_or_else(|| Usage(format!("missing or invalid parameter {name}; reload the page")))
+        parsed.ok_or_else(|| invalid(name))
+    }
+
+    /// A value as a flag takes it.
+    pub fn choice<T: clap::ValueEnum>(&self, name: &str) -> Result<T, Usage> {
+        T::from_str(&self.get::<String>(name)?, false).map_err(|_| invalid(name))
     }
 
     /// A key or a prefix, with the escapes that the page shows.
@@ -32,4 +37,8 @@ impl Query {
     pub fn point(&self) -> Result<Point, Usage> {
         Ok(Point::new(&self.get::<String>("history")?, self.get("revision")?))
     }
+}
+
+fn invalid(name: &str) -> Usage {
+    Usage(format!("missing or invalid parameter {name}; reload the page"))
 }

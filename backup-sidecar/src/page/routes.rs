@@ -74,6 +74,7 @@ impl Site {
             "api/keys" => Box::pin(answers.keys(&query)).await,
             "api/versions" => Box::pin(answers.versions(&query)).await,
             "api/value" => Box::pin(answers.value(&query)).await,
+            "api/usage" => Box::pin(answers.usage(&query)).await,
             "api/commands" => Box::pin(answers.commands(&query)).await,
             _ => return refuse(StatusCode::NOT_FOUND, "there is no such page"),
         };

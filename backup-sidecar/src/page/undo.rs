@@ -1,12 +1,23 @@
 //! The commands that the page offers to copy.
 
+use std::ffi::OsString;
+use std::path::{Path, absolute};
+
 use archive::timeline::Moment;
 use archive_reader::Target;
+use kube_objects::{Names, Namespaces};
 
 use crate::flags::args::{KeyArgs, ScopeArgs};
+use crate::flags::etcd_prefix::EtcdPrefixArgs;
+
+pub(super) struct Undo {
+    program: Program,
+    /// The flags with which `put-back` finds and reads Kubernetes objects.
+    object_flags: Vec<String>,
+}
 
 /// The program that the commands run.
-pub(super) enum Undo {
+enum Program {
     /// The start of a command of the kubectl plugin, already quoted.
     Plugin(String),
     /// This binary, with the flags that select the store. A store's URL has no credentials.
@@ -20,9 +31,20 @@ pub(super) enum Keys {
 }
 
 impl Undo {
-    pub fn direct(store: &str, key: &KeyArgs, scope: &ScopeArgs) -> anyhow::Result<Self> {
+    /// Its commands name no encryption configuration, because only the plugin knows the path.
+    pub fn plugin(command: &str, prefixes: &EtcdPrefixArgs) -> Self {
+        Self { program: Program::Plugin(command.to_owned()), object_flags: prefixes.words() }
+    }
+
+    pub fn direct(
+        store: &str,
+        key: &KeyArgs,
+        scope: &ScopeArgs,
+        prefixes: &EtcdPrefixArgs,
+        encryption_configs: &[OsString],
+    ) -> anyhow::Result<Self> {
         // The command may be pasted in another folder.
-        let key_file = key.key_file.as_deref().map(std::path::absolute).transpose()?;
+        let key_file = key.key_file.as_deref().map(absolute).transpose()?;
         let flags = [
             ("--namespace", scope.namespace.clone()),
             ("--uid", scope.uid.clone()),
@@ -30,7 +52,17 @@ impl Undo {
             ("--key-file", key_file.map(|file| file.display().to_string())),
         ];
         let set = flags.into_iter().filter_map(|(flag, value)| Some([flag.to_owned(), value?]));
-        Ok(Self::Direct(set.flatten().collect()))
+        let mut object_flags = prefixes.words();
+        // Standard input and pipes cannot be read a second time.
+        for file in encryption_configs.iter().map(Path::new).filter(|path| path.is_file()) {
+            let file = absolute(file)?.display().to_string();
+            object_flags.extend(["--encryption-config".to_owned(), file]);
+        }
+        Ok(Self { program: Program::Direct(set.flatten().collect()), object_flags })
+    }
+
+    pub fn is_plugin(&self) -> bool {
+        matches!(self.program, Program::Plugin(_))
     }
 
     /// Without `--yes`, so that it shows a preview and asks.
@@ -43,13 +75,41 @@ impl Undo {
         };
         words.extend(moment(at));
         words.extend(only_missing.then(|| "--no-delete".to_owned()));
+        words.push("--settle".to_owned());
+        words.extend_from_slice(&self.object_flags);
         self.line("put-back", cluster, &words)
+    }
+
+    /// Undoes the last deletion of a Kubernetes object. `None` unless the object's name leads back to this key.
+    pub fn deleted(&self, cluster: &str, all_names: &[Names], key: &[u8]) -> Option<String> {
+        let (names, place) = all_names.iter().find_map(|it| Some((it, it.place(key)?)))?;
+        let name = format!("{}/{}", place.resource(), place.name);
+        let one = |namespace: &str| Namespaces::One(namespace.to_owned());
+        let namespaces = place.namespace.map_or(Namespaces::Unspecified, one);
+        let names = Names::new(names.prefix(), namespaces).ok()?;
+        let found = names.resolve(&name).ok().or_else(|| names.assume(&name))?;
+        let is_plain = typed(name.as_bytes()) == name && !key.windows(2).any(|it| it == b"/-");
+        // `--deleted` skips Events.
+        if found.start() != key || !is_plain || place.resource() == "events" {
+            return None;
+        }
+        let mut words = vec!["--deleted".to_owned(), name];
+        // The plugin takes -n for the namespace of the Cluster.
+        words.extend(
+            place
+                .namespace
+                .into_iter()
+                .flat_map(|it| ["--object-namespace", it])
+                .map(str::to_owned),
+        );
+        words.extend_from_slice(&self.object_flags);
+        Some(self.line("put-back", cluster, &words))
     }
 
     /// Without Kubernetes there is no cluster to roll back, so the command writes a database for etcdutl.
     pub fn restore(&self, cluster: &str, at: Target) -> String {
         let mut words = moment(at);
-        if let Self::Plugin(_) = self {
+        if self.is_plugin() {
             return self.line("restore", cluster, &words);
         }
         words.extend(["-o".to_owned(), "etcd.db".to_owned()]);
@@ -58,9 +118,9 @@ impl Undo {
 
     fn line(&self, verb: &str, cluster: &str, words: &[String]) -> String {
         let words = words.iter().map(String::as_str);
-        let (program, words): (_, Vec<_>) = match self {
-            Self::Plugin(command) => (&**command, [cluster].into_iter().chain(words).collect()),
-            Self::Direct(flags) => {
+        let (program, words): (_, Vec<_>) = match &self.program {
+            Program::Plugin(command) => (&**command, [cluster].into_iter().chain(words).collect()),
+            Program::Direct(flags) => {
                 let flags = flags.iter().map(String::as_str);
                 ("etcd-backup-sidecar", words.chain(["--cluster", cluster]).chain(flags).collect())
             }
@@ -125,34 +185,67 @@ mod tests {
         Target::new(None, Some(Moment::Revision(revision)))
     }
 
+    fn prefixes(prefix: &str) -> EtcdPrefixArgs {
+        EtcdPrefixArgs { etcd_prefix: vec![prefix.to_owned()] }
+    }
+
+    fn deleted(prefix: &str, key: &str) -> Option<String> {
+        let undo = Undo::plugin("kubectl etcd -n shop", &prefixes(prefix));
+        undo.deleted("kv", &prefixes(prefix).names().unwrap(), key.as_bytes())
+    }
+
+    /// The plugin's tests run each line of that file.
     #[test]
     fn the_plugin_takes_the_cluster_after_the_verb() {
-        let undo = Undo::Plugin("kubectl etcd -n shop".into());
+        let undo = Undo::plugin("kubectl etcd -n shop", &prefixes("/registry"));
         let missing = Keys::Below { prefix: Vec::new(), only_missing: true };
+        let all_keys = Keys::Below { prefix: b"/cart/".into(), only_missing: false };
         let backup = Some(BACKUP.parse().unwrap());
+        let in_backup = Target::new(backup, Some(Moment::Revision(5)));
         let all = [
             undo.put_back("kv", &Keys::One(b"/cart/17".into()), at(5)),
             undo.put_back("kv", &missing, at(5)),
-            undo.restore("kv", Target::new(backup, Some(Moment::Revision(5)))),
+            undo.put_back("kv", &all_keys, in_backup),
+            deleted("/registry", "/registry/namespaces/cart").unwrap(),
+            deleted("/registry", "/registry/services/specs/cart/web").unwrap(),
+            deleted("/k8s", "/k8s/example.com/widgets/cart/red").unwrap(),
+            undo.restore("kv", at(5)),
+            undo.restore("kv", in_backup),
             undo.restore("kv", Target::new(backup, None)),
         ];
-        let expected = [
-            "put-back kv /cart/17 --at 5".to_owned(),
-            "put-back kv --prefix '' --at 5 --no-delete".to_owned(),
-            format!("restore kv --at 5 --backup {BACKUP}"),
-            format!("restore kv --at {BACKUP}"),
-        ];
-        assert_eq!(all, expected.map(|rest| format!("kubectl etcd -n shop {rest}")));
+        let expected = include_str!("../../../crates/kubectl-etcd/tests/page-commands.txt");
+        assert_eq!(Vec::from(all), expected.lines().collect::<Vec<_>>());
     }
 
     #[test]
-    fn without_the_plugin_a_command_names_the_store_and_the_key_file() {
+    fn a_key_that_deleted_would_not_find_gets_no_such_command() {
+        for key in [
+            "/cart/17",
+            "/registry/masterleases/10.0.0.1",
+            "/registry/secrets/db",
+            "/registry/nodes/n1",
+            "/registry/events/cart/web.17",
+            "/registry/secrets/--yes/db",
+            "/registry/secrets/cart/a\nb",
+        ] {
+            assert_eq!(deleted("/registry", key), None, "{key}");
+        }
+    }
+
+    #[test]
+    fn without_the_plugin_a_command_names_the_store_and_the_key_files() {
         let key = KeyArgs { key_file: Some("/keys/it's.txt".into()) };
         let scope = ScopeArgs { namespace: Some("shop".into()), ..ScopeArgs::default() };
-        let undo = Undo::direct("s3://b/p?endpoint=http://s3:9000&region=x", &key, &scope).unwrap();
+        let config = tempfile::NamedTempFile::new().unwrap();
+        let configs = [config.path().into(), "-".into()];
+        let store = "s3://b/p?endpoint=http://s3:9000&region=x";
+        let undo = Undo::direct(store, &key, &scope, &prefixes("/registry"), &configs).unwrap();
         let expected = "etcd-backup-sidecar fetch --at 5 -o etcd.db --cluster kv --namespace shop \
                         --store 's3://b/p?endpoint=http://s3:9000&region=x' --key-file '/keys/it'\\''s.txt'";
         assert_eq!(undo.restore("kv", at(5)), expected);
+        let config = quoted(config.path().to_str().unwrap());
+        let put_back = undo.put_back("kv", &Keys::One(b"/a".into()), at(5));
+        assert!(put_back.contains(&format!("--settle --encryption-config {config} --cluster")));
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! A value as the page shows it.
 
 use archive::digest::Digest;
-use archive_reader::printable;
+use encryption::AtRest;
 use serde::Serialize;
+
+use crate::reading::plain;
 
 /// The bytes of text that are sent. A binary value grows fourfold by its escapes.
 const LONGEST: usize = 1 << 20;
@@ -17,24 +19,21 @@ pub(super) struct Shown {
     sha256: String,
 }
 
-pub(super) fn shown(value: &[u8]) -> Shown {
-    let mut text = display_text(value);
+/// The page compares two such texts line by line.
+pub(super) fn shown(at_rest: &AtRest, key: &[u8], value: &[u8]) -> Shown {
+    let mut text = plain::text(at_rest, key, value);
     let is_cut = text.len() > LONGEST;
     text.truncate(text.floor_char_boundary(LONGEST));
     Shown { text, is_cut, size: value.len(), sha256: Digest::of(value).to_string() }
 }
 
-/// The page compares two such texts line by line. Kubernetes objects are YAML.
-fn display_text(value: &[u8]) -> String {
-    match kube_objects::decode(value) {
-        Err(kube_objects::Error::NotAnObject) => printable(value),
-        _ => printable(kube_objects::display(value).as_bytes()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn shown(value: &[u8]) -> Shown {
+        super::shown(&AtRest::default(), b"/key", value)
+    }
 
     #[test]
     fn a_long_value_is_cut_between_characters_and_says_so() {

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use crate::followed::Followed;
 use crate::harness::{Archive, Run, flip};
+use crate::usage::fill_like_kubernetes;
 
 const PLUGIN: [&str; 2] = ["--plugin-command", "kubectl etcd -n shop"];
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
@@ -160,6 +161,43 @@ async fn without_a_change_log_the_page_says_so_and_offers_the_backups() {
     std::fs::write(drill, "{}").unwrap();
     let commands = Page::start(&archive, &PLUGIN).await.walk("backupsOnly").await;
     assert_eq!(commands, [format!("kubectl etcd -n shop restore kv --at {id}")]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn an_encrypted_object_is_shown_and_its_deletion_is_undone_by_its_name() {
+    let seeds = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fuzz/seeds");
+    let secret = std::fs::read(format!("{seeds}/at-rest/aescbc-32")).unwrap();
+    let namespace =
+        br#"{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"shop","uid":"1"}}"#;
+    let key = b"/registry/secrets/shop/db";
+    let log = Followed::in_a_folder().await;
+    log.client.put(b"/registry/namespaces/shop", namespace).await.unwrap();
+    log.client.put(key, &secret).await.unwrap();
+    let follow = log.begin().await;
+    log.client.delete(key).await.unwrap();
+    log.put("/fig", "after").await;
+    stop(follow).await;
+
+    let stored = log.archive.files();
+    let config = format!("--encryption-config={seeds}/at-rest-config/every-provider");
+    let commands = Page::start(&log.archive, &[&config]).await.walk("deletedObject").await;
+    assert_eq!(log.archive.files(), stored, "the page has written into the store");
+    let url = &log.cluster.members[0].place.client_url;
+    paste(&log.archive, &format!("{} --endpoints {url} --settle-seconds 0 --yes", commands[0]))
+        .await;
+    assert_eq!(log.client.get(key).await.unwrap().unwrap().value, secret);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_bars_of_a_snapshot_file_lead_to_single_keys() {
+    let (cluster, archive) = (Cluster::start(Version::V3_6, 1).await, Archive::in_a_folder());
+    fill_like_kubernetes(&cluster, &format!("/{MARKUP}")).await;
+    let file = archive.scratch("snapshot.db");
+    let file = file.to_str().unwrap();
+    Version::V3_6.etcdctl(&cluster.members[0].place.client_url, &["snapshot", "save", file]);
+    assert!(Page::start(&archive, &["--file", file]).await.walk("file").await.is_empty());
 }
 
 #[tokio::test]

@@ -17,6 +17,7 @@
  * @property {{namespace: string, name: string} | null} cluster
  * @property {string} store
  * @property {boolean} isPlugin
+ * @property {boolean} isFile Whether `store` is a snapshot file, which is then the only backup.
  * @property {number} now
  * @property {[number, number] | null} logged The first and the last second of the change log.
  * @property {number} grain The seconds that are counted together.
@@ -37,13 +38,23 @@
  */
 
 /**
+ * @typedef {"resource" | "namespace" | "prefix"} Grouping
+ * @typedef {{keys: number, liveBytes: number, oldRevisions: number, oldBytes: number}} Sizes
+ * @typedef {Sizes & {name: string | null, isKey: boolean}} SizeGroup
+ * @typedef {Sizes & {size: number, sizeInUse: number, freeBytes: number, overheadBytes: number}} Totals
+ * @typedef {{by: Grouping, selected: Sizes, groups: SizeGroup[], groupCount: number, rest: Sizes}} SizeGroups
+ * @typedef {Totals & SizeGroups & {advice: {helps: boolean, text: string}[], warnings: string[]}} UsageReport
+ */
+
+/**
  * @typedef {object} Answers
  * @property {Overview} overview
  * @property {Activity} activity
  * @property {{total: Tally, groups: KeyGroup[], problems: string[]}} keys
  * @property {{versions: Version[], earlier: number, later: number, problems: string[]}} versions
  * @property {Value | null} value
- * @property {{putBack: string | null, restore: string}} commands
+ * @property {UsageReport} usage
+ * @property {{object: string | null, putBack: string | null, restore: string}} commands
  */
 
 /**

@@ -38,7 +38,7 @@ export class Commands {
       version.change === "created"
         ? "The key did not exist before this change, so the command deletes it."
         : `It writes the value that the key had just before it was ${version.change}.`;
-    this.#load({ ...at, key }, "Put back this key", effect, `revision ${at.revision}`);
+    this.#load({ ...at, key, deleted: version.change === "deleted" }, "Put back this key", effect, `revision ${at.revision}`);
   }
 
   /** @param {Backup} backup */
@@ -56,9 +56,11 @@ export class Commands {
   #load(parameters, title, effect, moment) {
     byId("undo").hidden = false;
     this.#panel.load("Checking that this moment can be restored…", async (signal) => {
-      const { putBack, restore } = await ask("commands", parameters, signal);
+      const { object, putBack, restore } = await ask("commands", parameters, signal);
       const endpoints = this.isPlugin ? "" : " Add --endpoints if etcd runs elsewhere.";
+      const undoes = "It undoes the object's last deletion, with its dependents and a namespace's contents, and checks that they stay.";
       this.#panel.show(
+        object !== null && command("deleted", "Bring back this object", `${undoes} It shows a preview and asks first.${endpoints}`, object),
         putBack !== null && command("put-back", title, `${effect} It shows a preview and asks first.${endpoints}`, putBack),
         this.isPlugin
           ? command("restore", "Roll back the whole cluster", `It returns every key to ${moment}. It shows what will change and asks first.`, restore)
@@ -78,7 +80,7 @@ const before = ({ history, revision }) => ({ history, revision: revision - 1 });
  * @param {string} text
  */
 function command(name, title, effect, text) {
-  const code = element("code", "", ...text.split(/(--[a-z-]{2,12})/).map((part, index) => (index % 2 ? element("span", "flag", part) : part)));
+  const code = element("code", "", ...text.split(/(--[a-z-]{2,17})/).map((part, index) => (index % 2 ? element("span", "flag", part) : part)));
   const copy = button(
     "primary",
     () => {

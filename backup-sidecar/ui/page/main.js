@@ -6,12 +6,14 @@ import { Panel, byId } from "./dom.js";
 import { Keys } from "./keys.js";
 import { summarize } from "./summary.js";
 import { Timeline } from "./timeline.js";
+import { Usage } from "./usage.js";
 import { Versions } from "./versions.js";
 
 /** @type {Timeline | undefined} */
 let timeline;
 const notices = new Panel("notices");
 const commands = new Commands();
+const usage = new Usage();
 const versions = new Versions((key, version) => commands.forVersion(key, version));
 const keys = new Keys(
   (below) => {
@@ -36,6 +38,7 @@ function refresh() {
     byId("timeline").hidden = byId("details").hidden = !overview.logged;
     if (timeline) timeline.update(overview);
     else if (overview.logged) timeline = new Timeline(overview, keys.show.bind(keys), onBackup);
+    usage.update(overview);
     notices.show(...shown);
   });
 }

@@ -15,12 +15,18 @@ const LONGEST_PAUSE = 2 * MINUTE;
  */
 export function summarize(overview, onBackup) {
   const { cluster, logged, backups, warnings } = overview;
+  fill(byId("store"), `Read from ${overview.store}.`);
+  if (overview.isFile) {
+    fill(byId("cluster"), overview.store);
+    document.title = `${overview.store} · etcd history`;
+    byId("refresh").hidden = true;
+    return warnings.map(sentence).map(notice);
+  }
   if (cluster) {
     // `_` is the namespace outside Kubernetes.
     fill(byId("cluster"), cluster.namespace !== "_" && element("span", "quiet", `${cluster.namespace} / `), cluster.name);
     document.title = `${cluster.name} · etcd history`;
   }
-  fill(byId("store"), `Read from ${overview.store}.`);
   fill(byId("facts"), ...(cluster ? facts(overview) : []));
   byId("backups").hidden = backups.length === 0;
   if (!logged) byId("backups").setAttribute("open", "");

@@ -73,6 +73,37 @@ const WALKS = {
     await copy(page, "restore");
   },
 
+  async deletedObject(page) {
+    await clickSpike(page);
+    await page.getByRole("button", { name: "/registry/secrets/shop/db" }).click();
+    await shows(page, "#deleted code", /put-back --deleted secrets\/db --object-namespace shop --encryption-config /);
+    await shows(page, "#put-back code", / --settle /);
+    await copy(page, "deleted");
+    await page.getByRole("button", { name: "Show values" }).click();
+    await shows(page, ".line.removed", /^kind: Secret$/);
+
+    await page.getByRole("button", { name: "Show what fills it" }).click();
+    await shows(page, "#usage .legend", /3 live keys/);
+    await shows(page, "#usage-source", /Later changes are not counted/);
+  },
+
+  async file(page) {
+    await shows(page, "#usage .legend", /402 live keys.*1,100 old revisions/);
+    await shows(page, "#usage .helps", /^Compacting would help/);
+    assert.equal(await page.locator("#timeline:visible, #backups:visible, .notice").count(), 0);
+    await page.getByRole("button", { name: /^pods/ }).click();
+    await page.getByRole("button", { name: /^shop.*100 keys/ }).click();
+    await shows(page, "#usage-groups .row", /^\/registry\/pods\/shop\/web-17.*1 key.*live.*old$/);
+    assert.deepEqual(await page.locator("#trail button").allInnerTexts(), ["All keys", "pods", "shop"]);
+
+    await page.getByRole("button", { name: "All keys" }).click();
+    await page.getByRole("button", { name: "Prefix" }).click();
+    await page.getByRole("button", { name: /^\/ ?401 keys/ }).click();
+    await page.locator("#usage-groups").getByText(MARKUP).waitFor();
+    assert.equal(await page.locator("main img").count(), 0);
+    assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), "the page scrolls sideways");
+  },
+
   async keyMissing(page) {
     await shows(page, "#progress .notice", /deletes are not shown.*needs the key.*--key-file/);
     await dragAcross(page, "#writes");
@@ -123,7 +154,7 @@ async function dragAcross(page, selector) {
 
 /**
  * @param {Page} page
- * @param {"put-back" | "restore"} name
+ * @param {"deleted" | "put-back" | "restore"} name
  */
 async function copy(page, name) {
   await page.locator(`#${name} button`).click();
@@ -136,7 +167,7 @@ async function copy(page, name) {
 const [name = "", url = ""] = process.argv.slice(2);
 const walk = WALKS[name];
 assert(walk, `there is no walk ${name}`);
-await withPage(url, name === "restored" ? NARROW : {}, async (page) => {
+await withPage(url, ["restored", "file"].includes(name) ? NARROW : {}, async (page) => {
   await page.goto(url);
   await walk(page);
 });
