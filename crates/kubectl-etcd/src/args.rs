@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{ArgGroup, Parser, Subcommand, ValueEnum};
 use jiff::SignedDuration;
 
@@ -22,7 +23,8 @@ Exit codes: 0 success, 1 failure, 2 invalid command line.
 
 const IN_SIDECAR: &str = "The arguments are those of the same command of etcd-backup-sidecar, which runs in the \
     cluster's sidecar. To list them, pass `CLUSTER -- --help`. -n selects the namespace of the Cluster; for \
-    Kubernetes objects that are stored in it, pass --object-namespace.";
+    Kubernetes objects that are stored in it, pass --object-namespace. --file, --key-from and \
+    --encryption-config name files on this machine.";
 
 /// Shows, backs up and restores etcd clusters.
 #[derive(Debug, Parser)]
@@ -47,7 +49,8 @@ pub(crate) struct Connection {
     pub context: Option<String>,
 
     /// The kubeconfig file to use. Default: KUBECONFIG, or ~/.kube/config
-    #[arg(long, global = true, value_name = "FILE", overrides_with = "kubeconfig")]
+    #[arg(long, global = true, value_name = "FILE", overrides_with = "kubeconfig",
+          value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub kubeconfig: Option<PathBuf>,
 }
 
@@ -71,6 +74,9 @@ pub(crate) enum Command {
     /// Print a key's value as it was at a revision or a time
     #[command(after_help = IN_SIDECAR)]
     Get(SidecarArgs),
+    /// Show what takes up the space in the database, and what would free it
+    #[command(after_help = IN_SIDECAR)]
+    Usage(SidecarArgs),
     /// Restore some keys as they were at a revision or a time
     #[command(after_help = IN_SIDECAR)]
     PutBack(SidecarArgs),
@@ -150,7 +156,7 @@ pub(crate) struct SidecarArgs {
 }
 
 #[derive(Debug, clap::Args)]
-#[command(group = ArgGroup::new("source").required(true))]
+#[command(group = ArgGroup::new("source").required(true).multiple(true))]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct RestoreArgs {
     /// The name of the Cluster
@@ -160,15 +166,20 @@ pub(crate) struct RestoreArgs {
     #[arg(long, group = "source", value_name = "MOMENT", allow_hyphen_values = true)]
     pub at: Option<String>,
 
-    /// The name of a Backup object. Use it to undo a restore
+    /// The name of a Backup object. Use it to undo a restore. With --at, the ID of a backup instead, which selects
+    /// the history of a revision that was written twice
     #[arg(long, group = "source", value_name = "NAME")]
     pub backup: Option<String>,
 
     /// Upload this snapshot file to the cluster's store, and restore it; - for standard input
-    #[arg(long, group = "source", value_name = "FILE")]
+    #[arg(long, group = "source", value_name = "FILE", conflicts_with_all = ["at", "backup"])]
     pub from_file: Option<PathBuf>,
 
     /// Create a new cluster with this name, and leave CLUSTER as it is
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["as_name", "without_passwords"])]
+    pub into: Option<String>,
+
+    /// The same as --into. Unlike in kubectl, it does not impersonate a user
     #[arg(long = "as", value_name = "NAME")]
     pub as_name: Option<String>,
 
@@ -209,6 +220,14 @@ pub(crate) struct UiArgs {
     /// Only print the address, and do not open a browser
     #[arg(long)]
     pub no_browser: bool,
+
+    /// The API server's encryption configuration on this machine, to show values that are encrypted at rest. Repeatable
+    #[arg(long, value_name = "FILE")]
+    pub encryption_config: Vec<PathBuf>,
+
+    /// The API server's --etcd-prefix, if it is not the default. Repeatable
+    #[arg(long, value_name = "PREFIX")]
+    pub etcd_prefix: Vec<String>,
 }
 
 /// Moves kubectl's flags to the front. They may stand anywhere before `--`, also among arguments for the sidecar.
@@ -269,7 +288,7 @@ mod tests {
 
     #[test]
     fn a_restore_needs_exactly_one_source() {
-        for line in ["e restore kv", "e restore kv --at 8 --backup b"] {
+        for line in ["e restore kv", "e restore kv --at 8 --from-file f"] {
             assert!(Args::try_parse_from(line.split(' ')).is_err(), "{line}");
         }
         parsed("e restore kv --at 8 --dry-run -o yaml");

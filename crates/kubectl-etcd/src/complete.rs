@@ -16,6 +16,8 @@ use crate::output;
 
 /// Cobra's directive that no file names are offered.
 const NO_FILES: &str = ":4";
+/// The flags that take a file.
+const FILES: [&str; 3] = ["encryption_config", "from_file", "kubeconfig"];
 
 /// The words to complete, if this binary was called for that.
 pub(crate) fn requested() -> Option<Vec<String>> {
@@ -53,7 +55,7 @@ pub(crate) async fn run(mut words: Vec<String>) -> Result<()> {
         .enumerate()
         .filter(|(index, word)| !word.starts_with('-') && is_value(*index).is_none());
     let candidates: Vec<String> = match (is_value(words.len()), positional.count()) {
-        (Some(flag), _) if flag.get_id() == "from_file" || flag.get_id() == "kubeconfig" => {
+        (Some(flag), _) if FILES.contains(&flag.get_id().as_str()) => {
             return output::line(":0");
         }
         (Some(flag), _) => {
@@ -85,7 +87,7 @@ async fn clusters(words: &[String]) -> Result<Vec<String>> {
     let connection =
         Connection { namespace, context, kubeconfig: value(&["--kubeconfig"]).map(Into::into) };
     let kubernetes = Kubernetes::connect(&connection).await?;
-    let (clusters, all) = (kubernetes.api::<Cluster>(), ListParams::default());
+    let (clusters, all) = (kubernetes.api::<Cluster>().await?, ListParams::default());
     let listed =
         kubernetes.call("list clusters.etcd.coreos.com", clusters.list_metadata(&all)).await?;
     Ok(listed.iter().map(ResourceExt::name_any).collect())

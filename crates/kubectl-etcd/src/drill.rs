@@ -21,7 +21,7 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &DrillArgs) -> Result<()>
     }
     let request = output::now().to_string();
     let change = Patch::Merge(json!({"metadata": {"annotations": {annotations::DRILL: request}}}));
-    let (clusters, params) = (kubernetes.api::<Cluster>(), PatchParams::default());
+    let (clusters, params) = (kubernetes.api::<Cluster>().await?, PatchParams::default());
     kubernetes
         .call("patch clusters.etcd.coreos.com", clusters.patch(name, &params, &change))
         .await?;

@@ -1,16 +1,29 @@
-//! `history`, `diff`, `keys`, `get` and `put-back`: the commands of the same name, run in the sidecar.
+//! `history`, `diff`, `keys`, `get`, `usage` and `put-back`: the commands of the same name, run in the sidecar.
 
 use std::io::{self, IsTerminal};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
 use crate::args::SidecarArgs;
+use crate::encryption_config::{self, Held};
 use crate::kubernetes::Kubernetes;
-use crate::sidecar::{self, Sidecar};
+use crate::sidecar::{self, Exited, Sidecar};
+use crate::streams::Input;
+use crate::{deltas, output};
 
 /// Flags that name a file on the user's machine. It is sent as standard input.
 const FILES: [&str; 2] = ["--file", "--key-from"];
+/// Flags of kubectl that the plugin lacks. They must not be sent to the context's Kubernetes as part of a command.
+const UNSUPPORTED: [&str; 4] = ["-s", "--server", "--token", "--as"];
+
+/// The sidecar's command line, and the local files that it needs.
+struct Translated {
+    command: Vec<String>,
+    /// For standard input.
+    file: Option<String>,
+    encryption_configs: Vec<PathBuf>,
+}
 
 pub(crate) async fn run(kubernetes: &Kubernetes, verb: &str, args: &SidecarArgs) -> Result<()> {
     let words = args.args.iter().map(|word| word.to_str().map(str::to_owned));
@@ -18,20 +31,32 @@ pub(crate) async fn run(kubernetes: &Kubernetes, verb: &str, args: &SidecarArgs)
     let words = words.context(
         r"an argument is not UTF-8; write other bytes of a key as escapes, such as \xff",
     )?;
+    let flags = words.split(|word| word == "--").next().unwrap_or_default();
+    if let Some(flag) = UNSUPPORTED.iter().find(|flag| has(flags, flag)) {
+        output::error(&format!("{flag} is not supported; set it in a context, and pass --context"));
+        return Err(Exited(2).into());
+    }
     let cluster = kubernetes.backed_up(&args.cluster).await?;
-    let (command, file) = translated(verb, &words, &sidecar::scope(&cluster))?;
+    let Translated { mut command, file, encryption_configs } =
+        translated(verb, &words, &sidecar::scope(&cluster))?;
+    if let Some(snapshot) = file.as_ref().filter(|_| has(&command, "--file")) {
+        deltas::warn(Path::new(snapshot), 0);
+    }
     let sidecar = Sidecar::of(kubernetes, &cluster).await?;
+    let held = Held::send(&sidecar, &encryption_configs).await?;
+    command.splice(1..1, held.flags());
     // `put-back` asks on a terminal.
     let asks =
         verb == "put-back" && file.is_none() && !has(&command, "--yes") && !has(&command, "--json");
     let tty = asks && io::stdin().is_terminal() && io::stdout().is_terminal();
-    let input = match file.as_deref().or(tty.then_some("-")) {
-        Some(file) => Some(sidecar::input(Path::new(file)).await?),
-        None => None,
+    let input = match file {
+        Some(file) => Input::File(sidecar::input(Path::new(&file)).await?),
+        None if tty => Input::Terminal,
+        None => Input::None,
     };
     let mut stdout = tokio::io::stdout();
     tokio::select! {
-        ended = sidecar.run(&command, input, &mut stdout, tty) => ended,
+        ended = sidecar.run(&command, input, &mut stdout) => ended,
         _ = tokio::signal::ctrl_c(), if verb == "put-back" => bail!(
             "interrupted, but keys that were being written may still be put back; run it without --yes to see what \
              differs now"
@@ -39,13 +64,9 @@ pub(crate) async fn run(kubernetes: &Kubernetes, verb: &str, args: &SidecarArgs)
     }
 }
 
-/// The sidecar's command line, and the local file that it reads from standard input.
-fn translated(
-    verb: &str,
-    words: &[String],
-    scope: &[String],
-) -> Result<(Vec<String>, Option<String>)> {
+fn translated(verb: &str, words: &[String], scope: &[String]) -> Result<Translated> {
     let (mut command, mut file) = (Vec::new(), None);
+    let mut encryption_configs = Vec::new();
     let mut words = words.iter().peekable();
     while let Some(word) = words.next_if(|word| *word != "--") {
         let (flag, attached) = match word.strip_prefix("-o").filter(|format| !format.is_empty()) {
@@ -61,6 +82,10 @@ fn translated(
                 Some("json") => command.push("--json".to_owned()),
                 _ => bail!("{verb} has only one output format; pass -o json"),
             },
+            encryption_config::FLAG => {
+                let path = value().with_context(|| format!("{flag} needs a file"))?;
+                encryption_configs.push(path.into());
+            }
             _ if FILES.contains(&flag) => {
                 let path = value().with_context(|| format!("{flag} needs a file"))?;
                 if file.replace(path.to_owned()).is_some() {
@@ -80,14 +105,9 @@ fn translated(
         !has(&command, flag) && !has(&command, "--file") && (flag != "--uid" || !is_other)
     };
     let scope: Vec<String> = scope.iter().filter(is_wanted).cloned().collect();
-    Ok((
-        std::iter::once(verb.to_owned())
-            .chain(scope)
-            .chain(command)
-            .chain(words.cloned())
-            .collect(),
-        file,
-    ))
+    let command =
+        std::iter::once(verb.to_owned()).chain(scope).chain(command).chain(words.cloned());
+    Ok(Translated { command: command.collect(), file, encryption_configs })
 }
 
 fn has(words: &[String], flag: &str) -> bool {
@@ -100,7 +120,7 @@ mod tests {
 
     fn line(verb: &str, words: &str) -> (String, Option<String>) {
         let split = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        let (command, file) =
+        let Translated { command, file, .. } =
             translated(verb, &split(words), &split("--cluster=kv --namespace=shop --uid=u"))
                 .unwrap();
         (command.join(" "), file)

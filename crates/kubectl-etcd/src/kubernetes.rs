@@ -1,20 +1,22 @@
-//! The connection to Kubernetes. Every call has a time limit, and a missing right is named.
+//! The calls to Kubernetes. Every call has a time limit, and a missing right is named.
 
 use std::fmt::Debug;
+use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, bail};
 use api::v1beta1::Cluster;
 use jiff::SignedDuration;
+use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, PostParams};
 use kube::client::UpgradeConnectionError;
-use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::core::NamespaceResourceScope;
-use kube::{Client, Config, Resource, ResourceExt};
+use kube::core::{NamespaceResourceScope, Request, request};
+use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::args::Connection;
+use crate::args;
+use crate::connection::Connection;
 use crate::output;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -47,35 +49,26 @@ pub(crate) enum Progress {
 }
 
 pub(crate) struct Kubernetes {
-    client: Client,
+    connection: Connection,
     pub namespace: String,
     /// The flags that select the same Kubernetes and namespace, for commands that the user is told to run.
     flags: String,
+    /// The same with the defaults written out.
+    pinned_flags: String,
 }
 
 impl Kubernetes {
-    pub async fn connect(flags: &Connection) -> Result<Self> {
-        let options = KubeConfigOptions { context: flags.context.clone(), ..Default::default() };
-        let config = match (&flags.kubeconfig, &flags.context) {
-            (Some(file), _) => {
-                Config::from_custom_kubeconfig(Kubeconfig::read_from(file)?, &options).await?
-            }
-            (None, Some(_)) => Config::from_kubeconfig(&options).await?,
-            (None, None) => Config::infer().await.map_err(|error| {
-                anyhow!("no usable kubeconfig; set KUBECONFIG or pass --kubeconfig: {error}")
-            })?,
-        };
-        let namespace = flags.namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
-        let file = flags.kubeconfig.as_ref().map(|file| file.display().to_string());
-        let named =
-            [("--kubeconfig", &file), ("--context", &flags.context), ("-n", &flags.namespace)];
-        let given = named
-            .iter()
-            .filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(value.as_ref()?))));
-        let flags = given.collect();
-        let mut config = config;
-        (config.connect_timeout, config.default_retry) = (Some(Duration::from_secs(10)), false);
-        Ok(Self { client: Client::try_from(config)?, namespace, flags })
+    pub async fn connect(flags: &args::Connection) -> Result<Self> {
+        let connection = Box::pin(Connection::open(flags)).await?;
+        let namespace = connection.namespace().to_owned();
+        let file = flags.kubeconfig.as_deref();
+        let absolute = file.and_then(|file| std::path::absolute(file).ok());
+        Ok(Self {
+            flags: written(file, flags.context.as_deref(), flags.namespace.as_deref()),
+            pinned_flags: written(absolute.as_deref(), connection.context(), Some(&namespace)),
+            connection,
+            namespace,
+        })
     }
 
     /// The start of a command of this plugin, with the user's flags.
@@ -83,13 +76,31 @@ impl Kubernetes {
         format!("kubectl etcd{}", self.flags)
     }
 
+    /// Like [`Self::command`], for commands that may be run in another folder or after a switch of the context.
+    pub fn pinned_command(&self) -> String {
+        format!("kubectl etcd{}", self.pinned_flags)
+    }
+
     /// The start of a command of kubectl, with the user's flags.
     pub fn kubectl(&self) -> String {
         format!("kubectl{}", self.flags)
     }
 
-    pub fn api<K: Kind>(&self) -> Api<K> {
-        Api::namespaced(self.client.clone(), &self.namespace)
+    /// Do not keep the result for long: its credentials may expire.
+    pub async fn api<K: Kind>(&self) -> Result<Api<K>> {
+        Ok(Api::namespaced(self.connection.client().await?, &self.namespace))
+    }
+
+    /// Opens a WebSocket to a subresource of a pod, such as `exec`.
+    pub async fn stream(
+        &self,
+        subresource: &str,
+        request: impl FnOnce(Request) -> Result<http::Request<Vec<u8>>, request::Error>,
+    ) -> Result<kube::client::Connection> {
+        let request = request(Request::new(Pod::url_path(&(), Some(&self.namespace))))?;
+        let client = self.connection.client().await?;
+        let right = format!("get and create pods/{subresource}");
+        self.call(&right, Box::pin(client.connect(request))).await
     }
 
     /// Makes a call that needs this right, such as `list pods`.
@@ -111,6 +122,11 @@ impl Kubernetes {
             _ => return Err(anyhow::Error::new(error).context("cannot reach Kubernetes")),
         };
         match code {
+            // Only kubectl renews the token of `auth-provider: oidc`.
+            401 => bail!(
+                "Kubernetes did not accept the credentials; run `{} auth whoami` to renew them, or log in again",
+                self.kubectl()
+            ),
             403 => bail!(
                 "this needs the right to {right} in the namespace {}: {message}",
                 self.namespace
@@ -124,7 +140,7 @@ impl Kubernetes {
 
     pub async fn get<K: Kind>(&self, name: &str) -> Result<K> {
         let right = format!("get {}", resource::<K>());
-        let found = self.call(&right, self.api::<K>().get_opt(name)).await?;
+        let found = self.call(&right, self.api::<K>().await?.get_opt(name)).await?;
         found.with_context(|| {
             let (kind, namespace) = (K::kind(&()), &self.namespace);
             format!(
@@ -136,7 +152,7 @@ impl Kubernetes {
 
     pub async fn create<K: Kind>(&self, object: &K) -> Result<K> {
         let right = format!("create {}", resource::<K>());
-        self.call(&right, self.api().create(&PostParams::default(), object)).await
+        self.call(&right, self.api().await?.create(&PostParams::default(), object)).await
     }
 
     /// The cluster, if it has backups.
@@ -206,6 +222,15 @@ fn is_lasting(error: &anyhow::Error) -> bool {
 
 fn resource<K: Kind>() -> String {
     format!("{}.{}", K::plural(&()), K::group(&()))
+}
+
+fn written(kubeconfig: Option<&Path>, context: Option<&str>, namespace: Option<&str>) -> String {
+    let file = kubeconfig.map(Path::to_string_lossy);
+    let flags = [("--kubeconfig", file.as_deref()), ("--context", context), ("-n", namespace)];
+    flags
+        .iter()
+        .filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted((*value)?))))
+        .collect()
 }
 
 /// A word for a POSIX shell.

@@ -6,13 +6,17 @@
 mod args;
 mod backup;
 mod complete;
+mod connection;
+mod deltas;
 mod drill;
+mod encryption_config;
 mod in_sidecar;
 mod kubernetes;
 mod output;
 mod restore;
 mod sidecar;
 mod status;
+mod streams;
 mod ui;
 
 use std::io::{self, ErrorKind};
@@ -53,6 +57,7 @@ async fn run(args: Args) -> Result<()> {
         Command::Diff(it) => in_sidecar("diff", it).await,
         Command::Keys(it) => in_sidecar("keys", it).await,
         Command::Get(it) => in_sidecar("get", it).await,
+        Command::Usage(it) => in_sidecar("usage", it).await,
         Command::PutBack(it) => in_sidecar("put-back", it).await,
         Command::Restore(it) => Box::pin(restore::run(&connect().await?, it)).await,
         Command::Ui(it) => Box::pin(ui::run(&connect().await?, it)).await,

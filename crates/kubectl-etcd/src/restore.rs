@@ -17,9 +17,14 @@ use crate::output;
 use crate::restore::source::{Data, Source};
 
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &RestoreArgs) -> Result<()> {
+    if let Some(name) = &args.as_name {
+        output::warn(&format!(
+            "--as names the new cluster {name}, and does not impersonate a user as in kubectl; --into means the same"
+        ));
+    }
     let cluster = kubernetes.backed_up(&args.cluster).await?;
     let source = Box::pin(Source::find(kubernetes, &cluster, args)).await?;
-    match &args.as_name {
+    match args.into.as_ref().or(args.as_name.as_ref()) {
         Some(name) => {
             Box::pin(as_new(kubernetes, manifest::cluster(&cluster, name, &source)?, &source, args))
                 .await

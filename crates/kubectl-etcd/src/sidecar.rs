@@ -3,7 +3,6 @@
 use std::fmt;
 use std::io::Seek;
 use std::path::Path;
-use std::pin::Pin;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -12,22 +11,22 @@ use api::v1beta1::Cluster;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::ResourceExt;
-use kube::api::{AttachParams, AttachedProcess, ListParams};
+use kube::api::{AttachParams, ListParams};
+use kube::client::Connection;
 use serde::de::DeserializeOwned;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWrite, BufReader, DuplexStream};
+use tokio::task::JoinHandle;
 
 use crate::kubernetes::Kubernetes;
+use crate::streams::{self, Input, Reader};
 
 const PROGRAM: &str = "/usr/local/bin/etcd-backup-sidecar";
 const CONTAINER: &str = "backup-sidecar";
 /// The sidecar is replaced after a restore and after a change of its policy.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
-const BROKEN: &str = "the connection to the sidecar broke, so the output is incomplete; try again";
-/// kube's buffers of 1 KiB make large uploads slow.
-const BUFFER: usize = 256 << 10;
-
-/// The standard input of a command.
-pub(crate) type Input = Pin<Box<dyn AsyncRead>>;
+/// `ui` opens the store before it prints its address.
+const FIRST_LINE_TIMEOUT: Duration = Duration::from_mins(1);
+const MAX_LINE: u16 = 4096;
 
 /// A command has failed with this exit code, and has printed why.
 #[derive(Debug)]
@@ -43,7 +42,28 @@ impl std::error::Error for Exited {}
 
 pub(crate) struct Sidecar<'a> {
     kubernetes: &'a Kubernetes,
-    pub pod: String,
+    pod: String,
+}
+
+/// A command that runs until this is dropped.
+pub(crate) struct Running {
+    pub first_line: String,
+    /// Later output must not fail for lack of a reader.
+    output: DuplexStream,
+    copying: JoinHandle<Result<()>>,
+}
+
+impl Running {
+    /// Waits until the command has exited or its connection has broken.
+    pub async fn ended(&mut self) -> Result<()> {
+        (&mut self.copying).await?
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.copying.abort();
+    }
 }
 
 impl<'a> Sidecar<'a> {
@@ -51,7 +71,7 @@ impl<'a> Sidecar<'a> {
     pub async fn of(kubernetes: &'a Kubernetes, cluster: &Cluster) -> Result<Self> {
         let name = cluster.name_any();
         let selector = labels::sidecar_selector_text(&name, &cluster.uid().unwrap_or_default());
-        let (pods, own) = (kubernetes.api::<Pod>(), ListParams::default().labels(&selector));
+        let (pods, own) = (kubernetes.api::<Pod>().await?, ListParams::default().labels(&selector));
         let deadline = tokio::time::Instant::now() + START_TIMEOUT;
         loop {
             let all = kubernetes.call("list pods", pods.list(&own)).await?;
@@ -68,72 +88,74 @@ impl<'a> Sidecar<'a> {
         }
     }
 
-    /// Starts a command. With a terminal, its standard error is part of its standard output.
-    pub async fn start(
-        &self,
-        args: &[String],
-        has_input: bool,
-        tty: bool,
-    ) -> Result<AttachedProcess> {
+    async fn connect(&self, args: &[String], input: &Input) -> Result<Connection> {
+        let tty = matches!(input, Input::Terminal);
         let params = AttachParams::default()
             .container(CONTAINER)
-            .stdin(has_input)
+            .stdin(!matches!(input, Input::None))
             .stderr(!tty)
-            .tty(tty)
-            .max_stdin_buf_size(BUFFER)
-            .max_stdout_buf_size(BUFFER);
+            .tty(tty);
         // The pod's own logs are JSON.
         let command =
             [PROGRAM, "--log-format=text"].into_iter().chain(args.iter().map(String::as_str));
-        let pods = self.kubernetes.api::<Pod>();
-        let starting = pods.exec(&self.pod, command.collect::<Vec<_>>(), &params);
-        self.kubernetes.call("get and create pods/exec", starting).await
+        self.kubernetes.stream("exec", |pods| pods.exec(&self.pod, command, &params)).await
     }
 
-    /// Runs a command to its end, and copies its standard error to ours. It takes as long as its data needs, and ends
-    /// with its connection, on which kube sends pings.
+    /// Opens a connection to a port on the pod's loopback address.
+    pub async fn forward(&self, port: u16) -> Result<Connection> {
+        self.kubernetes.stream("portforward", |pods| pods.portforward(&self.pod, &[port])).await
+    }
+
+    /// Starts a command that exits when its standard input closes, and waits for its first line.
+    pub async fn start(&self, args: &[String], input: Vec<u8>) -> Result<Running> {
+        let input = Input::Open(input);
+        let connection = self.connect(args, &input).await?;
+        let (mut stdout, output) = tokio::io::duplex(MAX_LINE.into());
+        let copying = tokio::spawn(async move {
+            let mut stderr = tokio::io::stderr();
+            outcome(Box::pin(streams::exec(connection, input, &mut stdout, &mut stderr)).await?)
+        });
+        let mut running = Running { first_line: String::new(), output, copying };
+        let mut line = String::new();
+        let mut reader = BufReader::new((&mut running.output).take(MAX_LINE.into()));
+        let read = tokio::time::timeout(FIRST_LINE_TIMEOUT, reader.read_line(&mut line)).await;
+        if read.context("the command did not start in the sidecar within a minute")?? == 0 {
+            running.ended().await?;
+            bail!("the command exited in the sidecar without any output");
+        }
+        line.trim().clone_into(&mut running.first_line);
+        Ok(running)
+    }
+
+    /// Runs a command to its end, and copies its standard error to ours. It takes as long as its data needs.
     pub async fn run(
         &self,
         args: &[String],
-        input: Option<Input>,
+        input: Input,
         output: &mut (impl AsyncWrite + Unpin),
-        tty: bool,
     ) -> Result<()> {
-        let mut process = self.start(args, input.is_some(), tty).await?;
-        let (stdin, stdout, stderr) = (process.stdin(), process.stdout(), process.stderr());
-        let status = process.take_status().context("the command has no status")?;
-        let feeding = async {
-            if let Some((mut input, mut stdin)) = input.zip(stdin) {
-                // A command that ends early says why. One that gets a part of its input refuses it.
-                drop(tokio::io::copy(&mut input, &mut stdin).await);
-                drop(stdin.shutdown().await);
-            }
-            std::future::pending::<()>().await;
-        };
-        let mut errors = tokio::io::stderr();
-        let printing = async { tokio::try_join!(copy(stdout, output), copy(stderr, &mut errors)) };
-        // The streams of a broken connection never end, so its error ends the printing.
-        let joined = async {
-            process.join().await.map_err(|error| anyhow::Error::new(error).context(BROKEN))
-        };
-        let ending = async { tokio::try_join!(async { Ok(printing.await?) }, joined) };
-        tokio::select! {
-            ended = ending => drop(ended?),
-            () = feeding => {}
-        }
-        outcome(status.await)
+        let connection = self.connect(args, &input).await?;
+        outcome(Box::pin(streams::exec(connection, input, output, &mut tokio::io::stderr())).await?)
+    }
+
+    /// Runs a command without showing its output.
+    pub async fn succeeds(&self, args: &[String]) -> Result<bool> {
+        let connection = self.connect(args, &Input::None).await?;
+        let (mut stdout, mut stderr) = (tokio::io::sink(), tokio::io::sink());
+        let status = Box::pin(streams::exec(connection, Input::None, &mut stdout, &mut stderr));
+        Ok(outcome(status.await?).is_ok())
     }
 
     /// Runs a command that prints JSON of any size.
     pub async fn json<T: DeserializeOwned>(
         &self,
         args: &[String],
-        input: Option<Input>,
+        input: Option<Reader>,
     ) -> Result<T> {
         let mut file = tokio::fs::File::from_std(
             tempfile::tempfile().context("cannot create a temporary file")?,
         );
-        self.run(args, input, &mut file, false).await?;
+        self.run(args, input.map_or(Input::None, Input::File), &mut file).await?;
         let mut file = file.into_std().await;
         file.rewind()?;
         let read = serde_json::from_reader(std::io::BufReader::new(file));
@@ -142,7 +164,7 @@ impl<'a> Sidecar<'a> {
 }
 
 /// A local file, or standard input for `-`.
-pub(crate) async fn input(path: &Path) -> Result<Input> {
+pub(crate) async fn input(path: &Path) -> Result<Reader> {
     if path == "-" {
         return Ok(Box::pin(tokio::io::stdin()));
     }
@@ -173,18 +195,7 @@ fn runs(pod: &Pod) -> bool {
         })
 }
 
-async fn copy(
-    from: Option<impl AsyncRead + Unpin>,
-    to: &mut (impl AsyncWrite + Unpin),
-) -> std::io::Result<()> {
-    if let Some(mut from) = from {
-        tokio::io::copy(&mut from, to).await?;
-    }
-    to.flush().await
-}
-
-fn outcome(status: Option<Status>) -> Result<()> {
-    let status = status.context(BROKEN)?;
+fn outcome(status: Status) -> Result<()> {
     if status.status.as_deref() == Some("Success") {
         return Ok(());
     }

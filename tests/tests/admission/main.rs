@@ -1,5 +1,6 @@
 //! Checks everything under `deploy/` against a real API server: the definitions with their rules, the messages
-//! of refusals, the examples, the kustomizations. `name_lookups` checks the binaries that are released with them.
+//! of refusals, the examples, the kustomizations. `name_lookups` checks the binaries that are released with them,
+//! and `kubeconfigs` compares the plugin with kubectl.
 //!
 //! Nearly all requests are dry runs. The tests store only the definitions, a `ConfigMap`, and paused clusters and a
 //! `Backup` in namespaces of their own. The tests run inside the local Kubernetes, as `cargo xtask kube exec` does.
@@ -8,6 +9,7 @@
 
 mod cost;
 mod installing;
+mod kubeconfigs;
 mod manifests;
 mod merging;
 mod name_lookups;

@@ -42,7 +42,7 @@ const FOUND: &str = "Connection refused";
 async fn the_plugin_loads_no_nss_module() -> Result<()> {
     prints("KUBECONFIG=unlisted.json", "kubectl-etcd status kv", ASKED_DNS).await?;
     prints("KUBECONFIG=listed.json", "kubectl-etcd status kv", FOUND).await?;
-    // Without KUBECONFIG and HOME it looks up the user's home directory.
+    // Without KUBECONFIG and HOME it must not crash on a lookup of the user's home directory.
     prints("", "kubectl-etcd status kv", "no usable kubeconfig").await
 }
 

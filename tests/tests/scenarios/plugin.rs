@@ -48,6 +48,7 @@ async fn the_documented_rights_are_enough_and_a_missing_one_is_named() -> Result
             ("status kv", "Last drill   Proven"),
             ("keys kv --prefix fill/leased -o json", r#""key": "fill/leased""#),
             ("get kv fill/leased", "for an hour"),
+            ("usage kv -o json", r#""liveBytes""#),
             ("restore kv --backup mine --dry-run 2>&1", "No key differs"),
             ("restore kv --at latest --dry-run -o yaml", "kind: EtcdRestore"),
         ] {
@@ -97,6 +98,26 @@ async fn page_is_served(sandbox: &Sandbox, shell: &Shell) -> Result<()> {
     tests::scenario::within("the page", TIMEOUT, fetching).await?
 }
 
+async fn put_back_asks_although_it_gets_keys(sandbox: &Sandbox, revision: &str) -> Result<()> {
+    const SECRET: &str = "cGx1bXBsdW1wbHVtcGx1bQ==";
+    let provider = json!({"aescbc": {"keys": [{"name": "one", "secret": SECRET}]}});
+    let keys = json!({
+        "apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration",
+        "resources": [{"resources": ["secrets"], "providers": [provider]}],
+    });
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, keys.to_string())?;
+    let flag = format!("--encryption-config {}", file.path().display());
+    let put_back = format!("kubectl etcd put-back kv mistake --at {revision} {flag}");
+    let shell = Shell::new(sandbox).await?;
+    // The input of `script` stays open until the command has ended.
+    let typing = "d=$(mktemp -d); mkfifo $d/keys; exec 3<>$d/keys; rm -r $d; echo y >&3";
+    let screen = shell.run(&format!("{typing}; script -qec '{put_back}' /dev/null <&3")).await?;
+    sandbox.say(&screen);
+    ensure!(screen.contains("[y/N]") && !screen.contains(SECRET), "{screen}");
+    Ok(())
+}
+
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_protected_cluster_is_restored_under_a_new_name_and_from_a_local_file() -> Result<()> {
@@ -117,13 +138,20 @@ async fn a_protected_cluster_is_restored_under_a_new_name_and_from_a_local_file(
         Shell::new(sandbox).await?.run(&format!("{fetch} > {file}")).await?;
         Box::pin(cluster.client()).await?.put(b"mistake", b"1").await?;
 
-        sandbox.plugin(&["restore", "kv", "--at", &revision, "--as", "before"]).await?;
+        sandbox.plugin(&["restore", "kv", "--at", &revision, "--into", "before"]).await?;
         sandbox.plugin(&["backup", "before"]).await?;
         let keys = sandbox.plugin(&["keys", "before"]).await?;
         ensure!(keys.lines().count() == good.len(), "the new cluster has other keys: {keys}");
 
-        sandbox.plugin(&["restore", "kv", "--from-file", &file, "--yes"]).await?;
+        Box::pin(put_back_asks_although_it_gets_keys(sandbox, &revision)).await?;
         same(&good, &all_keys(&cluster).await?)?;
+
+        let id = backup.pointer("/status/id").and_then(Value::as_str).context("no ID")?;
+        for source in [&["--at", &revision, "--backup", id][..], &["--from-file", &file]] {
+            Box::pin(cluster.client()).await?.put(b"mistake", b"2").await?;
+            sandbox.plugin(&[&["restore", "kv", "--yes"], source].concat()).await?;
+            same(&good, &all_keys(&cluster).await?)?;
+        }
         has_passwords(&cluster).await
     })
     .await

@@ -36,7 +36,7 @@ pub(super) fn cluster(old: &Cluster, name: &str, source: &Source) -> Result<Clus
         ));
     }
     if name == old.name_any() {
-        bail!("--as needs a new name; omit it to restore {name} in place");
+        bail!("--into needs a new name; omit it to restore {name} in place");
     }
     let encryption = old.spec.backup.as_ref().and_then(|policy| policy.encryption.as_ref());
     let key_secret = encryption

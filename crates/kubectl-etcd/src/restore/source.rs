@@ -12,10 +12,12 @@ use serde::de::DeserializeOwned;
 
 use crate::args::RestoreArgs;
 use crate::kubernetes::Kubernetes;
-use crate::output;
 use crate::sidecar::{self, Exited, Sidecar};
+use crate::streams::Input;
+use crate::{deltas, output};
 
 const IMPORTED: &str = "-imported";
+const PIPE_SIZE: usize = 256 << 10;
 
 pub(super) struct Source {
     pub data: Data,
@@ -28,7 +30,10 @@ pub(super) struct Source {
 pub(super) enum Selector {
     Flags(Vec<String>),
     /// A local file that is not uploaded.
-    File(PathBuf),
+    File {
+        path: PathBuf,
+        allow_inexact: bool,
+    },
 }
 
 pub(super) enum Data {
@@ -68,9 +73,9 @@ impl Source {
         args: &RestoreArgs,
     ) -> Result<Self> {
         match (&args.at, &args.backup, &args.from_file) {
-            (Some(at), ..) => Self::moment(kubernetes, cluster, at, args.allow_inexact).await,
+            (Some(at), ..) => Box::pin(Self::moment(kubernetes, cluster, at, args)).await,
             (_, Some(name), _) => Self::backup(&kubernetes.get(name).await?),
-            (.., Some(file)) => Self::file(kubernetes, cluster, file, args.dry_run.is_some()).await,
+            (.., Some(file)) => Self::file(kubernetes, cluster, file, args).await,
             _ => bail!("pass --at, --backup or --from-file"),
         }
     }
@@ -87,11 +92,14 @@ impl Source {
                 args.extend_from_slice(flags);
                 sidecar.json(&args, None).await
             }
-            Selector::File(path) => {
+            Selector::File { path, allow_inexact } => {
                 if !path.is_file() {
                     bail!("a dry run reads the snapshot twice, so it needs a file and not a pipe");
                 }
                 args.push("--file=-".to_owned());
+                if *allow_inexact && command.first() == Some(&"put-back") {
+                    args.push("--allow-inexact".to_owned());
+                }
                 sidecar.json(&args, Some(sidecar::input(path).await?)).await
             }
         }
@@ -102,23 +110,45 @@ impl Source {
         kubernetes: &Kubernetes,
         cluster: &Cluster,
         at: &str,
-        allow_inexact: bool,
+        args: &RestoreArgs,
     ) -> Result<Self> {
         let scope = sidecar::scope(cluster);
         let show = ["show", &format!("--at={at}"), "--around=0", "--allow-inexact", "--json"]
             .map(str::to_owned);
         let sidecar = Sidecar::of(kubernetes, cluster).await?;
-        let Moment { revision, time, inexact } =
-            sidecar.json(&[&show[..], &scope].concat(), None).await?;
+        let mut show = [&show[..], &scope].concat();
+        show.extend(args.backup.iter().map(|id| format!("--backup={id}")));
+        let Moment { revision, time, inexact } = sidecar.json(&show, None).await?;
         let time = time.map(|time| format!(", as of {time:.0}")).unwrap_or_default();
         let description = format!("revision {revision}{time}");
         match inexact {
-            Some(why) if allow_inexact => output::warn(&why),
+            Some(why) if args.allow_inexact => output::warn(&why),
             Some(why) => bail!("{why}. To restore {description}, pass --allow-inexact"),
             None => {}
         }
-        let flags = scope.into_iter().chain([format!("--at={revision}")]).collect();
-        Ok(Self { data: Data::Revision(revision), description, selector: Selector::Flags(flags) })
+        let mut flags: Vec<_> = scope.into_iter().chain([format!("--at={revision}")]).collect();
+        let plain = [&["show".to_owned(), "--around=0".to_owned()], &flags[..]].concat();
+        let backup = match &args.backup {
+            Some(id) => Some(id.as_str()),
+            // Another history may have the same revision.
+            None if is_backup_id(at) && !sidecar.succeeds(&plain).await? => Some(at),
+            None => None,
+        };
+        let Some(id) = backup else {
+            let data = Data::Revision(revision);
+            return Ok(Self { data, description, selector: Selector::Flags(flags) });
+        };
+        flags.push(format!("--backup={id}"));
+        let description = format!("{description}, in the history of backup {id}");
+        let data = if args.dry_run.is_some() {
+            output::warn(
+                "the data is not copied in a dry run, so the manifest does not refer to it yet",
+            );
+            Data::Imported { name: imported_name(&cluster.name_any()), uid: None }
+        } else {
+            Box::pin(copy(&sidecar, cluster, &flags)).await?
+        };
+        Ok(Self { data, description, selector: Selector::Flags(flags) })
     }
 
     fn backup(backup: &Backup) -> Result<Self> {
@@ -142,40 +172,37 @@ impl Source {
         kubernetes: &Kubernetes,
         cluster: &Cluster,
         path: &Path,
-        is_dry_run: bool,
+        args: &RestoreArgs,
     ) -> Result<Self> {
         let (name, namespace) = (imported_name(&cluster.name_any()), &kubernetes.namespace);
         let input = sidecar::input(path).await?;
-        if is_dry_run {
+        if args.dry_run.is_some() {
+            deltas::warn(path, 0);
             output::warn(
                 "the file is not uploaded in a dry run, so the manifest does not refer to it yet",
             );
             let description = format!("the file {}", path.display());
-            let selector = Selector::File(path.to_owned());
+            let selector =
+                Selector::File { path: path.to_owned(), allow_inexact: args.allow_inexact };
             return Ok(Self { data: Data::Imported { name, uid: None }, description, selector });
         }
-        let mut import = ["import", "-", "--json"].map(str::to_owned).to_vec();
-        import.extend([format!("--cluster={name}"), format!("--namespace={namespace}")]);
-        let encryption = cluster.spec.backup.as_ref().and_then(|policy| policy.encryption.as_ref());
-        import.extend(
-            encryption.iter().flat_map(|it| &it.escrow).map(|key| format!("--escrow={key}")),
-        );
+        let import = import_command(cluster);
+        let inexact = args.allow_inexact.then(|| "--allow-inexact".to_owned());
         output::note(&format!("uploading {}", path.display()));
         let sidecar = Sidecar::of(kubernetes, cluster).await?;
         let file_name = path.file_name().filter(|_| path.is_file());
         let flag = file_name.map(|name| format!("--file-name={}", name.to_string_lossy()));
-        let named: Vec<String> = import.iter().cloned().chain(flag).collect();
-        let Manifest { id, revision, cluster: Owner { uid } } = match sidecar
-            .json(&named, Some(input))
-            .await
-        {
-            // A sidecar of an earlier release does not know the flag.
-            Err(error) if named != import && matches!(error.downcast_ref(), Some(Exited(2))) => {
-                output::note("trying again without the file's name");
-                sidecar.json(&import, Some(sidecar::input(path).await?)).await?
-            }
-            imported => imported?,
-        };
+        let newer: Vec<String> = import.iter().cloned().chain(flag).chain(inexact).collect();
+        let Manifest { id, revision, cluster: Owner { uid } } =
+            match sidecar.json(&newer, Some(input)).await {
+                // A sidecar of an earlier release does not know these flags. A pipe cannot be read again.
+                Err(error) if path.is_file() && matches!(error.downcast_ref(), Some(Exited(2))) => {
+                    output::note("trying again without the file's name");
+                    sidecar.json(&import, Some(sidecar::input(path).await?)).await?
+                }
+                imported => imported?,
+            };
+        deltas::warn(path, revision);
         output::note(&format!("stored it as backup {id} of {namespace}/{name}"));
         Ok(Self {
             description: format!("revision {revision} of the file {}", path.display()),
@@ -183,6 +210,36 @@ impl Source {
             data: Data::Imported { name, uid: Some(uid) },
         })
     }
+}
+
+/// A manifest cannot select one of two histories. So the data becomes a backup of its own, as a snapshot file does.
+async fn copy(sidecar: &Sidecar<'_>, cluster: &Cluster, flags: &[String]) -> Result<Data> {
+    let fetch = [&["fetch".to_owned(), "--output=-".to_owned()], flags].concat();
+    let (mut writer, reader) = tokio::io::duplex(PIPE_SIZE);
+    // Dropping the writer ends the input of `import`.
+    let fetching = async move { sidecar.run(&fetch, Input::None, &mut writer).await };
+    let import = import_command(cluster);
+    let importing = sidecar.json::<Manifest>(&import, Some(Box::pin(reader)));
+    let ((), Manifest { id, cluster: Owner { uid }, .. }) = tokio::try_join!(fetching, importing)?;
+    let name = imported_name(&cluster.name_any());
+    output::note(&format!("stored the data as backup {id} of {name}"));
+    Ok(Data::Imported { name, uid: Some(uid) })
+}
+
+fn import_command(cluster: &Cluster) -> Vec<String> {
+    let mut import = ["import", "-", "--json"].map(str::to_owned).to_vec();
+    import.push(format!("--cluster={}", imported_name(&cluster.name_any())));
+    import.push(format!("--namespace={}", cluster.namespace().unwrap_or_default()));
+    let encryption = cluster.spec.backup.as_ref().and_then(|policy| policy.encryption.as_ref());
+    import.extend(encryption.iter().flat_map(|it| &it.escrow).map(|key| format!("--escrow={key}")));
+    import
+}
+
+/// An ID begins with a revision of 16 digits and a dash. No time does.
+fn is_backup_id(moment: &str) -> bool {
+    moment.split_once('-').is_some_and(|(revision, _)| {
+        revision.len() == 16 && revision.bytes().all(|digit| digit.is_ascii_hexdigit())
+    })
 }
 
 fn selecting(cluster: &str, namespace: &str, uid: &str, id: &str) -> Selector {

@@ -1,0 +1,219 @@
+//! Selects a server, a user and a namespace by the rules of client-go's `tools/clientcmd`.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use kube::config::Cluster;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::variable;
+use crate::args;
+
+const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// kubectl tries this server if none is configured. The plugin only uses a server that was named.
+const DEFAULT_SERVER: &str = "http://localhost:8080";
+const PATHS: [&str; 4] = ["certificate-authority", "client-certificate", "client-key", "tokenFile"];
+
+/// The fields of a cluster, a user or a context, without the empty ones.
+pub(super) type Entry = Map<String, Value>;
+
+pub(super) struct Selected {
+    pub context: Option<String>,
+    pub namespace: String,
+    pub cluster: Cluster,
+    pub user: Entry,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+struct File {
+    #[serde(skip)]
+    folder: PathBuf,
+    #[serde(rename = "apiVersion")]
+    api_version: Option<String>,
+    kind: Option<String>,
+    current_context: Option<String>,
+    clusters: Option<Vec<Named>>,
+    contexts: Option<Vec<Named>>,
+    users: Option<Vec<Named>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Named {
+    name: String,
+    #[serde(alias = "cluster", alias = "context", alias = "user")]
+    entry: Option<Entry>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ContextEntry {
+    cluster: String,
+    user: String,
+    namespace: Option<String>,
+}
+
+pub(super) fn select(flags: &args::Connection) -> Result<Selected> {
+    let files = read_all(flags)?;
+    let current = files.iter().map(|file| &file.current_context);
+    let name = std::iter::once(&flags.context).chain(current).flatten().find(|it| !it.is_empty());
+    let context = match name {
+        Some(name) => {
+            let entry = find(&files, |file| file.contexts.as_deref(), name).with_context(|| {
+                format!("there is no context {name}; see `kubectl config get-contexts`")
+            })?;
+            serde_json::from_value(entry.into()).context("invalid context")?
+        }
+        None => ContextEntry::default(),
+    };
+    let mut cluster =
+        find(&files, |file| file.clusters.as_deref(), &context.cluster).unwrap_or_default();
+    let mut user = find(&files, |file| file.users.as_deref(), &context.user).unwrap_or_default();
+
+    let pod_server = pod_server();
+    let namespace = flags.namespace.clone().filter(|it| !it.is_empty()).or(context.namespace);
+    // The pod's namespace also applies to a context without one.
+    let namespace = namespace.or_else(|| pod_server.as_ref().and_then(|_| pod_namespace()));
+    let namespace = namespace.unwrap_or_else(|| "default".to_owned());
+
+    let master = variable("KUBERNETES_MASTER");
+    let default_server = master.as_deref().unwrap_or(DEFAULT_SERVER);
+    let named_server = match cluster.remove("server") {
+        Some(server) => Some(serde_json::from_value::<String>(server).context("invalid server")?),
+        None => master.clone(),
+    };
+    let server = named_server.as_deref().unwrap_or(default_server);
+    if !server.to_ascii_lowercase().starts_with("https://") {
+        // Credentials are never sent without TLS.
+        cluster.retain(|field, _| field == "proxy-url" || field == "disable-compression");
+        user.retain(|field, _| field == "as" || field.starts_with("as-"));
+    }
+    let is_unconfigured = server == default_server && cluster.is_empty() && user.is_empty();
+    if let Some(server) = pod_server.filter(|_| is_unconfigured) {
+        return Ok(service_account(server, namespace));
+    }
+    let server = named_server.with_context(|| match name {
+        Some(name) => format!("the context {name} has no server; see `kubectl config view`"),
+        None => "set KUBECONFIG, or pass --kubeconfig or --context".to_owned(),
+    })?;
+    let mut cluster: Cluster = serde_json::from_value(cluster.into()).context("invalid cluster")?;
+    cluster.server = Some(if server.contains("://") { server } else { format!("http://{server}") });
+    Ok(Selected { context: name.cloned(), namespace, cluster, user })
+}
+
+/// Only the file of `--kubeconfig` has to exist.
+fn read_all(flags: &args::Connection) -> Result<Vec<File>> {
+    let explicit = flags.kubeconfig.as_ref().filter(|path| !path.as_os_str().is_empty());
+    let paths = match (explicit, env::var_os("KUBECONFIG").filter(|list| !list.is_empty())) {
+        (Some(path), _) => vec![path.clone()],
+        (None, Some(list)) => env::split_paths(&list).collect(),
+        (None, None) => vec![home_file()],
+    };
+    let mut files = Vec::new();
+    for path in paths.iter().filter(|path| !path.as_os_str().is_empty()) {
+        let file = match fs::read(path) {
+            Ok(bytes) => parse(path, &bytes),
+            Err(error) if error.kind() == ErrorKind::NotFound && explicit.is_none() => continue,
+            Err(error) => Err(error.into()),
+        };
+        files.push(file.with_context(|| format!("cannot read {}", path.display()))?);
+    }
+    Ok(files)
+}
+
+fn home_file() -> PathBuf {
+    let file = |home: std::ffi::OsString| PathBuf::from(home).join(".kube").join("config");
+    let home = env::var_os("HOME");
+    if !cfg!(windows) {
+        return file(home.unwrap_or_default());
+    }
+    let on_drive = variable("HOMEDRIVE").zip(variable("HOMEPATH"));
+    let on_drive = on_drive.map(|(drive, path)| format!("{drive}{path}").into());
+    let homes = [home, on_drive, env::var_os("USERPROFILE")].into_iter().flatten();
+    homes.filter(|home| !home.is_empty()).map(file).find(|file| file.exists()).unwrap_or_default()
+}
+
+/// Only the first YAML document counts.
+fn parse(path: &Path, bytes: &[u8]) -> Result<File> {
+    // The lines around an error may hold credentials.
+    let documents: Vec<File> = serde_saphyr::from_multiple(&decoded(bytes)?)
+        .map_err(|error| anyhow!("{}", error.without_snippet()))?;
+    let mut file = documents.into_iter().next().unwrap_or_default();
+    for (found, expected) in [(&file.kind, "Config"), (&file.api_version, "v1")] {
+        let found = found.as_deref().unwrap_or_default();
+        ensure!(found.is_empty() || found == expected, "expected {expected}, but found {found}");
+    }
+    for list in [&file.clusters, &file.contexts, &file.users] {
+        let mut names = BTreeSet::new();
+        if let Some(second) = list.iter().flatten().find(|named| !names.insert(&named.name)) {
+            bail!("two entries have the name {}", second.name);
+        }
+    }
+    file.folder = std::path::absolute(path)?;
+    file.folder.pop();
+    Ok(file)
+}
+
+/// Windows PowerShell writes UTF-16.
+fn decoded(bytes: &[u8]) -> Result<String> {
+    let (unit, rest): (fn([u8; 2]) -> u16, _) = match bytes {
+        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
+        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
+        _ => return Ok(str::from_utf8(bytes)?.trim_start_matches('\u{feff}').to_owned()),
+    };
+    let units: Vec<u16> = rest.as_chunks::<2>().0.iter().copied().map(unit).collect();
+    Ok(String::from_utf16(&units)?)
+}
+
+/// The whole entry comes from the first file that has the name. Its paths are relative to that file.
+fn find(files: &[File], list: fn(&File) -> Option<&[Named]>, name: &str) -> Option<Entry> {
+    let (file, named) = files
+        .iter()
+        .find_map(|file| Some((file, list(file)?.iter().find(|named| named.name == name)?)))?;
+    let mut entry = named.entry.clone().unwrap_or_default();
+    entry.retain(|_, value| {
+        !value.is_null() && value.as_str() != Some("") && value.as_bool() != Some(false)
+    });
+    for (field, value) in &mut entry {
+        let path = match field.as_str() {
+            "exec" => value.get_mut("command").filter(|command| {
+                command.as_str().is_some_and(|it| it.contains(std::path::MAIN_SEPARATOR))
+            }),
+            field => PATHS.contains(&field).then_some(value),
+        };
+        if let Some(Value::String(path)) = path {
+            *path = file.folder.join(&*path).to_string_lossy().into_owned();
+        }
+    }
+    Some(entry)
+}
+
+/// The API server, if this is a pod with a service account.
+fn pod_server() -> Option<String> {
+    let host = variable("KUBERNETES_SERVICE_HOST")?;
+    let port = variable("KUBERNETES_SERVICE_PORT")?;
+    let host = if host.contains(':') { format!("[{host}]") } else { host };
+    Path::new(SERVICE_ACCOUNT).join("token").is_file().then(|| format!("https://{host}:{port}"))
+}
+
+fn pod_namespace() -> Option<String> {
+    variable("POD_NAMESPACE").or_else(|| {
+        let text = fs::read_to_string(format!("{SERVICE_ACCOUNT}/namespace")).ok()?;
+        Some(text.trim().to_owned()).filter(|name| !name.is_empty())
+    })
+}
+
+fn service_account(server: String, namespace: String) -> Selected {
+    let cluster = Cluster {
+        server: Some(server),
+        certificate_authority: Some(format!("{SERVICE_ACCOUNT}/ca.crt")),
+        ..Cluster::default()
+    };
+    let user = Entry::from_iter([("tokenFile".into(), format!("{SERVICE_ACCOUNT}/token").into())]);
+    Selected { context: None, namespace, cluster, user }
+}
