@@ -6,12 +6,13 @@
 use serde_json::{Map, Value};
 
 use crate::error::Error;
+use crate::metadata::Metadata;
 use crate::protobuf::{self, UnknownField};
 use crate::schema::{MESSAGES, Role};
 use crate::wire::{self, bytes_of, numbered, text_of};
 use crate::{manifest, served};
 
-const PROTOBUF: &[u8] = b"k8s\0";
+pub(crate) const PROTOBUF: &[u8] = b"k8s\0";
 const ENCRYPTED: &[u8] = b"k8s:enc:";
 /// The tag of self-described CBOR, in which an alpha feature stores custom resources.
 const CBOR: &[u8] = b"\xd9\xd9\xf7";
@@ -56,6 +57,12 @@ pub fn display(value: &[u8]) -> String {
         object.to_yaml()
     });
     yaml.unwrap_or_else(|error| format!("# {error}\n"))
+}
+
+/// Whether an API server has stored the value, even if it is encrypted or cannot be decoded.
+pub fn is_object(value: &[u8]) -> bool {
+    [PROTOBUF, ENCRYPTED, CBOR].iter().any(|start| value.starts_with(start))
+        || Metadata::read(value).is_some()
 }
 
 /// Whether the value is an object with a `deletionTimestamp`. Much faster than [`decode`].
