@@ -16,6 +16,8 @@ const MAX_LIMIT: i64 = 1000;
 const PAGE_SIZE: usize = 2 << 20;
 /// A larger page is dropped unread, and asked for again with fewer keys.
 const MAX_PAGE_SIZE: usize = 16 << 20;
+/// The same for [`Pages::between`], where several pages are in memory at once.
+const MAX_PART_SIZE: usize = 2 * PAGE_SIZE;
 
 /// The keys with a prefix, in order and at one revision.
 pub struct Pages<'a> {
@@ -25,8 +27,11 @@ pub struct Pages<'a> {
     bound: Vec<u8>,
     /// The next key to read; `None` after the last page.
     from: Option<Vec<u8>>,
+    /// The first key that is not read.
+    until: Option<Vec<u8>>,
     revision: i64,
     limit: i64,
+    largest: usize,
 }
 
 impl MemberClient {
@@ -35,7 +40,16 @@ impl MemberClient {
         // etcd refuses an empty key; a single zero byte is the first possible key.
         let from = Some(if prefix.is_empty() { vec![0] } else { prefix.to_vec() });
         let (prefix_length, bound) = (prefix.len(), prefix.to_vec());
-        Pages { member: self, prefix_length, bound, from, revision, limit: FIRST_LIMIT }
+        Pages {
+            member: self,
+            prefix_length,
+            bound,
+            from,
+            until: None,
+            revision,
+            limit: FIRST_LIMIT,
+            largest: MAX_PAGE_SIZE,
+        }
     }
 
     /// Reads all keys that begin with `prefix` into memory, in order, at one revision, and in pages.
@@ -76,6 +90,15 @@ impl Pages<'_> {
         self
     }
 
+    /// Reads only the keys from `from` on and before `until`, of which the caller expects up to `count`. Callers can
+    /// read several such parts at once.
+    #[must_use]
+    pub fn between(self, from: &[u8], until: Option<&[u8]>, count: u16) -> Self {
+        let until = until.map(<[u8]>::to_vec);
+        let limit = i64::from(count).clamp(1, MAX_LIMIT);
+        Self { until, limit, largest: MAX_PART_SIZE, ..self.starting_at(from) }
+    }
+
     /// The next keys, at least one; `None` after the last.
     pub async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
         self.next_with_hint(None).await
@@ -88,11 +111,14 @@ impl Pages<'_> {
         hint: Option<&[u8]>,
     ) -> Result<Option<Vec<KeyValue>>, Error> {
         let mut widening = 1;
-        while let Some(from) = &self.from {
+        while let Some(from) = &self.from
+            && self.until.as_ref().is_none_or(|until| from < until)
+        {
             let hint = hint.filter(|hint| *hint > &from[..] && hint.starts_with(&self.bound));
             let end = hint.map_or_else(|| end_of_prefix(&self.bound), <[u8]>::to_vec);
+            let end = self.until.clone().filter(|until| end == [0] || *until < end).unwrap_or(end);
             let options = GetOptions::new().with_range(end.clone()).with_revision(self.revision);
-            let largest = if self.limit > 1 { MAX_PAGE_SIZE } else { MAX_ANSWER_SIZE };
+            let largest = if self.limit > 1 { self.largest } else { MAX_ANSWER_SIZE };
             let mut answer =
                 match self.member.read_keys(from, options.with_limit(self.limit), largest).await {
                     Err(Error::Other { code, .. }) if code == "OutOfRange" && self.limit > 1 => {

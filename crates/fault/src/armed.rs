@@ -8,12 +8,18 @@ use super::VARIABLE;
 
 /// A value of [`VARIABLE`] with this prefix is an address. Any other value is the name of a point.
 pub(crate) const ASK: &str = "tcp://";
+/// The program pauses at the point whose name follows this prefix.
+const SLOW: &str = "slow:";
 const CONNECT: Duration = Duration::from_secs(2);
 /// The timeout is long, because the test may do other things before it answers.
 const ANSWER: Duration = Duration::from_mins(2);
 
 pub(crate) fn point(name: &str) {
     let Ok(value) = std::env::var(VARIABLE) else { return };
+    if value.strip_prefix(SLOW) == Some(name) {
+        #[allow(clippy::disallowed_methods, reason = "the delay is the fault")]
+        std::thread::sleep(Duration::from_secs(1));
+    }
     let ends = match value.strip_prefix(ASK) {
         // Without an answer the program continues.
         Some(address) => ask(address, name).is_some_and(|answer| answer.trim() == "die"),

@@ -6,6 +6,7 @@
 //! | value | at a point |
 //! |---|---|
 //! | `after-data` | the program aborts at the point with this name |
+//! | `slow:mid-put-back` | the program pauses for a second at the point with this name |
 //! | `tcp://10.250.0.10:4711` | the program sends the name to this address and waits for the answer `go` or `die` |
 //!
 //! A release build ignores the variable.

@@ -83,6 +83,10 @@ const SIDECAR: [&str; 14] = [
     "mid-repair",
 ];
 
+/// Points of `put-back`. A running sidecar never reaches them, so no [`Program`] lists them.
+#[cfg(debug_assertions)]
+const PUT_BACK: [&str; 2] = ["mid-put-back", "before-settle"];
+
 /// Points of a restore.
 const RESTORE_INIT: [&str; 8] = [
     "workspace",
@@ -139,7 +143,9 @@ impl Program {
 pub(crate) fn is_listed(name: &str) -> bool {
     let step = name.strip_prefix("before-").or_else(|| name.strip_prefix("after-"));
     step.is_some_and(|step| STEPS.contains(&step))
-        || [&BETWEEN[..], &SIDECAR[..], &RESTORE_INIT[..]].iter().any(|all| all.contains(&name))
+        || [&BETWEEN[..], &SIDECAR[..], &PUT_BACK[..], &RESTORE_INIT[..]]
+            .iter()
+            .any(|all| all.contains(&name))
 }
 
 #[cfg(test)]

@@ -69,6 +69,22 @@ struct Known {
     lease: i64,
 }
 
+#[derive(Clone, PartialEq, prost::Message)]
+struct Content {
+    #[prost(bytes = "bytes", tag = "1")]
+    key: Bytes,
+    #[prost(bytes = "bytes", tag = "5")]
+    value: Bytes,
+}
+
+impl KeyChange {
+    /// The key and its new value, which is empty after a deletion.
+    pub fn key_and_value(&self) -> Result<(Bytes, Bytes), WatchEnd> {
+        let content = Content::decode(self.stored.clone()).map_err(|error| unreadable(&error))?;
+        Ok((content.key, content.value))
+    }
+}
+
 impl WatchAnswer {
     /// The present revision of the member, which may be far beyond that of the events.
     pub(super) fn revision(&self) -> u64 {
