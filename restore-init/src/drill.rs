@@ -23,7 +23,7 @@ use archive::manifest::Manifest;
 use archive_reader::RestorePlan;
 use etcd::MemberClient;
 
-use crate::data_dir::{member::MemberArgs, program};
+use crate::data_dir::{etcdutl::is_3_4, member::MemberArgs, program};
 use crate::output::{self, print};
 use crate::problem::RestoreError;
 use crate::restore::{self, Waits, config::Config, config::From, source};
@@ -112,7 +112,8 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
     }
     plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     if let Some(why) = plan.inexact {
-        return Err(Failure::Disproven(Blame::Log, why));
+        let blame = if matches!(config.from, From::File(_)) { Blame::Bytes } else { Blame::Log };
+        return Err(Failure::Disproven(blame, why));
     }
     let trial = Trial { args, etcd: &etcd, live: live.as_ref(), plan: &plan };
     let why = match Box::pin(trial.run(true, report)).await {
@@ -149,7 +150,8 @@ async fn plan(config: &Config, stored: Option<u64>) -> Result<RestorePlan, Failu
             );
             plan.inexact.get_or_insert(why);
         }
-        match pauses.next().filter(|_| plan.inexact.is_some()) {
+        let may_close = plan.inexact.is_some() && !matches!(config.from, From::File(_));
+        match pauses.next().filter(|_| may_close) {
             Some(pause) => tokio::time::sleep(pause).await,
             None => return Ok(plan),
         }
@@ -193,7 +195,10 @@ impl Trial<'_> {
                 .map_err(Failure::undecided("cannot read the restored etcd"))?;
             let written = format!("etcd {} accepted a write after {seconds:.1} s", status.version);
             print(&written);
-            check_authentication(&client, &self.plan.manifest).await?;
+            // etcd 3.4 has no call that says whether authentication is on.
+            if !is_3_4(&status.version) {
+                check_authentication(&client, &self.plan.manifest).await?;
+            }
             let compared = Box::pin(self.compare(&client, revision, first, report)).await?;
             print(&compared);
             let is_slow = self.args.rto.is_some_and(|rto| seconds > rto.as_secs_f64());

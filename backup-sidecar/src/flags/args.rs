@@ -7,8 +7,8 @@ use super::user::UserArgs;
 pub(crate) const STORE: &str = "Location of the backups: s3://BUCKET/PREFIX?endpoint=URL, a folder, gs://BUCKET/PREFIX or \
                                 az://ACCOUNT/CONTAINER/PREFIX. Credentials come from the environment, never from this URL";
 
-pub(crate) const FILE: &str = "The output of `etcdctl snapshot save` or a copy of member/snap/db, either plain or in gzip \
-                               or zip; - for standard input";
+pub(crate) const FILE: &str = "The output of `etcdctl snapshot save` or a copy of member/snap/db, plain or in gzip, zlib, \
+                               zstd, tar, zip or age; - for standard input";
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct StoreArgs {
@@ -52,7 +52,7 @@ impl SourceArgs {
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct KeyArgs {
     /// The age identity file of encrypted backups. Its last key encrypts. With it, only backups that one of its keys
-    /// has written are used
+    /// has written are used. It also decrypts a snapshot file
     #[arg(long, value_name = "FILE", env = "ETCD_BACKUP_KEY_FILE")]
     pub key_file: Option<PathBuf>,
 }

@@ -8,6 +8,7 @@ use archive_reader::{DatabaseFile, Destination, Keyspace, RestorePlan, Target};
 
 use super::opened::{Opened, temporary_folder};
 use crate::error::Usage;
+use crate::flags::args::{ScopeArgs, SourceArgs};
 use crate::flags::config;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
@@ -69,6 +70,15 @@ pub(crate) fn combined(
 }
 
 impl Opened {
+    /// For commands that have `--allow-inexact`.
+    pub(crate) async fn choosing(
+        args: &SourceArgs,
+        scope: &ScopeArgs,
+        choice: ChoiceArgs,
+    ) -> anyhow::Result<Self> {
+        Self::open(args, scope, choice.allow_inexact).await
+    }
+
     pub(crate) async fn plan(&self, target: Target) -> anyhow::Result<RestorePlan> {
         self.reader.plan(target).await.map_err(|error| self.explain(error))
     }

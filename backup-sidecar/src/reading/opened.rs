@@ -11,7 +11,7 @@ use archive::{
     location::StoreUrl,
     store::{Keyed, Store},
 };
-use archive_reader::{Backup, FileSource, Reader, Scope, StoreSource};
+use archive_reader::{Backup, FileOptions, FileSource, Reader, Scope, StoreSource};
 use encryption::Keys;
 use tempfile::TempDir;
 
@@ -92,10 +92,20 @@ pub(crate) struct Opened {
 
 impl Opened {
     pub async fn new(args: &SourceArgs, scope: &ScopeArgs) -> anyhow::Result<Self> {
+        Self::open(args, scope, false).await
+    }
+
+    /// See [`FileOptions::allows_previous`].
+    pub(super) async fn open(
+        args: &SourceArgs,
+        scope: &ScopeArgs,
+        allows_previous: bool,
+    ) -> anyhow::Result<Self> {
         let Some(file) = &args.file else {
             return Ok(OpenStore::with_copy(&args.of_store(), scope).await?.for_reading());
         };
-        let reader = Reader::new(open_file(file, args.json).await?);
+        let options = FileOptions::new(args.key.key_file.as_deref(), allows_previous);
+        let reader = Reader::new(open_file(file, options, args.json).await?);
         Ok(Self { reader, store: None, is_quiet: args.json })
     }
 
@@ -137,9 +147,13 @@ fn with_keys(store: Arc<dyn Store>, keys: Keys) -> Keyed {
     Keyed::new(store, keys).skipping_unreadable(|warning| output::warn(warning))
 }
 
-pub(crate) async fn open_file(path: &Path, is_quiet: bool) -> anyhow::Result<FileSource> {
+pub(crate) async fn open_file(
+    path: &Path,
+    options: FileOptions,
+    is_quiet: bool,
+) -> anyhow::Result<FileSource> {
     let _bar = Bar::new("checking the file", is_quiet);
-    Ok(FileSource::open(path).await?)
+    Ok(FileSource::open_with(path, options).await?)
 }
 
 /// A folder in `TMPDIR` for a database or a change log.

@@ -17,7 +17,7 @@ const V: Version = Version::V3_6;
 testbed::on_each_version!(every_kind_of_file_is_read_and_imported);
 
 /// An etcd in which /fig was "green" at revision 2 and is "ripe" at revision 4, and its snapshot.
-async fn saved(version: Version, archive: &Archive) -> (Cluster, Vec<u8>) {
+pub(crate) async fn saved(version: Version, archive: &Archive) -> (Cluster, Vec<u8>) {
     let cluster = Cluster::start(version, 1).await;
     let client = cluster.client(0).await;
     for (key, value) in [("/fig", &b"green"[..]), ("/plum", &noise(1_200_000)), ("/fig", b"ripe")] {
@@ -29,7 +29,7 @@ async fn saved(version: Version, archive: &Archive) -> (Cluster, Vec<u8>) {
     (cluster, bytes)
 }
 
-fn gzip(bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(bytes).unwrap();
     encoder.finish().unwrap()
@@ -52,7 +52,7 @@ fn zip(files: &[&[u8]]) -> Vec<u8> {
 }
 
 /// The name says nothing about the content.
-fn write(archive: &Archive, bytes: &[u8]) -> String {
+pub(crate) fn write(archive: &Archive, bytes: &[u8]) -> String {
     std::fs::write(archive.scratch("brought"), bytes).unwrap();
     archive.scratch("brought").display().to_string()
 }

@@ -24,7 +24,7 @@ use crate::newest::{Newest, passed_over};
 use crate::plan::{RestorePlan, Target, missing_after, seconds};
 use crate::reader::Reader;
 use crate::skipped;
-use crate::source::Row;
+use crate::source::{ArchiveSource, Row};
 
 /// Revisions in this range are probably Unix times: they span the years 2020 to 2033.
 const UNIX_TIMES: std::ops::Range<u64> = 1_577_836_800..2_000_000_000;
@@ -56,7 +56,7 @@ impl Reader {
                 self.follow(target, moment.unwrap_or(Moment::Latest), &candidates).await?
             }
         };
-        note_file(&mut plan);
+        note_file(&mut plan, &*self.source);
         if let Some(overview) = &candidates.overview {
             self.note_later(&mut plan, overview, &candidates.catalog);
             Box::pin(self.note_namesakes(&mut plan)).await;
@@ -331,16 +331,19 @@ fn with_users(timeline: &Timeline, choice: &Choice<'_>, moment: Moment) -> Vec<S
 }
 
 /// A backup of a file is dated by the import or by the file's modification, and the data may be much older.
-fn note_file(plan: &mut RestorePlan) {
+fn note_file(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
     let Some(file) = plan.manifest.file() else { return };
     plan.time = None;
     plan.warnings.extend(file.caveat());
+    plan.warnings.extend(source.warnings());
     if let Some(Moment::Time(wanted)) = plan.target.moment {
         let wanted = seconds(wanted);
         plan.lacks_only_log = false;
         plan.inexact =
             Some(format!("a snapshot file records no times, so the state at {wanted} is unknown"));
     }
+    let reasons = source.inexact().into_iter().chain(plan.inexact.take());
+    plan.inexact = reasons.reduce(|all, next| format!("{all}; {next}"));
 }
 
 fn archives_of(rows: &[Row]) -> BTreeSet<ArchivePath> {

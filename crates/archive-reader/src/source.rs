@@ -100,6 +100,16 @@ pub trait ArchiveSource: Debug + Send + Sync {
         Vec::new()
     }
 
+    /// For a snapshot file: why its data may not be the last that etcd had written into it.
+    fn inexact(&self) -> Option<String> {
+        None
+    }
+
+    /// For a snapshot file: what came with it and is left out.
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// What to tell users if the list is empty.
     async fn why_empty(&self) -> String;
 

@@ -137,12 +137,15 @@ pub struct ImportedFile {
     /// Whether the file has a CORRUPT alarm that may be for the member that it came from.
     #[serde(default)]
     pub has_corrupt_alarm: bool,
+    /// What the import has found damaged or has left out.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 impl ImportedFile {
     /// A description with these values.
     pub fn new(name: &str, has_checksum: bool) -> Self {
-        Self { name: name.to_owned(), has_checksum, has_corrupt_alarm: false }
+        Self { name: name.to_owned(), has_checksum, has_corrupt_alarm: false, warnings: Vec::new() }
     }
 
     /// What users must know before they rely on the data.
@@ -160,7 +163,8 @@ impl ImportedFile {
                  and changes that were only in the member's WAL are missing"
             )
         });
-        alarm.into_iter().chain(checksum).reduce(|all, next| format!("{all}; {next}"))
+        let all = alarm.into_iter().chain(checksum).chain(self.warnings.iter().cloned());
+        all.reduce(|all, next| format!("{all}; {next}"))
     }
 }
 
@@ -335,6 +339,9 @@ impl Manifest {
         // Absent if false, so that the manifests of other files keep their digests.
         if file.has_corrupt_alarm {
             value.insert("hasCorruptAlarm".to_owned(), true.into());
+        }
+        if !file.warnings.is_empty() {
+            value.insert("warnings".to_owned(), file.warnings.clone().into());
         }
         self.unknown.insert(FILE.to_owned(), value.into());
         self

@@ -5,14 +5,20 @@
 //! every stored object has a MAC that also covers its path. The only public trace of a key is its [`KeyId`].
 //!
 //! `docs/archive-format.md` describes the stored bytes.
+//!
+//! [`AtRest`] is unrelated to these keys: it decrypts the values that a Kubernetes API server has encrypted.
 
+mod at_rest;
 mod escrow;
 mod file;
+mod foreign;
 mod id;
 mod keys;
 
+pub use at_rest::{AtRest, DecryptError, KeyLabel};
 pub use escrow::{Escrow, MAX_ESCROW};
 pub use file::{Encryptor, OpenError};
+pub use foreign::ForeignError;
 pub use id::KeyId;
 pub use keys::{KeyError, Keys};
 

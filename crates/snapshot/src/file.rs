@@ -3,27 +3,45 @@
 //! A member's own file differs from a snapshot in three ways: its meta pages describe its last two transactions,
 //! allocated space follows the database, and there is no SHA-256.
 
-use std::io::Read;
+use std::io::{Chain, Cursor, Read};
 
-use crate::{
-    Alarm, Checked, Checker, Error, MetaFlaw, Result,
-    meta::{META_BYTES, Meta},
-};
+use crate::{Alarm, Checked, Checker, Error, MetaFlaw, Result, meta::Meta};
 
 const DIGEST: u64 = 32;
 const BLOCK: u64 = 1 << 20;
 /// bbolt allocates 16 MiB ahead (`AllocSize`).
 const MAX_ALLOCATED: u64 = 64 << 20;
 
+/// The first bytes of a file that contain both meta pages, whatever the page size.
+pub const HEAD_SIZE: u64 = 128 << 10;
+
+/// Whether a file that begins with these [`HEAD_SIZE`] bytes is a bbolt database, possibly a damaged one.
+pub fn is_database(head: &[u8]) -> bool {
+    Meta::of(head, 0) != Err(MetaFlaw::Magic) || Meta::second_in(head).is_some()
+}
+
+/// One of the two transactions that a member's own file describes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Transaction {
+    /// The newest that has a meta page.
+    Newest,
+    /// The one before it, see [`FileReader::has_previous`]. bbolt reuses its pages only in the next transaction.
+    Previous,
+}
+
 /// Reads the pages of a database once and in order.
 #[derive(Debug)]
 pub struct FileReader<R> {
-    source: R,
+    /// Begins with what was read beyond the meta pages.
+    source: Chain<Cursor<Vec<u8>>, R>,
     meta: Meta,
     /// The meta pages of the stream, until they are returned.
     head: Option<Vec<u8>>,
     /// Whether the file's own meta pages are those of a stream.
     is_stream: bool,
+    /// The meta page that cannot be used, and why.
+    lost: Option<(u64, MetaFlaw)>,
     position: u64,
 }
 
@@ -39,34 +57,57 @@ pub struct CheckedFile {
     pub has_digest: bool,
     /// The alarms in the database.
     pub alarms: Vec<Alarm>,
+    /// The meta page that cannot be used. Nothing shows whether it described a later transaction.
+    pub lost_meta: Option<u64>,
 }
 
 impl<R: Read> FileReader<R> {
-    /// Reads the meta pages.
-    pub fn open(mut source: R) -> Result<Self> {
-        let meta_of =
-            |bytes: &[u8], page| Meta::of(bytes, page).map_err(|flaw| Error::Meta { page, flaw });
-        let mut head = read(&mut source, 0, length(META_BYTES))?;
-        let first = meta_of(&head, 0)?;
-        let (page_size, begun) = (u64::from(first.page_size), length(head.len()));
-        head.extend(read(&mut source, begun, page_size * 2 - begun)?);
-        if length(head.len()) < page_size * 2 {
+    /// Reads the meta pages, and needs both.
+    pub fn open(source: R) -> Result<Self> {
+        let reader = Self::recover(source, Transaction::Newest)?;
+        match reader.lost {
+            Some((page, flaw)) => Err(Error::Meta { page, flaw }),
+            None => Ok(reader),
+        }
+    }
+
+    /// Like [`Self::open`], but one meta page is enough, see [`CheckedFile::lost_meta`].
+    pub fn recover(mut source: R, transaction: Transaction) -> Result<Self> {
+        let mut head = read(&mut source, 0, HEAD_SIZE)?;
+        let first = Meta::of(&head, 0);
+        let known = first.or_else(|flaw| Meta::second_in(&head).ok_or(flaw));
+        let known = known.map_err(|flaw| Error::Meta { page: 0, flaw })?;
+        let page = usize::try_from(known.page_size).unwrap_or_default();
+        if head.len() < page * 2 {
             return Err(Error::TooShort { size: length(head.len()) });
         }
-        let page = head.len() / 2;
-        let second = meta_of(head.get(page..).unwrap_or_default(), 1)?;
-        if second.page_size != first.page_size {
-            return Err(Error::Meta { page: 1, flaw: MetaFlaw::Contradiction });
-        }
-        let is_stream = first.before() == second;
-        let meta = if is_stream || first.transaction > second.transaction { first } else { second };
+        let source = Cursor::new(head.split_off(page * 2)).chain(source);
+        let second = Meta::of(head.get(page..).unwrap_or_default(), 1);
+        let is_stream = second.is_ok() && first.map(Meta::before) == second;
+        let (meta, lost) = match (first, second) {
+            (Err(flaw), _) => (known, Some((0, flaw))),
+            (_, Err(flaw)) => (known, Some((1, flaw))),
+            (Ok(first), Ok(second)) if first.page_size != second.page_size => {
+                return Err(Error::Meta { page: 1, flaw: MetaFlaw::Contradiction });
+            }
+            (Ok(first), Ok(second)) => {
+                let is_first_newer = first.transaction > second.transaction;
+                let is_first = is_stream || is_first_newer == (transaction == Transaction::Newest);
+                (if is_first { first } else { second }, None)
+            }
+        };
         if !is_stream {
             head = meta.to_bytes(0);
             head.resize(page, 0);
             head.extend(meta.before().to_bytes(1));
             head.resize(page * 2, 0);
         }
-        Ok(Self { source, meta, head: Some(head), is_stream, position: page_size * 2 })
+        Ok(Self { source, meta, head: Some(head), is_stream, lost, position: length(page * 2) })
+    }
+
+    /// Whether the meta pages describe two transactions. Otherwise both values of [`Transaction`] mean the same.
+    pub fn has_previous(&self) -> bool {
+        !self.is_stream && self.lost.is_none()
     }
 
     /// The size of all pages, according to the meta pages.
@@ -97,12 +138,12 @@ impl<R: Read> FileReader<R> {
             checker.push(&block)?;
         }
         let (digest, tail) = (checker.digest(), read(&mut self.source, self.position, DIGEST)?);
-        let more = std::io::copy(&mut (&mut self.source).take(MAX_ALLOCATED), &mut std::io::sink());
-        let more = more.map_err(|source| Error::Read { offset: self.position, source })?;
+        let more = self.skip(MAX_ALLOCATED)?;
         let rest = length(tail.len()) + more;
         let has_digest = rest == DIGEST;
         if has_digest && !self.is_stream {
-            return Err(Error::Meta { page: 1, flaw: MetaFlaw::Contradiction });
+            let (page, flaw) = self.lost.unwrap_or((1, MetaFlaw::Contradiction));
+            return Err(Error::Meta { page, flaw });
         }
         if !has_digest
             && (more == MAX_ALLOCATED || !rest.is_multiple_of(self.meta.page_size.into()))
@@ -111,7 +152,18 @@ impl<R: Read> FileReader<R> {
         }
         checker.push(if has_digest { &tail } else { &digest })?;
         let (found, alarms) = checker.finish_with_alarms()?;
-        Ok(CheckedFile { checked: found, digest, has_digest, alarms })
+        let lost_meta = self.lost.map(|(page, _)| page);
+        Ok(CheckedFile { checked: found, digest, has_digest, alarms, lost_meta })
+    }
+
+    /// Reads what follows the last block, so that the source reaches its end.
+    pub fn skip_rest(mut self) -> Result<()> {
+        self.skip(DIGEST + MAX_ALLOCATED).map(drop)
+    }
+
+    fn skip(&mut self, most: u64) -> Result<u64> {
+        let skipped = std::io::copy(&mut (&mut self.source).take(most), &mut std::io::sink());
+        skipped.map_err(|source| Error::Read { offset: self.position, source })
     }
 
     fn wrong_size(&self, rest: u64) -> Error {

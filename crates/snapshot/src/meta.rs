@@ -39,6 +39,15 @@ impl Meta {
         Self::parse(page, id).unwrap_or(Err(MetaFlaw::Magic))
     }
 
+    /// Finds meta page 1 without knowing the page size, as bbolt does if page 0 is lost.
+    pub(crate) fn second_in(head: &[u8]) -> Option<Self> {
+        let sizes = (0..u32::BITS).map(|shift| 1_u32 << shift);
+        sizes.filter(|size| PAGE_SIZES.contains(size)).find_map(|size| {
+            let page = head.get(usize::try_from(size).ok()?..)?;
+            Self::of(page, 1).ok().filter(|meta| meta.page_size == size)
+        })
+    }
+
     fn parse(page: &[u8], id: u64) -> Option<Result<Self, MetaFlaw>> {
         let header = Header::of(page)?;
         let bytes = page.get(HEADER..META_BYTES)?;

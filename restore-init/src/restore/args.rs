@@ -129,7 +129,8 @@ pub(crate) struct CommonArgs {
     #[arg(long, value_name = "DIR")]
     pub tls_dir: Option<PathBuf>,
 
-    /// The age identity file of encrypted backups. With it, only a backup that one of its keys has written is restored
+    /// The age identity file of encrypted backups. With it, only a backup that one of its keys has written is restored.
+    /// It also decrypts a snapshot file
     #[arg(long, value_name = "FILE", env = "ETCD_BACKUP_KEY_FILE")]
     pub key_file: Option<PathBuf>,
 
@@ -151,7 +152,7 @@ pub(crate) struct CommonArgs {
 
     /// Let this etcdutl write the data directory, which takes longer and twice the disk space. It must have the version
     /// of the etcd that will run. Default: etcdutl is only used for versions other than 3.5.11 to 3.7, from PATH or
-    /// /usr/local/bin
+    /// /usr/local/bin. For etcd 3.4, this is its etcdctl
     #[arg(long, value_name = "FILE")]
     pub etcdutl: Option<PathBuf>,
 }

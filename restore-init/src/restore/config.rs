@@ -211,6 +211,12 @@ fn without_cluster(location: &StoreUrl) -> Result<From, RestoreError> {
                 "{shown} does not exist; check the path. For a store, also pass --cluster"
             )));
         }
+        if let Some(last) = snapshot::Deltas::within(path).last {
+            return Err(usage(format!(
+                "{shown} is a folder of etcdbrctl; pass its newest Full-… file with --from. Its delta snapshots reach \
+                 revision {last}, but cannot be applied"
+            )));
+        }
         let databases = ["member/snap/db", "snap/db", "db"].map(|file| path.join(file));
         if let Some(database) = databases.iter().find(|file| file.is_file()) {
             return Err(usage(format!(

@@ -3,7 +3,7 @@
 
 use std::{fs::File, io, path::Path};
 
-use archive_reader::FileSource;
+use archive_reader::{FileOptions, FileSource};
 use snapshot::Database;
 
 use super::config::{Config, From};
@@ -49,7 +49,9 @@ async fn check_source(config: &Config, marker: &Marker) -> Result<(), RestoreErr
         return refuse("was restored from a backup with another manifest digest");
     }
     let From::File(path) = &config.from else { return Ok(()) };
-    match FileSource::open(path).await {
+    // `check_exactness` refuses an inexact result.
+    let options = FileOptions::new(config.key_file.as_deref(), true);
+    match FileSource::open_with(path, options).await {
         Ok(file) if marker.report.cluster_uid.as_deref() == Some(file.uid()) => Ok(()),
         Ok(_) => refuse("was restored from another snapshot"),
         Err(error) => refuse(&format!("cannot be compared with the snapshot ({error})")),

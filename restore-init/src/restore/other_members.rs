@@ -45,7 +45,9 @@ fn flags(
 ) -> Vec<String> {
     let mut flags: Vec<_> =
         config.shared_flags.iter().map(|(name, value)| flag(name, value)).collect();
-    if !matches!(config.from, From::File(_)) {
+    if matches!(config.from, From::File(_)) {
+        flags.extend(plan.inexact.as_ref().map(|_| "--allow-inexact".to_owned()));
+    } else {
         flags.push(flag("uid", plan.archive.uid()));
         flags.push(flag("backup", &plan.manifest.id.to_string()));
     }

@@ -3,7 +3,9 @@
 use std::{path::Path, sync::Arc};
 
 use archive::{store::Keyed, timeline::Moment};
-use archive_reader::{FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, input};
+use archive_reader::{
+    FileOptions, FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, input,
+};
 use encryption::Keys;
 use sidecar_client::{SidecarClient, SidecarError};
 use url::Url;
@@ -77,7 +79,11 @@ pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {
             let scope = Scope::new(Some(namespace), Some(cluster), uid);
             Ok(Reader::new(StoreSource::new(Arc::new(store), &location.to_string(), scope)))
         }
-        From::File(path) => Ok(Reader::new(FileSource::open(path).await?)),
+        From::File(path) => {
+            let mut options = FileOptions::new(None, config.target.or_earlier);
+            options.keys = Ok(keys);
+            Ok(Reader::new(FileSource::open_with(path, options).await?))
+        }
         From::Sidecar { url, tls_dir, only } => {
             let mut client = sidecar(url, tls_dir)?;
             if let Some(store) = only {

@@ -12,6 +12,7 @@
 mod again;
 mod alarms;
 mod backup;
+mod brought_files;
 mod clients;
 mod direct;
 mod drills;

@@ -65,7 +65,7 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     }
     let at = args.at.or(args.at_or_last_backup);
     let at = moment::combined(args.id.as_deref(), args.revision, at)?;
-    let mut opened = Opened::new(&args.store, &args.scope).await?;
+    let mut opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
     let mut plan = opened.plan(args.choice.lenient(at)?).await?;
     refuse_inexact(&args, &plan)?;
     let unwritten =

@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::pin::pin;
 
+use anyhow::bail;
 use archive::{layout::ArchivePath, manifest::ImportedFile};
+use archive_reader::{ArchiveSource, FileOptions};
 
 use crate::backup::{compare::refuse_unencrypted, import, job::Progress};
 use crate::error::Usage;
@@ -26,6 +28,10 @@ pub(crate) struct ImportArgs {
           default_value = archive::layout::OUTSIDE_KUBERNETES)]
     pub namespace: String,
 
+    /// Import a member's database even if it is damaged, and its last changes may be missing
+    #[arg(long)]
+    pub allow_inexact: bool,
+
     /// For `kubectl etcd restore`: the name of the file that arrives on standard input
     #[arg(long, value_name = "NAME", hide = true)]
     pub file_name: Option<String>,
@@ -47,9 +53,14 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<()> {
     if !args.encryption.no_encryption {
         refuse_unencrypted(&opened.store, &named).await?;
     }
-    let mut file = open_file(&args.file, opened.is_quiet).await?;
+    let mut options = FileOptions::new(None, args.allow_inexact);
+    options.keys = Ok(opened.store.keys());
+    let mut file = open_file(&args.file, options, opened.is_quiet).await?;
     if let Some(name) = &args.file_name {
         file = file.named(name);
+    }
+    if let Some(why) = file.inexact().filter(|_| !args.allow_inexact) {
+        bail!("{why}. To import it anyway, pass --allow-inexact");
     }
     let (archive, counts) = (archive(file.uid())?, Progress::default());
     warn_of_variables(&archive);

@@ -51,7 +51,7 @@ pub(crate) struct ShowArgs {
 }
 
 pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
-    let opened = Opened::new(&args.store, &args.scope).await?;
+    let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
     if args.revision.is_some() || args.time.is_some() {
         let at = moment::combined(args.id.as_deref(), args.revision, args.time)?;
         return changes(&opened, args.choice.lenient(at)?, &args).await;
@@ -60,6 +60,8 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
     let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
     let manifest = &committed.manifest;
     manifest.file().and_then(|file| file.caveat()).iter().for_each(output::warn);
+    let source = opened.reader.source();
+    source.warnings().iter().chain(&source.inexact()).for_each(output::warn);
     let Some(store) = &opened.store else {
         if args.store.json {
             return output::json(&serde_json::json!({"manifest": manifest}));

@@ -209,6 +209,9 @@ async fn check_escrow(opened: &OpenStore, backup: &Backup) -> archive::Result<()
 async fn verify_file(args: &VerifyArgs) -> anyhow::Result<()> {
     let reader = Opened::new(&args.store, &args.scope).await?.reader;
     let plan = reader.plan(Target::default()).await?;
+    if let Some(why) = &plan.inexact {
+        bail!("{why}. To restore or import it anyway, pass --allow-inexact to those commands");
+    }
     let hash = match spool(args)? {
         None => None,
         spool => match reader.verify(&plan.archive, plan.manifest.id, spool, &|_, _| ()).await.0 {

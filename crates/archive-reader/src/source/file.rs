@@ -1,7 +1,15 @@
 //! Reads a snapshot file as an archive with one backup and no change log.
 
+mod entries;
+mod format;
+mod input;
+mod limits;
+mod options;
 mod packaging;
 mod snapshot_file;
+#[cfg(test)]
+mod tests;
+mod zstd;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -24,9 +32,10 @@ use serde_json::Map;
 
 use super::{ArchiveSource, Row};
 use crate::{backup::Backup, describe::describe, error::blocking};
+pub use options::FileOptions;
 use snapshot_file::SnapshotFile;
 
-/// The output of `etcdctl snapshot save` or a copy of `member/snap/db`: plain, in gzip, or in zip.
+/// The output of `etcdctl snapshot save` or a copy of `member/snap/db`, possibly compressed, encrypted or in an archive.
 #[derive(Clone, Debug)]
 pub struct FileSource {
     file: SnapshotFile,
@@ -40,8 +49,13 @@ impl FileSource {
 
     /// Reads and checks the whole file. `-` is standard input.
     pub async fn open(path: &Path) -> crate::error::Result<Self> {
+        Self::open_with(path, FileOptions::new(None, false)).await
+    }
+
+    /// Like [`Self::open`], with keys and the consent to a repair. See also [`ArchiveSource::inexact`].
+    pub async fn open_with(path: &Path, options: FileOptions) -> crate::error::Result<Self> {
         let path = path.to_owned();
-        let file = blocking(move || SnapshotFile::check(&path)).await??;
+        let file = blocking(move || SnapshotFile::open(&path, options)).await??;
         let sha256 = Digest::from(file.found.checked.sha256).to_string();
         let uid = format!("{}{sha256:.16}", Self::UID_PREFIX);
         let archive = ArchivePath::new(OUTSIDE_KUBERNETES, "file", &uid)?;
@@ -64,7 +78,9 @@ impl FileSource {
 
     /// The manifest for a backup of this file. The caller sets [`Manifest::stored`].
     pub fn manifest_in(&self, archive: &ArchivePath, started: Timestamp) -> Manifest {
-        manifest(&self.file, archive, started)
+        let mut file = self.file.description();
+        file.warnings = self.file.inexact().into_iter().chain(self.file.warnings()).collect();
+        manifest(&self.file, archive, started).with_file(&file)
     }
 
     /// The database as `etcdctl snapshot save` would have written it.
@@ -106,6 +122,14 @@ impl ArchiveSource for FileSource {
 
     async fn list(&self) -> Result<Vec<Row>> {
         Ok(vec![Row::Described(Arc::new(Backup::new("", &self.archive, &self.committed)))])
+    }
+
+    fn inexact(&self) -> Option<String> {
+        self.file.inexact()
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.file.warnings()
     }
 
     async fn why_empty(&self) -> String {

@@ -1,85 +1,223 @@
-//! Recognizes by content how a snapshot file is packed, and unpacks it as a stream.
+//! Finds the database in a file, through any layers of compression, encryption and archives.
+//!
+//! ```text
+//! stream ─> first bytes ─┬─ a database             ─> the caller
+//!   ^                    ├─ gzip, zlib, zstd, age  ─> its content ─┐
+//!   │                    └─ tar, zip               ─> each file ───┤
+//!   └──────────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! Every error is a phrase that follows the file's name.
 
-use std::fs::File;
-use std::io::{self, Read};
-use std::os::unix::fs::FileExt;
+use std::io::{self, Cursor, Read};
+use std::path::Path;
 
-use flate2::read::{DeflateDecoder, MultiGzDecoder};
-use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
+use encryption::{ForeignError, KeyError, Keys};
+use flate2::read::{MultiGzDecoder, ZlibDecoder};
+use snapshot::Deltas;
 
-/// Formats that people may bring, by their first bytes, and the command that unpacks each.
-const UNSUPPORTED: [(&[u8], &str); 4] = [
-    (b"age-encryption.org/", "age -d"),
-    (b"\x28\xb5\x2f\xfd", "zstd -d"),
-    (b"\xfd7zXZ", "xz -d"),
-    (b"BZh", "bzip2 -d"),
-];
+use super::entries::{self, Content};
+use super::format::Format;
+use super::input::{Input, uncopied};
+use super::limits::{Limits, MAX_LAYERS, unread};
+use super::zstd::Zstd;
 
-const ZIP: &[u8] = b"PK";
+const NO_SNAPSHOT: &str = "is not an etcd snapshot";
+/// tar pads its end to a whole record, which is usually 10 KiB.
+const MAX_PADDING: u64 = 64 << 20;
+/// Longer names are cut in messages.
+const MAX_NAME: usize = 200;
 
-/// A zip file is read from its end, so nothing can be unpacked from its first part.
-pub(super) fn is_zip(file: &File) -> bool {
-    let mut start = [0; ZIP.len()];
-    file.read_exact_at(&mut start, 0).is_ok() && start == ZIP
+/// Reads the database, and may refuse its size.
+pub(super) type OnDatabase<'a> =
+    &'a mut dyn FnMut(&mut dyn Read, &Limits<'_>) -> Result<(), String>;
+
+/// What a file holds besides its database.
+#[derive(Debug, Default)]
+pub(super) struct Others {
+    pub(super) deltas: Deltas,
+    /// The phrase for the first file that cannot be read. It may be another snapshot.
+    pub(super) unreadable: Option<String>,
 }
 
-/// Calls `read` with the unpacked content. An error is a phrase that follows the file's name.
-pub(super) fn unpack<T>(
-    file: &File,
-    read: impl FnOnce(&mut dyn Read) -> Result<T, String>,
-) -> Result<T, String> {
-    let (mut start, from_start) = (Vec::new(), || At { file, offset: 0 });
-    from_start().take(32).read_to_end(&mut start).map_err(|it| format!("cannot be read: {it}"))?;
-    if let Some((_, command)) = UNSUPPORTED.iter().find(|(magic, _)| start.starts_with(magic)) {
-        return Err(format!("is in a format that is not supported; run `{command}` on it first"));
+/// Calls `on_database` exactly once, or fails. Also compares the checksums of all layers.
+pub(super) fn unpack(
+    input: &Input,
+    keys: &Result<Keys, KeyError>,
+    on_database: OnDatabase<'_>,
+) -> Result<Others, String> {
+    let limits = Limits::new(input);
+    let others = Others::default();
+    let mut search = Search { input, keys, limits: &limits, on_database, found: None, others };
+    let searched = search.stream(&mut limits.input(), Place::default());
+    if let Some(refusal) = limits.refusal() {
+        return Err(refusal.clone());
     }
-    match start.as_slice() {
-        [] => Err("is empty; copy it again".to_owned()),
-        [0x1f, 0x8b, ..] => read(&mut MultiGzDecoder::new(from_start())),
-        start if start.starts_with(ZIP) => unzip(file, read),
-        _ => read(&mut from_start()),
+    searched?;
+    if search.found.is_some() {
+        return Ok(search.others);
     }
+    Err(match search.others {
+        Others { unreadable: Some(phrase), .. } => phrase,
+        Others { deltas: Deltas { last: Some(last), .. }, .. } => format!(
+            "holds only delta snapshots of etcdbrctl, up to revision {last}, which cannot be applied; pass a Full-… file"
+        ),
+        Others { .. } => format!("{NO_SNAPSHOT}: none of the files in it is a database"),
+    })
 }
 
-fn unzip<T>(
-    file: &File,
-    read: impl FnOnce(&mut dyn Read) -> Result<T, String>,
-) -> Result<T, String> {
-    let damaged = |error| format!("is a truncated or damaged zip file ({error}); copy it again");
-    let file = file.try_clone().map_err(|error| format!("cannot be read: {error}"))?;
-    let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
-    let archive = ZipArchive::from_file(file, &mut buffer).map_err(damaged)?;
-    let (mut entries, mut found) = (archive.entries(&mut buffer), None);
-    while let Some(entry) = entries.next_entry().map_err(damaged)? {
-        // macOS adds a second entry for each file.
-        if entry.is_dir() || entry.file_path().as_ref().starts_with(b"__MACOSX/") {
-            continue;
+struct Search<'a, 'b> {
+    input: &'a Input,
+    keys: &'a Result<Keys, KeyError>,
+    limits: &'a Limits<'a>,
+    on_database: OnDatabase<'b>,
+    /// The name of the database's entry, once it is found.
+    found: Option<String>,
+    others: Others,
+}
+
+/// Where a stream is.
+#[derive(Clone, Copy, Default)]
+struct Place<'a> {
+    /// The number of layers around it.
+    depth: usize,
+    /// The innermost of them.
+    within: Option<Format>,
+    /// Its name in the innermost archive.
+    entry: Option<&'a str>,
+}
+
+impl Search<'_, '_> {
+    fn stream(&mut self, stream: &mut dyn Read, place: Place<'_>) -> Result<(), String> {
+        let mut head = Vec::new();
+        let read = (&mut *stream).take(snapshot::HEAD_SIZE).read_to_end(&mut head);
+        read.map_err(|error| unread(&error))?;
+        let (is_database, format) = (snapshot::is_database(&head), Format::of(&head));
+        let is_empty = head.is_empty();
+        let mut stream = Cursor::new(head).chain(stream);
+        if is_database {
+            return self.database(&mut stream, place);
         }
-        if found.replace((entry.wayfinder(), entry.compression_method())).is_some() {
-            return Err("contains several files; unzip it, and pass the snapshot".to_owned());
+        match format? {
+            Some(format) => self.layer(format, &mut stream, place),
+            // Read to its end, so that all that a decoder has produced counts against the limits.
+            None if place.entry.is_some() => skip(&mut stream, u64::MAX),
+            None if is_empty => Err("is empty; copy it again".to_owned()),
+            None => Err(format!(
+                "{NO_SNAPSHOT}; pass the output of `etcdctl snapshot save` or a copy of member/snap/db"
+            )),
         }
     }
-    let (position, method) = found.ok_or("is a zip file without any file")?;
-    let entry = archive.get_entry(position).map_err(damaged)?;
-    match method {
-        CompressionMethod::STORE => read(&mut entry.verifying_reader(entry.reader())),
-        CompressionMethod::DEFLATE => {
-            read(&mut entry.verifying_reader(DeflateDecoder::new(entry.reader())))
+
+    fn database(&mut self, stream: &mut dyn Read, place: Place<'_>) -> Result<(), String> {
+        let name = place.entry.unwrap_or_default();
+        if let Some(first) = self.found.replace(name.to_owned()) {
+            return Err(self.limits.refuse(format!(
+                "contains several files that are databases, such as {first:?} and {name:?}; unpack it, and pass one"
+            )));
         }
-        _ => Err("uses a zip method that is not supported; unzip it first".to_owned()),
+        (self.on_database)(stream, self.limits)
+    }
+
+    fn layer(
+        &mut self,
+        format: Format,
+        stream: &mut dyn Read,
+        place: Place<'_>,
+    ) -> Result<(), String> {
+        if place.within == Some(format) {
+            let name = format.name();
+            return Err(format!("{NO_SNAPSHOT}: it holds {name} within {name}; unpack it once"));
+        }
+        if place.depth == MAX_LAYERS {
+            return Err(format!("has more than {MAX_LAYERS} layers of packaging; unpack it first"));
+        }
+        let (limits, depth) = (self.limits, place.depth + 1);
+        let inner = Place { depth, within: Some(format), ..place };
+        match format {
+            Format::Age => self.decoded(self.decrypted(&mut *stream)?, inner),
+            Format::Gzip => self.decoded(MultiGzDecoder::new(&mut *stream), inner),
+            Format::Zlib => self.decoded(ZlibDecoder::new(&mut *stream), inner),
+            Format::Zstd => self.decoded(Zstd::new(&mut *stream), inner),
+            Format::Tar => entries::of_tar(stream, limits, depth, &mut |name, content| {
+                self.entry(name, content, inner)
+            }),
+            Format::Zip => return self.zip(stream, inner),
+        }?;
+        // The layer around this one compares its checksum only at its end.
+        skip(stream, MAX_PADDING)
+    }
+
+    fn decoded(&mut self, content: impl Read, place: Place<'_>) -> Result<(), String> {
+        let limits = self.limits;
+        self.stream(&mut limits.meter(content, place.depth), place)
+    }
+
+    fn decrypted<R: Read>(&self, stream: R) -> Result<impl Read + use<R>, String> {
+        let keys = self.keys.as_ref().map_err(|it| format!("is encrypted with age, but {it}"))?;
+        keys.foreign_decryptor(stream).map_err(|error| match error {
+            ForeignError::Io(error) => unread(&error),
+            ForeignError::Passphrase => {
+                "is encrypted with an age passphrase, which is not supported; run `age -d` on it first".to_owned()
+            }
+            _ if keys.is_empty() => {
+                "is encrypted with age; pass its key with --key-file, or run `age -d` on it first".to_owned()
+            }
+            ForeignError::OtherKey => {
+                "is encrypted with age, but not to any key in --key-file; pass the file with its key".to_owned()
+            }
+            error => format!("is a truncated or damaged age file ({error}); copy it again"),
+        })
+    }
+
+    /// A zip file is read from its end. One within another layer is copied to a file without a name, which the kernel
+    /// removes with the process.
+    fn zip(&mut self, stream: &mut dyn Read, inner: Place<'_>) -> Result<(), String> {
+        let (input, limits) = (self.input, self.limits);
+        let mut copy;
+        let file = if inner.depth == 1 {
+            input.up_to(u64::MAX)?.0
+        } else {
+            copy = tempfile::tempfile().map_err(|error| limits.refuse(uncopied(&error)))?;
+            io::copy(stream, &mut copy).map_err(|error| match error.raw_os_error() {
+                Some(_) => limits.refuse(uncopied(&error)),
+                None => unread(&error),
+            })?;
+            &copy
+        };
+        entries::of_zip(file, limits, inner.depth, &mut |name, content| {
+            self.entry(name, content, inner)
+        })
+    }
+
+    /// Fails only for the file that holds the database, and at a limit.
+    fn entry(&mut self, name: &[u8], content: Content<'_>, place: Place<'_>) -> Result<(), String> {
+        let name = String::from_utf8_lossy(name);
+        let delta = Deltas::named(Path::new(&*name));
+        if delta.last.is_some() {
+            self.others.deltas = self.others.deltas.and(delta);
+            return Ok(());
+        }
+        let name: String = name.chars().take(MAX_NAME).collect();
+        let had_database = self.found.is_some();
+        let place = Place { entry: Some(&name), ..place };
+        let Err(problem) = content.and_then(|content| self.stream(content, place)) else {
+            return Ok(());
+        };
+        let phrase = format!("contains {name:?}, which {problem}");
+        if self.found.is_some() != had_database || self.limits.refusal().is_some() {
+            return Err(phrase);
+        }
+        self.others.unreadable.get_or_insert(phrase);
+        Ok(())
     }
 }
 
-/// Has its own position, so that several readers can share the file.
-struct At<'a> {
-    file: &'a File,
-    offset: u64,
-}
-
-impl Read for At<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.file.read_at(buffer, self.offset)?;
-        self.offset += u64::try_from(length).map_err(io::Error::other)?;
-        Ok(length)
+/// Reads a stream to its end, which must come within `limit` bytes.
+fn skip(stream: &mut dyn Read, limit: u64) -> Result<(), String> {
+    let skipped = io::copy(&mut stream.take(limit), &mut io::sink());
+    if skipped.map_err(|error| unread(&error))? == limit {
+        return Err("is damaged: other data follows its end; copy it again".to_owned());
     }
+    Ok(())
 }

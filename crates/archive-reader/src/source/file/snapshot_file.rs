@@ -1,7 +1,5 @@
 //! Opens and checks a snapshot file, and streams its database.
 
-use std::fs::{File, TryLockError};
-use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -10,52 +8,74 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream, stream::BoxStream};
 use jiff::Timestamp;
-use snapshot::{CheckedFile, FileReader, MetaFlaw};
+use snapshot::{CheckedFile, Deltas, FileReader, Transaction};
 use tokio::sync::mpsc::{Sender, channel};
 
-use super::packaging::{is_zip, unpack};
+use super::input::Input;
+use super::limits::unread;
+use super::options::FileOptions;
+use super::packaging::{Others, unpack};
 use crate::input::now;
-
-/// A file may unpack to this size at any ratio. That takes about a second.
-const HARMLESS_SIZE: u64 = 1 << 30;
-/// The databases of the benchmarks compress by a factor of about 4, and deflate reaches 1,032.
-const MAX_RATIO: u64 = 200;
-/// This much of a pipe is copied before it is looked at. The two meta pages have at most 128 KiB.
-const HEAD: u64 = 1 << 20;
 
 /// A snapshot file that was checked.
 #[derive(Clone, Debug)]
 pub(super) struct SnapshotFile {
-    file: Arc<File>,
+    input: Arc<Input>,
+    options: FileOptions,
+    transaction: Transaction,
     /// As the user has written it.
     pub(super) name: String,
     pub(super) modified: Timestamp,
     pub(super) found: CheckedFile,
+    deltas: Deltas,
+    /// The phrase for another file in its archive that cannot be read.
+    unreadable: Option<String>,
 }
 
 impl SnapshotFile {
     /// Blocks until the whole file is read.
-    pub(super) fn check(path: &Path) -> Result<Self> {
+    pub(super) fn open(path: &Path, options: FileOptions) -> Result<Self> {
         let is_input = path == Path::new("-");
         let name = if is_input { "standard input".to_owned() } else { path.display().to_string() };
         let refuse = |problem: String| Error::BadInput(format!("{name} {problem}"));
-        let file = if is_input { standard_input() } else { open(path) }.map_err(refuse)?;
-        let metadata = file.metadata().map_err(|it| refuse(format!("cannot be read: {it}")))?;
-        let checked = unpack(&file, |content| {
-            let reader = FileReader::open(content).map_err(|error| explain(&error))?;
-            let (size, packed) = (reader.size(), metadata.len());
-            if size > HARMLESS_SIZE && size / MAX_RATIO > packed {
-                return Err(format!(
-                    "has {packed} bytes, but claims a database of {size}, so it is truncated or a zip bomb; if you \
-                     trust it, unpack it yourself"
-                ));
+        let input = if is_input { Input::standard() } else { Input::open(path) }.map_err(refuse)?;
+        if let Some(last) = Deltas::named(path).last {
+            return Err(refuse(format!(
+                "is a delta snapshot of etcdbrctl, up to revision {last}, which cannot be applied; pass a Full-… file"
+            )));
+        }
+        let mut file = Self::check(input, &name, options).map_err(refuse)?;
+        // Standard input may be redirected from a file.
+        let path = if is_input { Path::new("/dev/stdin") } else { path };
+        file.deltas = file.deltas.and(Deltas::beside(path));
+        Ok(file)
+    }
+
+    /// An error is a phrase that follows the name.
+    pub(super) fn check(input: Input, name: &str, options: FileOptions) -> Result<Self, String> {
+        let mut has_previous = false;
+        let mut transaction = Transaction::Newest;
+        let (found, others) = match check(&input, &options, transaction, &mut has_previous) {
+            Err(problem) if has_previous => {
+                transaction = Transaction::Previous;
+                let Ok(previous) = check(&input, &options, transaction, &mut has_previous) else {
+                    return Err(problem);
+                };
+                if !options.allows_previous {
+                    return Err(format!(
+                        "{problem}. To use its previous transaction, which ends at revision {}, pass --allow-inexact",
+                        previous.0.checked.contents.revision
+                    ));
+                }
+                previous
             }
-            reader.check().map_err(|error| explain(&error))
-        });
-        let found = checked.map_err(refuse)?;
-        let modified = metadata.modified().ok().and_then(|time| Timestamp::try_from(time).ok());
+            newest => newest?,
+        };
+        let modified = input.modified().ok().and_then(|time| Timestamp::try_from(time).ok());
         let modified = modified.filter(|time| time.as_second() > 0).unwrap_or(now()).min(now());
-        Ok(Self { file: Arc::new(file), name, modified, found })
+        let (input, name) = (Arc::new(input), name.to_owned());
+        let Others { deltas, unreadable } = others;
+        Ok(Self { input, options, transaction, name, modified, found, deltas, unreadable })
     }
 
     pub(super) fn description(&self) -> ImportedFile {
@@ -66,18 +86,41 @@ impl SnapshotFile {
         file
     }
 
-    /// Ends without an error if the receiver is gone.
+    /// Why the data may not be the last that etcd had written into the file.
+    pub(super) fn inexact(&self) -> Option<String> {
+        let (name, revision) = (&self.name, self.found.checked.contents.revision);
+        let problem = match self.found.lost_meta {
+            Some(page) => format!(
+                "meta page {page} is lost, so changes after revision {revision} may be missing"
+            ),
+            None if self.transaction == Transaction::Previous => format!(
+                "its last transaction cannot be read, so changes after revision {revision} may be missing"
+            ),
+            None => return None,
+        };
+        Some(format!("{name} is damaged: {problem}"))
+    }
+
+    /// What came with the database and is left out.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let unreadable = self.unreadable.as_ref();
+        let unreadable = unreadable.map(|it| format!("a file was skipped: {} {it}", self.name));
+        let deltas = self.deltas.warning(self.found.checked.contents.revision);
+        deltas.into_iter().chain(unreadable).collect()
+    }
+
+    /// Fails if the receiver is gone.
     fn send(&self, blocks: &Sender<Result<Bytes>>) -> Result<(), String> {
-        unpack(&self.file, |content| {
-            let mut reader = FileReader::open(content).map_err(|error| explain(&error))?;
+        let send = |block: Bytes| blocks.blocking_send(Ok(block)).map_err(|it| it.to_string());
+        unpack(&self.input, &self.options.keys, &mut |content, _| {
+            let reader = FileReader::recover(&mut *content, self.transaction);
+            let mut reader = reader.map_err(|error| explain(&error))?;
             while let Some(block) = reader.next_block().map_err(|error| explain(&error))? {
-                if blocks.blocking_send(Ok(block.into())).is_err() {
-                    return Ok(());
-                }
+                send(block.into())?;
             }
-            drop(blocks.blocking_send(Ok(Bytes::copy_from_slice(&self.found.digest))));
-            Ok(())
-        })
+            reader.skip_rest().map_err(|error| explain(&error))
+        })?;
+        send(Bytes::copy_from_slice(&self.found.digest))
     }
 }
 
@@ -102,68 +145,33 @@ impl Origin for SnapshotFile {
     }
 }
 
-fn open(path: &Path) -> Result<File, String> {
-    let opened = File::open(path).and_then(|file| Ok((file.metadata()?.file_type(), file)));
-    let (kind, file) = opened.map_err(|error| format!("cannot be opened: {error}"))?;
-    if kind.is_dir() {
-        return Err("is a folder; pass a snapshot file, or the file member/snap/db".to_owned());
-    }
-    if !kind.is_file() {
-        return spool(file);
-    }
-    // etcd holds an exclusive lock on its database.
-    if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
-        return Err("is in use by a running etcd; stop it, or take a backup with `once`".to_owned());
-    }
-    // A file system without locks fails both calls.
-    drop(file.unlock());
-    Ok(file)
-}
-
-fn standard_input() -> Result<File, String> {
-    if io::stdin().is_terminal() {
-        return Err("is a terminal; redirect a snapshot file to it".to_owned());
-    }
-    spool(io::stdin().lock())
-}
-
-/// The file is read twice, and a zip file from its end, which a pipe does not allow.
-fn spool(mut pipe: impl Read) -> Result<File, String> {
-    let uncopied = |error: io::Error| {
-        format!(
-            "cannot be copied to a temporary file ({error}); set TMPDIR to a folder with enough space"
-        )
-    };
-    let mut file = tempfile::tempfile().map_err(uncopied)?;
-    io::copy(&mut pipe.by_ref().take(HEAD), &mut file).map_err(uncopied)?;
-    let limit = if is_zip(&file) { u64::MAX } else { max_packed_size(&file)? };
-    // The check refuses a copy that was cut at the limit, because it is too long.
-    io::copy(&mut pipe.take(limit), &mut file).map_err(uncopied)?;
-    Ok(file)
-}
-
-/// Fails unless the file begins like a snapshot. gzip adds less than 1 % to data that it cannot compress.
-fn max_packed_size(head: &File) -> Result<u64, String> {
-    let size = unpack(head, |content| {
-        Ok(FileReader::open(content).map_err(|error| explain(&error))?.max_file_size())
+/// One pass over the file. Sets `has_previous` if the database is damaged and has an earlier transaction.
+fn check(
+    input: &Input,
+    options: &FileOptions,
+    transaction: Transaction,
+    has_previous: &mut bool,
+) -> Result<(CheckedFile, Others), String> {
+    let mut found = None;
+    let others = unpack(input, &options.keys, &mut |content, limits| {
+        let reader = FileReader::recover(content, transaction).map_err(|error| explain(&error))?;
+        limits.allow(reader.size())?;
+        let has_two = reader.has_previous();
+        let checked = reader.check().inspect_err(|_| *has_previous = has_two);
+        found = Some(checked.map_err(|error| explain(&error))?);
+        Ok(())
     })?;
-    Ok(size.saturating_add(size / 100))
+    Ok((found.ok_or("holds no database")?, others))
 }
 
 fn explain(error: &snapshot::Error) -> String {
     use snapshot::Error;
     match error {
-        Error::Meta { page: 0, flaw: MetaFlaw::Magic } => {
-            "is not an etcd snapshot; pass the output of `etcdctl snapshot save` or a copy of member/snap/db, either \
-             plain or in gzip or zip"
-                .to_owned()
-        }
-        Error::Read { source, .. } if source.raw_os_error().is_some() => {
-            format!("cannot be read: {source}")
-        }
-        Error::Read { source, .. } => format!("is truncated or damaged ({source}); copy it again"),
+        Error::Read { source, .. } => unread(source),
         Error::Size { expected, found } if found < expected => {
-            format!("is truncated: the snapshot ends after {found} of {expected} bytes; copy it again")
+            format!(
+                "is truncated: the snapshot ends after {found} of {expected} bytes; copy it again"
+            )
         }
         // A long tail is not read to its end, so `found` may not be the file's size.
         Error::Size { expected, .. } => format!(
@@ -173,56 +181,5 @@ fn explain(error: &snapshot::Error) -> String {
             format!("is truncated: the snapshot ends after {size} bytes; copy it again")
         }
         error => format!("is damaged: {error}; copy it again, or use another snapshot"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use snapshot::build::Builder;
-
-    use super::*;
-
-    /// Counts the bytes that are read.
-    struct Counted<R>(R, u64);
-
-    impl<R: Read> Read for Counted<R> {
-        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-            let length = self.0.read(buffer)?;
-            self.1 += u64::try_from(length).unwrap();
-            Ok(length)
-        }
-    }
-
-    fn zeros() -> impl Read {
-        io::repeat(0).take(100 << 20)
-    }
-
-    #[test]
-    fn a_pipe_that_is_no_snapshot_is_refused_after_its_first_bytes() {
-        let mut pipe = Counted(zeros(), 0);
-        assert!(spool(&mut pipe).unwrap_err().starts_with("is not an etcd snapshot"));
-        assert_eq!(pipe.1, HEAD);
-    }
-
-    #[test]
-    fn a_long_tail_is_neither_copied_to_its_end_nor_given_a_wrong_size() {
-        let snapshot = tempfile::NamedTempFile::new().unwrap();
-        let mut builder = Builder::new(snapshot.reopen().unwrap(), 4096).unwrap();
-        builder.bucket(b"key").unwrap();
-        builder.bucket(b"meta").unwrap();
-        let size = builder.finish().unwrap().size;
-        let mut pipe = Counted(snapshot.reopen().unwrap().chain(zeros()), 0);
-
-        let copy = spool(&mut pipe).unwrap();
-
-        assert!(pipe.1 < 70 << 20, "{}", pipe.1);
-        let checked = unpack(&copy, |content| {
-            FileReader::open(content).unwrap().check().map_err(|error| explain(&error))
-        });
-        let error = checked.unwrap_err();
-        assert!(
-            error.contains(&format!("other data follows the snapshot's {size} bytes")),
-            "{error}"
-        );
     }
 }

@@ -1,0 +1,53 @@
+//! Reads age files that anybody may have written, such as a snapshot that was encrypted with `age -r`.
+
+use std::io::{self, Cursor, Read};
+
+use age::{DecryptError, Identity};
+
+use crate::keys::Keys;
+
+/// Enough for 150 recipients, or for ten post-quantum ones. The parser of age has no limit of its own.
+const MAX_HEADER_SIZE: u64 = 16 << 10;
+const HEADER_END: &[u8] = b"\n--- ";
+
+/// Why an age file cannot be opened.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ForeignError {
+    /// It is not encrypted to any key.
+    #[error("it needs a passphrase")]
+    Passphrase,
+    /// None of the keys is among its recipients.
+    #[error("it needs another key")]
+    OtherKey,
+    /// Its header is truncated, damaged or too long.
+    #[error("its header is invalid")]
+    Header,
+    /// The reader has failed.
+    #[error(transparent)]
+    Io(io::Error),
+}
+
+impl Keys {
+    /// Like [`Self::decryptor`], but nothing proves who wrote the file. Never use it for the objects of a store.
+    pub fn foreign_decryptor<R: Read>(
+        &self,
+        mut file: R,
+    ) -> Result<impl Read + use<R>, ForeignError> {
+        let mut start = Vec::new();
+        file.by_ref().take(MAX_HEADER_SIZE).read_to_end(&mut start).map_err(ForeignError::Io)?;
+        if !start.windows(HEADER_END.len()).any(|bytes| bytes == HEADER_END) {
+            return Err(ForeignError::Header);
+        }
+        let file = age::Decryptor::new(Cursor::new(start).chain(file));
+        let file = file.map_err(|_| ForeignError::Header)?;
+        if file.is_scrypt() {
+            return Err(ForeignError::Passphrase);
+        }
+        let identities = self.all().iter().map(|key| &key.identity as &dyn Identity);
+        file.decrypt(identities).map_err(|error| match error {
+            DecryptError::NoMatchingKeys => ForeignError::OtherKey,
+            _ => ForeignError::Header,
+        })
+    }
+}
