@@ -3,6 +3,8 @@
 //! Each run is a process in its own user and mount namespaces. There any user can mount the file systems that make a
 //! store full or read-only, and they disappear with the process.
 
+mod api_server;
+mod at_rest;
 mod backups;
 mod certificates;
 mod clock;
@@ -13,14 +15,19 @@ mod follower;
 mod keyring;
 mod listing;
 mod members;
+mod objects;
 mod probes;
 mod program;
 mod reads;
 mod restores;
 mod retention;
+mod secrets;
 mod selection;
+mod snapshot_files;
 mod store;
+mod undo;
 mod upkeep;
+mod usage;
 mod world;
 mod writes;
 
@@ -100,6 +107,7 @@ async fn run_all(world: &mut World, operations: &[Operation]) -> Result<Vec<Stri
         if world.follower.is_none() {
             world.clock.pass(10)?;
         }
+        world.step_began = world.clock.now();
         let before = world.before();
         let what = || format!("operation {step}, {operation:?}");
         if perform(world, operation).await.with_context(what)? {
@@ -123,6 +131,18 @@ async fn perform(world: &mut World, operation: &Operation) -> Result<bool> {
         Operation::Resume => world.resume().await,
         Operation::SaveSnapshot { alarm } => world.save_snapshot(alarm).await,
         Operation::Import => world.import().await,
+        Operation::ReadFile { index, form, pipe, by } => {
+            world.read_file(index, form, pipe, by).await
+        }
+        Operation::CreateObjects { families, salt } => world.create_objects(families, salt).await,
+        Operation::DeleteObject { victim, index } => world.delete_object(victim, index).await,
+        Operation::Undo { how, request, at_rest, kill } => {
+            world.undo(how, request, at_rest, kill).await
+        }
+        Operation::GetSecret { request, index, at_rest } => {
+            world.get_secret(request, index, at_rest).await
+        }
+        Operation::Usage { request, by } => world.usage(request, by).await,
         Operation::BackUp { keys, reason, alarm, ref kill_at } => {
             world.back_up(keys, reason, alarm, kill_at.as_deref()).await
         }

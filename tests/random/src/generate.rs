@@ -3,8 +3,9 @@
 use fastrand::Rng;
 
 use crate::plan::{
-    Alarm, Between, Condition, Config, Feature, Form, Harm, Keys, Moment, Operation, Part, Plan,
-    Reader, Reason, Request, Scope, Share, Source, Then, Which,
+    Alarm, AtRest, Between, Condition, Config, Feature, Form, Grouping, Harm, Keys, Moment,
+    Operation, Part, Plan, Reader, Reason, Request, Scope, Share, Source, Then, Undo, Victim,
+    Which,
 };
 
 const LENGTH: usize = 30;
@@ -23,11 +24,16 @@ const RESTORE_POINTS: [&str; 5] = ["workspace", "restoring", "restored", "marked
 /// How often an operation is chosen, and how it is made.
 type Kind = (u32, fn(&mut Generator) -> Operation);
 
-const ALWAYS: [Kind; 4] =
-    [(8, Generator::write), (4, Generator::back_up), (3, Generator::read), (3, Generator::restore)];
+const ALWAYS: [Kind; 5] = [
+    (8, Generator::write),
+    (4, Generator::back_up),
+    (3, Generator::read),
+    (3, Generator::restore),
+    (1, Generator::usage),
+];
 
 /// Each seed enables about a third of these groups, so that rare operations meet often.
-const GROUPS: [&[Kind]; 14] = [
+const GROUPS: [&[Kind]; 17] = [
     &[(3, |_| Operation::Compact), (1, |_| Operation::AddUser), (1, |_| Operation::Upgrade)],
     &[(2, |it| Operation::Replace { same_id: it.one_in(3) }), (3, |_| Operation::Resume)],
     &[(5, Generator::save_snapshot), (4, Generator::restore), (1, |_| Operation::Import)],
@@ -42,6 +48,9 @@ const GROUPS: [&[Kind]; 14] = [
     &[(6, Generator::damage), (3, Generator::verify)],
     &[(4, Generator::set_store)],
     &[(2, |it| Operation::Empty { store: it.store() })],
+    &[(4, Generator::read_file), (2, Generator::restore)],
+    &[(4, Generator::undo), (1, Generator::create_objects), (1, Generator::delete_object)],
+    &[(4, Generator::get_secret), (1, Generator::create_objects), (2, Generator::usage)],
 ];
 
 const WITH_LOG: [Kind; 2] =
@@ -70,6 +79,8 @@ pub fn plan(seed: u64) -> Plan {
         let operation = make(&mut generator);
         generator.operations.push(operation);
     }
+    // An operation may have added others that it needs.
+    generator.operations.truncate(LENGTH - ending.len());
     Plan { config, operations: [generator.operations, ending].concat() }
 }
 
@@ -189,13 +200,88 @@ impl Generator {
         Operation::Read { command, request: self.request() }
     }
 
+    fn has(&self, name: &str) -> bool {
+        self.operations.iter().any(|it| it.name() == name)
+    }
+
+    /// Adds an operation that the next one needs.
+    fn prepare(&mut self, make: fn(&mut Self) -> Operation) {
+        let operation = make(self);
+        self.operations.push(operation);
+    }
+
+    fn grouping(&mut self) -> Grouping {
+        self.pick(&[Grouping::Prefix, Grouping::Resource, Grouping::Namespace])
+    }
+
+    fn usage(&mut self) -> Operation {
+        Operation::Usage { request: self.request(), by: self.grouping() }
+    }
+
+    fn at_rest(&mut self) -> AtRest {
+        use AtRest::{All, Missing, Rotated, Wrong};
+        self.pick(&[All, All, Rotated, Rotated, Wrong, Missing])
+    }
+
+    /// Thirty families do not fit into one transaction.
+    fn create_objects(&mut self) -> Operation {
+        Operation::CreateObjects { families: self.pick(&[2, 4, 30]), salt: self.rng.u16(..) }
+    }
+
+    fn delete_object(&mut self) -> Operation {
+        use Victim::{Crd, Namespace, OwnerFirst, OwnerLast};
+        let victim = self.pick(&[Namespace, Namespace, Crd, OwnerFirst, OwnerLast]);
+        Operation::DeleteObject { victim, index: self.back() }
+    }
+
+    /// Adds objects, and a backup of them unless a change log may store them.
+    fn prepare_objects(&mut self) {
+        self.prepare(Self::create_objects);
+        if !self.has("Follow") || self.one_in(3) {
+            self.prepare(Self::back_up);
+        }
+    }
+
+    fn undo(&mut self) -> Operation {
+        use Undo::{At, Deleted, Preview, Settle};
+        if !self.has("CreateObjects") || self.one_in(3) {
+            self.prepare_objects();
+        }
+        if !self.has("DeleteObject") || !self.one_in(3) {
+            self.prepare(Self::delete_object);
+        }
+        let how = self.pick(&[At, Settle, Deleted, Deleted, Preview]);
+        let kill = self.one_in(4);
+        Operation::Undo { how, request: self.request(), at_rest: self.at_rest(), kill }
+    }
+
+    fn get_secret(&mut self) -> Operation {
+        if !self.has("CreateObjects") {
+            self.prepare_objects();
+        }
+        let index = self.rng.u8(..);
+        Operation::GetSecret { request: self.request(), index, at_rest: self.at_rest() }
+    }
+
+    fn form(&mut self) -> Form {
+        use Form::{Age, Flipped, Gzip, Tar, TarGzip, Truncated, WithoutChecksum, Zip, Zlib, Zstd};
+        let packed = self.pick(&[Gzip, Tar, TarGzip, Zstd, Zlib, Zip, Age]);
+        let lost = Form::LostMetaPage(self.rng.u8(..2));
+        let harmed = self.pick(&[WithoutChecksum, lost, lost, Truncated, Flipped]);
+        self.pick(&[Form::Plain, packed, packed, harmed, harmed])
+    }
+
+    fn read_file(&mut self) -> Operation {
+        if !self.has("SaveSnapshot") || self.one_in(3) {
+            self.prepare(Self::save_snapshot);
+        }
+        let pipe = self.rng.bool();
+        Operation::ReadFile { index: self.back(), form: self.form(), pipe, by: self.grouping() }
+    }
+
     fn source(&mut self) -> Source {
-        let is_saved = |it: &Operation| matches!(it, Operation::SaveSnapshot { .. });
-        if self.operations.iter().any(is_saved) && !self.one_in(3) {
-            let odd =
-                self.pick(&[Form::Gzip, Form::WithoutChecksum, Form::Truncated, Form::Flipped]);
-            let form = self.pick(&[Form::Plain, odd]);
-            Source::File { index: self.back(), form, pipe: self.rng.bool() }
+        if self.has("SaveSnapshot") && !self.one_in(3) {
+            Source::File { index: self.back(), form: self.form(), pipe: self.rng.bool() }
         } else if self.config.has(Feature::Serve) && self.one_in(3) {
             Source::Sidecar(self.moment())
         } else {

@@ -14,11 +14,17 @@ const TOLERANCE_MS: i64 = 3000;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Entry {
+    /// See [`as_text`].
     pub value: String,
     pub created: i64,
     pub modified: i64,
     pub version: i64,
     pub lease: i64,
+}
+
+/// One character for each byte, so that any value can be compared and saved as JSON.
+pub fn as_text(value: &[u8]) -> String {
+    value.iter().copied().map(char::from).collect()
 }
 
 /// An instant, in milliseconds since 1970.
@@ -33,6 +39,8 @@ pub struct Time {
 pub struct State {
     pub revision: i64,
     pub data: Data,
+    /// etcd got the state between these two times. They are far apart on a slow machine, or after a long command.
+    pub earliest: Time,
     pub since: Time,
     pub origin: Origin,
 }
@@ -130,7 +138,8 @@ impl Ledger {
             let is_earlier = clock(self[later].since) < time - TOLERANCE_MS;
             is_earlier && self[later].data != self[id].data && (is_next || is_stored(later))
         };
-        clock(self[id].since) <= time + TOLERANCE_MS && !(id + 1..self.states.len()).any(replaces)
+        clock(self[id].earliest) <= time + TOLERANCE_MS
+            && !(id + 1..self.states.len()).any(replaces)
     }
 }
 
@@ -154,7 +163,7 @@ mod tests {
         for (minute, (revision, key, origin)) in (0..).zip(states) {
             let since = Time { right: minute * 60_000, shown: 0 };
             let data = Data::from([(key.to_owned(), Entry::default())]);
-            ledger.record(State { revision, data, since, origin });
+            ledger.record(State { revision, data, earliest: since, since, origin });
         }
         ledger
     }
@@ -189,5 +198,14 @@ mod tests {
         assert_eq!(current(121_000, true), [1, 2]);
         assert_eq!(current(270_000, true), [4]);
         assert_eq!(current(270_000, false), [2, 4]);
+    }
+
+    #[test]
+    fn a_state_that_was_recorded_late_fits_any_time_since_its_operation_began() {
+        let mut ledger = ledger();
+        ledger.states[2].earliest.right = 100_000;
+        let is_current = |id, time| ledger.was_current(id, time, |it| it.right, |_| true);
+        assert!(is_current(1, 110_000) && is_current(2, 110_000));
+        assert!(!is_current(2, 90_000));
     }
 }

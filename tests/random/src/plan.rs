@@ -58,6 +58,40 @@ pub enum Operation {
         alarm: Option<Alarm>,
     },
     Import,
+    /// Looks inside a snapshot file.
+    ReadFile {
+        index: u8,
+        form: Form,
+        pipe: bool,
+        by: Grouping,
+    },
+    /// Writes Kubernetes objects into one of two namespaces. A family is an owner with three dependents.
+    CreateObjects {
+        families: u8,
+        salt: u16,
+    },
+    /// Deletes an object with all that Kubernetes would delete along with it.
+    DeleteObject {
+        victim: Victim,
+        index: u8,
+    },
+    /// Puts back what the last `DeleteObject` has deleted. The request's moment is not used.
+    Undo {
+        how: Undo,
+        request: Request,
+        at_rest: AtRest,
+        /// The command is killed after its first transaction, and repeated.
+        kill: bool,
+    },
+    GetSecret {
+        request: Request,
+        index: u8,
+        at_rest: AtRest,
+    },
+    Usage {
+        request: Request,
+        by: Grouping,
+    },
     BackUp {
         keys: Keys,
         reason: Reason,
@@ -250,10 +284,79 @@ pub enum Source {
 pub enum Form {
     Plain,
     Gzip,
+    Tar,
+    TarGzip,
+    Zstd,
+    Zlib,
+    Zip,
+    /// In gzip, and then encrypted.
+    Age,
     /// Like a copy of `member/snap/db`.
     WithoutChecksum,
+    /// The same, with zeros in page 0 or 1. Both pages of a snapshot lead to the same data.
+    LostMetaPage(u8),
     Truncated,
     Flipped,
+}
+
+impl Form {
+    /// Whether data may be lost.
+    pub fn is_damaged(self) -> bool {
+        matches!(self, Self::Truncated | Self::Flipped)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Grouping {
+    Prefix,
+    Resource,
+    Namespace,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Victim {
+    Namespace,
+    Crd,
+    /// A deletion in the background.
+    OwnerFirst,
+    /// A deletion in the foreground.
+    OwnerLast,
+}
+
+/// How `put-back` is called.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Undo {
+    /// With the revision before the deletion, and `--no-delete`.
+    At,
+    /// The same with `--settle`.
+    Settle,
+    /// With `--deleted`.
+    Deleted,
+    /// With `--deleted`, and without `--yes`.
+    Preview,
+}
+
+impl Undo {
+    pub fn finds_the_moment(self) -> bool {
+        matches!(self, Self::Deleted | Self::Preview)
+    }
+}
+
+/// The `--encryption-config` that a command gets.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum AtRest {
+    All,
+    /// All keys, spread over two files.
+    Rotated,
+    /// Other keys under the same names.
+    Wrong,
+    Missing,
+}
+
+impl AtRest {
+    pub fn decrypts(self) -> bool {
+        matches!(self, Self::All | Self::Rotated)
+    }
 }
 
 /// What happens to a restored data directory.

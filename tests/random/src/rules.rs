@@ -19,6 +19,7 @@ pub enum Rule {
     SameSelection,
     EqualMembers,
     Clients,
+    OwnersFirst,
     Explained,
 }
 

@@ -1,8 +1,12 @@
-//! Runs fixed seeds, and the shrunk lists of faults that were found before.
+//! Runs fixed lists of operations, and the shrunk lists of faults that were found before.
+//!
+//! Only `new_seeds` uses the generator, so a change to it does not change what CI runs.
 
 #![cfg(test)]
 
 use std::{path::Path, process::Command};
+
+const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
 
 /// A failure never has the mark of a missed deadline, so it is never retried.
 fn run(name: &str, arguments: &[String]) {
@@ -12,27 +16,51 @@ fn run(name: &str, arguments: &[String]) {
     assert!(status.success(), "the random tester failed; see {}", out.display());
 }
 
-macro_rules! seeds {
-    ($($name:ident: $seed:literal),+) => { $(
+macro_rules! plans {
+    ($($name:ident: $file:literal),+) => { $(
         #[test]
         #[ignore = "needs etcd"]
         fn $name() {
-            run(stringify!($name), &[format!("--seed={}", $seed)]);
+            run(stringify!($name), &[format!("--replay={PACKAGE}/plans/{}.json", $file)]);
         }
     )+ };
 }
 
-seeds!(first_seed: 1, second_seed: 2, third_seed: 3, fourth_seed: 4);
+plans!(
+    first_seed: "mixed-1",
+    second_seed: "mixed-2",
+    third_seed: "mixed-3",
+    fourth_seed: "mixed-4",
+    objects_and_files: "objects-and-files"
+);
 
-#[test]
-#[ignore = "needs etcd"]
-fn earlier_faults_stay_fixed() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
-    let files = std::fs::read_dir(folder).unwrap().map(|it| it.unwrap().path());
-    let mut arguments: Vec<_> = files.map(|it| format!("--replay={}", it.display())).collect();
-    arguments.sort();
-    assert!(!arguments.is_empty());
-    run("regressions", &arguments);
+/// The lists mostly wait, so they are dealt out to tests that run at the same time.
+mod earlier_faults_stay_fixed {
+    use super::*;
+
+    fn run_quarter(index: usize) {
+        let folder = Path::new(PACKAGE).join("regressions");
+        let files = std::fs::read_dir(folder).unwrap().map(|it| it.unwrap().path());
+        let mut files: Vec<_> = files.collect();
+        // A longer list takes more time.
+        files.sort_by_key(|it| (it.metadata().unwrap().len(), it.clone()));
+        let own = files.iter().skip(index).step_by(4);
+        let arguments: Vec<_> = own.map(|it| format!("--replay={}", it.display())).collect();
+        assert!(!arguments.is_empty());
+        run(&format!("regressions-{index}"), &arguments);
+    }
+
+    macro_rules! quarters {
+        ($($name:ident: $index:literal),+) => { $(
+            #[test]
+            #[ignore = "needs etcd"]
+            fn $name() {
+                run_quarter($index);
+            }
+        )+ };
+    }
+
+    quarters!(first_quarter: 0, second_quarter: 1, third_quarter: 2, fourth_quarter: 3);
 }
 
 /// Only `cargo xtask test --all` runs this. The output names each seed.

@@ -17,7 +17,7 @@ use testbed::{
 
 use super::{certificates::Certificates, program::Call};
 use crate::{
-    ledger::{Data, Entry},
+    ledger::{Data, Entry, as_text},
     plan::{Alarm, Config, Feature},
 };
 
@@ -136,7 +136,7 @@ pub async fn read(client: &mut Client, revision: i64) -> Result<(i64, Data)> {
     let mut data = Data::new();
     for it in response.kvs() {
         let entry = Entry {
-            value: it.value_str()?.to_owned(),
+            value: as_text(it.value()),
             created: it.create_revision(),
             modified: it.mod_revision(),
             version: it.version(),

@@ -22,13 +22,15 @@ impl World {
 
     pub async fn set_clock(&mut self, seconds: i64) -> Result<bool> {
         self.let_follower_look().await;
+        // What the follower has stored meanwhile must be dated by the clock that it had.
+        self.scan()?;
         // The states on either side must be further apart than the tolerance for times.
         self.clock.set_error(seconds, 30)?;
         self.let_follower_look().await;
         Ok(true)
     }
 
-    /// In real life, a follower has seen etcd many times before and after an hour has passed.
+    /// In real life, a follower has seen etcd many times before and after an hour has passed. No rule relies on it.
     async fn let_follower_look(&self) {
         if self.follower.is_some() {
             tokio::time::sleep(Duration::from_millis(600)).await;
@@ -55,11 +57,9 @@ impl World {
         };
         let file = cluster.join(path);
         // The follower may just have deleted it.
-        let Ok(modified) = fs::metadata(&file).and_then(|it| it.modified()) else {
-            return Ok(false);
-        };
+        let modified = fs::metadata(&file).and_then(|it| it.modified());
+        let (Ok(modified), Ok(mut bytes)) = (modified, fs::read(&file)) else { return Ok(false) };
         println!("{harm:?} {path}");
-        let mut bytes = fs::read(&file)?;
         let middle = bytes.len() / 2;
         match harm {
             Harm::Delete => fs::remove_file(&file)?,

@@ -36,6 +36,10 @@ impl Held {
         self.ids.is_empty()
     }
 
+    pub fn file(&self) -> Option<&Path> {
+        self.file.as_deref()
+    }
+
     /// Whether a command may use an object with this key. With keys, it uses nothing that is unencrypted.
     pub fn opens(&self, key: Option<&String>) -> bool {
         key.map_or(self.is_empty(), |key| self.ids.contains(key))

@@ -70,12 +70,17 @@ impl World {
         }
         let mut found = Vec::new();
         for place in &places {
-            let mut client = self.site.connect(place, self.site.has_passwords).await?;
-            etcd::disarm(&mut client).await?;
-            let (revision, data) = etcd::read(&mut client, 0).await?;
-            let users = etcd::users(&mut client).await?;
-            let leases = etcd::leases(&mut client).await?;
-            found.push((revision, data, users, leases));
+            let look = async || {
+                let mut client = self.site.connect(place, self.site.has_passwords).await?;
+                etcd::disarm(&mut client).await?;
+                let (revision, data) = etcd::read(&mut client, 0).await?;
+                let users = etcd::users(&mut client).await?;
+                let leases = etcd::leases(&mut client).await?;
+                anyhow::Ok((revision, data, users, leases))
+            };
+            // On a busy machine the two may lose their leader, which fails a request.
+            let answer = async || look().await.inspect_err(|error| println!("{error:#}")).ok();
+            found.push(eventually("a restored member answers", answer).await);
         }
         let (one, other) = (&found[0], &found[1]);
         let aspects = [

@@ -12,7 +12,7 @@ use serde_json::Value;
 pub const ABORTED: i32 = 134;
 
 /// How the lines start that the programs print on standard error when all is well.
-const USUAL: [&str; 2] = ["using revision ", "reading revision"];
+const USUAL: [&str; 3] = ["using revision ", "reading revision", "the deletion of "];
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Call {

@@ -77,12 +77,9 @@ impl World {
 
     async fn put_back(&mut self, selection: &Selection) -> Result<()> {
         let before = self.ledger.current();
-        // The follower may store the new revisions before the ledger has them.
         let call = self.site.pass(selection.sidecar(self, "put-back"));
         let call = call.with("--prefix", "/").flag("--yes").flag("--allow-other-cluster");
-        let output = self.call_unscanned(&call).await?;
-        self.observe().await?;
-        self.scan()?;
+        let output = self.call_writing(&call).await?;
         if !output.is_ok() && self.ledger.current() != before {
             self.violate(Rule::Unchanged, "put-back", format!("etcd was changed, but {output}"));
         }

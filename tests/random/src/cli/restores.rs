@@ -1,10 +1,9 @@
 //! Restores one member, starts etcd on it, and compares that with the ledger.
 
-use std::{fs, io::Write, path::Path, time::Duration};
+use std::{path::Path, time::Duration};
 
 use anyhow::Result;
 use etcd_client::Client;
-use flate2::{Compression, write::GzEncoder};
 
 use super::{
     etcd::{self, FIRST_TOKEN},
@@ -20,8 +19,9 @@ use crate::{
 };
 
 const JUMP: i64 = 1_000_000_000;
-/// How long a client from before the restore may take, once etcd has answered a new one.
-const RECONNECT: Duration = Duration::from_secs(10);
+/// How long a client from before the restore may take, once etcd has answered a new one. It is shorter than the
+/// client's own timeout, after which it might recover from a request that hangs.
+const RECONNECT: Duration = Duration::from_secs(45);
 
 /// A source with its references resolved.
 enum Input {
@@ -108,13 +108,8 @@ impl World {
             }),
             Source::File { index, form, pipe } => {
                 let Some(snapshot) = from_end(&self.snapshots, index) else { return Ok(None) };
-                let bytes = shape(snapshot.bytes.clone(), form)?;
-                let call = if pipe {
-                    Call { input: bytes, ..run.with("--from", "-") }
-                } else {
-                    fs::write(self.folder.join("snapshot.db"), bytes)?;
-                    run.with("--from", "snapshot.db")
-                };
+                let run = run.flag_if(matches!(form, Form::LostMetaPage(_)), "--allow-inexact");
+                let call = self.pass_file(run, "--from", &snapshot.bytes, form, pipe)?;
                 Some((Input::File(snapshot.clone(), form), call))
             }
         })
@@ -217,8 +212,7 @@ impl World {
                 }
             }
             Input::File(snapshot, form) => {
-                let is_damaged = matches!(form, Form::Truncated | Form::Flipped);
-                if !is_damaged && snapshot.extras.alarm != Some(Alarm::Corrupt) {
+                if !form.is_damaged() && snapshot.extras.alarm != Some(Alarm::Corrupt) {
                     self.violate(Rule::Available, "file", run);
                 }
             }
@@ -252,22 +246,6 @@ impl World {
 fn choice(call: &Call) -> Vec<String> {
     let chooses = |word: &&String| !word.starts_with("--key-file") && *word != "--allow-inexact";
     call.words.iter().filter(chooses).cloned().collect()
-}
-
-fn shape(mut bytes: Vec<u8>, form: Form) -> Result<Vec<u8>> {
-    let middle = bytes.len() / 2;
-    match form {
-        Form::Plain => {}
-        Form::Gzip => {
-            let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-            encoder.write_all(&bytes)?;
-            bytes = encoder.finish()?;
-        }
-        Form::WithoutChecksum => bytes.truncate(bytes.len() - 32),
-        Form::Truncated => bytes.truncate(middle / 4096 * 4096),
-        Form::Flipped => bytes[middle] ^= 1,
-    }
-    Ok(bytes)
 }
 
 /// The names, sizes and times of the files in a folder.

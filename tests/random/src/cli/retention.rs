@@ -94,7 +94,8 @@ impl World {
         };
         let border = self.clock.now().right - KEEP_HOURS * 3_600_000;
         let is_promised = |state: &StateId| {
-            let is_recent = self.clock.can_tell_age() && self.ledger[*state].since.right > border;
+            let is_recent =
+                self.clock.can_tell_age() && self.ledger[*state].earliest.right > border;
             logged.contains(state) && (licence == Licence::Backups || is_recent)
         };
         lost.find(is_promised).map(|state| format!("{} of the change log", name(state)))

@@ -111,7 +111,7 @@ impl World {
     pub fn judge(&mut self, selection: &Selection, output: &Output, states: &[StateId]) {
         let command = output.command.as_str();
         if !output.is_ok() {
-            if self.is_owed(selection) && !self.has_alarm(selection.request.store) {
+            if self.must_answer(selection) {
                 self.unavailable(command, selection.request.store, output);
             }
             return;
@@ -185,6 +185,11 @@ impl World {
     }
 
     /// Whether the command has no excuse for refusing.
+    pub fn must_answer(&self, selection: &Selection) -> bool {
+        self.is_owed(selection) && !self.has_alarm(selection.request.store)
+    }
+
+    /// Whether the store has the requested data beyond doubt.
     fn is_owed(&self, selection: &Selection) -> bool {
         let store = self.store(selection.request.store);
         let is_sound = !store.is_tampered

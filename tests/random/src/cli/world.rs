@@ -15,15 +15,17 @@ use testbed::{TIMEOUT, member::Process};
 use tokio::io::AsyncWriteExt;
 
 use super::{
+    api_server::Deletion,
     clock::Clock,
     contents::Catalog,
     etcd::{FIRST_TOKEN, Site},
     keyring::{Held, Keyring},
+    objects::Registry,
     program::{ABORTED, Call, Output, tool},
     store::{Store, files, mount_memory},
 };
 use crate::{
-    ledger::{Ledger, StateId},
+    ledger::{Ledger, StateId, Time},
     plan::{Alarm, Config, Feature, Which},
     rules::{Rule, Violation},
 };
@@ -85,7 +87,10 @@ pub struct World {
     /// The folder of the last restore that was only looked at, and the flags that chose its data.
     pub used: Option<(PathBuf, Vec<String>)>,
     pub has_added_user: bool,
+    pub registry: Registry,
+    pub deletion: Option<Deletion>,
     pub step: usize,
+    pub step_began: Time,
     pub violations: Vec<Violation>,
     names: usize,
 }
@@ -102,10 +107,12 @@ impl World {
         if config.has(Feature::Encryption) {
             keyring.add()?;
         }
+        let clock = Clock::new(folder, config.has(Feature::StoreClock))?;
         let mut world = Self {
             binaries: binaries.into(),
             folder: folder.into(),
-            clock: Clock::new(folder, config.has(Feature::StoreClock))?,
+            step_began: clock.now(),
+            clock,
             keyring,
             stores: [Store::new(&folder.join("a"))?, Store::new(&folder.join("b"))?],
             catalog: Catalog::default(),
@@ -119,6 +126,8 @@ impl World {
             kept: BTreeSet::new(),
             used: None,
             has_added_user: false,
+            registry: Registry::default(),
+            deletion: None,
             step: 0,
             violations: Vec::new(),
             names: 0,

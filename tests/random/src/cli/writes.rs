@@ -30,23 +30,30 @@ impl World {
                 self.live.client.lease_revoke(entry.lease).await?;
                 self.observe().await?;
             }
-            let stamps = data.keys().filter(|it| it.starts_with(STAMP));
-            let mut changes: Vec<_> = stamps.map(|it| TxnOp::delete(it.as_str(), None)).collect();
-            changes.push(TxnOp::put(self.name(STAMP), MARKER, None));
             let key = format!("/key/{}", rng.u8(..6));
             let value = self.name(MARKER).repeat(rng.usize(1..20));
-            changes.push(match rng.u8(..5) {
+            let change = match rng.u8(..5) {
                 0 => TxnOp::delete(key, None),
                 1 => {
                     let lease = self.live.client.lease_grant(3600, None).await?.id();
                     TxnOp::put(key, value, Some(PutOptions::new().with_lease(lease)))
                 }
                 _ => TxnOp::put(key, value, None),
-            });
-            self.live.client.txn(Txn::new().and_then(changes)).await?;
-            self.observe().await?;
+            };
+            self.commit(vec![change]).await?;
         }
         Ok(true)
+    }
+
+    /// Makes the changes in one revision, with a new stamp.
+    pub async fn commit(&mut self, changes: Vec<TxnOp>) -> Result<()> {
+        let data = &self.ledger[self.ledger.current()].data;
+        let stamps = data.keys().filter(|it| it.starts_with(STAMP));
+        let mut all: Vec<_> = stamps.map(|it| TxnOp::delete(it.as_str(), None)).collect();
+        all.push(TxnOp::put(self.name(STAMP), MARKER, None));
+        all.extend(changes);
+        self.live.client.txn(Txn::new().and_then(all)).await?;
+        self.observe().await
     }
 
     /// Records the revisions that etcd has gained.
@@ -62,7 +69,8 @@ impl World {
     pub async fn record(&mut self, revision: i64, origin: Origin) -> Result<()> {
         let (current, data) = etcd::read(&mut self.live.client, revision).await?;
         let revision = if revision == 0 { current } else { revision };
-        self.ledger.record(State { revision, data, since: self.clock.now(), origin });
+        let earliest = self.step_began;
+        self.ledger.record(State { revision, data, earliest, since: self.clock.now(), origin });
         println!("state {} has revision {revision}: {origin:?}", self.ledger.current());
         Ok(())
     }

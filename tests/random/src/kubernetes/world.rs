@@ -248,7 +248,8 @@ impl<'a> World<'a> {
     }
 
     fn record(&mut self, revision: i64, data: Data, origin: Origin) {
-        self.ledger.record(State { revision, data, since: Time::default(), origin });
+        let since = Time::default();
+        self.ledger.record(State { revision, data, earliest: since, since, origin });
         let id = self.ledger.current();
         self.sandbox.say(&format!("    state {id} has revision {revision}: {origin:?}"));
     }
