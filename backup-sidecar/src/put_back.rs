@@ -5,48 +5,84 @@
 //!                     ├─> differences, in a sorted file ─┤
 //! etcd at a revision ─┘                                  └─> transactions that skip keys changed since that revision
 //! ```
+//!
+//! For Kubernetes objects, `review` decides before the preview which of them can last and in which order they are
+//! written, and `settle` checks afterwards that they have. `deletion` and `dependents` turn `--deleted` into a moment
+//! and a selection.
 
+mod cautions;
+mod conflicts;
+mod deletion;
+mod dependents;
 mod difference;
+mod edit;
+mod findings;
+mod kubernetes;
+mod live;
+mod objects;
 mod preview;
 mod report;
+mod review;
+mod services;
+mod settle;
+mod surroundings;
 mod terminating;
 mod writing;
 
 use std::io::IsTerminal;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use api::sidecar::SidecarConfig;
 use archive::{manifest::Manifest, timeline::Moment};
-use archive_reader::{RestorePlan, Target, input, show_key};
+use archive_reader::{Keyspace, RestorePlan, Selection, Target, input, show_key};
 use etcd::{MemberClient, Window};
 
 use crate::flags::args::{EtcdArgs, ScopeArgs, SourceArgs};
+use crate::flags::at_rest::AtRestArgs;
 use crate::flags::config::own_cluster;
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
 use crate::members::source::ReachableMember;
 use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
 use crate::reading::opened::Opened;
-use crate::reading::selection::SelectionArgs;
-use crate::reading::selection::objects::hint;
+use crate::reading::selection::objects::{Naming, hint};
+use crate::reading::selection::{Selected, SelectionArgs};
 use crate::terminal::output;
 
+use deletion::Search;
 use difference::{Comparison, Request};
+use kubernetes::Kubernetes;
+use live::READ_TIMEOUT;
 use preview::{Remembered, Token};
+use report::{Layout, Outcome};
+use review::{Reviewed, Rules};
 use writing::Done;
 
-/// For the read that fixes the revision at which etcd is compared.
-const READ_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
-
 #[derive(Debug, clap::Args)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct PutBackArgs {
     #[command(flatten)]
     pub selection: SelectionArgs,
 
     #[arg(long, value_name = "MOMENT", value_parser = input::moment, allow_hyphen_values = true,
-          help = moment::HELP, required_unless_present = "file")]
+          help = moment::HELP, required_unless_present_any = ["file", "deleted"])]
     pub at: Option<Target>,
+
+    /// Undo the last deletion of the named Kubernetes objects, such as namespace/shop, and bring back all that was
+    /// deleted with them. Replaces --at, and implies --no-delete and --settle
+    #[arg(long, conflicts_with_all = ["at", "prefix", "key_from", "all_namespaces"])]
+    pub deleted: bool,
+
+    /// Skip Kubernetes objects that cannot last, and check afterwards that the others stay. Exits with 1 if any are
+    /// skipped or lost
+    #[arg(long)]
+    pub settle: bool,
+
+    /// With --settle: the check ends when no object has been deleted for this long
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(..=50))]
+    pub settle_seconds: u64,
 
     /// Only bring back keys that are missing; delete and overwrite nothing
     #[arg(long)]
@@ -66,6 +102,8 @@ pub(crate) struct PutBackArgs {
     pub allow_other_cluster: bool,
 
     #[command(flatten)]
+    pub at_rest: AtRestArgs,
+    #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
     pub etcd: EtcdArgs,
@@ -75,8 +113,17 @@ pub(crate) struct PutBackArgs {
     pub scope: ScopeArgs,
 }
 
+#[allow(clippy::too_many_lines, reason = "the steps of the command, in order")]
 pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
-    let (mut selected, naming) = args.selection.read()?;
+    let at_rest = args.at_rest.read()?;
+    args.no_delete |= args.deleted;
+    args.settle |= args.deleted;
+    let (mut selected, naming) = if args.deleted {
+        (Selected::default(), deletion::naming(&args.selection)?)
+    } else {
+        args.selection.read()?
+    };
+    let kubernetes = Kubernetes::new(&args.selection.objects.etcd_prefix, at_rest)?;
     let own = own_cluster(&args.etcd)?.map(|SidecarConfig { cluster, .. }| cluster);
     if let Some(own) = own.as_ref().filter(|_| args.scope.cluster.is_none()) {
         // The store may also hold backups of other clusters, whose keys do not belong into this one.
@@ -87,8 +134,15 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     // Before the download, so that a wrong address fails at once.
     let member = connect(&members).await?;
     let (url, cluster) = (member.url.clone(), member.status.cluster_id.0);
-    let opened = Opened::new(&args.store, &args.scope).await?;
-    let mut plan = opened.plan(args.choice.lenient(args.at.unwrap_or_default())?).await?;
+    let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
+    let mut target = args.at.unwrap_or_default();
+    if args.deleted {
+        let search =
+            Box::pin(Search::new(&opened, args.choice, naming.clone(), &kubernetes)).await?;
+        let client = reconnect(&members, cluster).await?;
+        (target, selected.named) = Box::pin(search.finish(&client)).await?;
+    }
+    let mut plan = opened.plan(args.choice.lenient(target)?).await?;
     let is_own = own.is_some_and(|own| {
         (&*own.namespace, &*own.name) == (plan.archive.namespace(), plan.archive.cluster())
     });
@@ -98,8 +152,7 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     }
     let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
     announce("using", &plan);
-    selected.named.extend(naming.learn(&keyspace).await?.finish()?);
-    let selection = selected.selection();
+    let (selection, layout) = select(&args, &keyspace, &kubernetes, &mut selected, naming).await?;
 
     let remembered = Remembered::of(&plan, cluster, &selection, args.no_delete);
     let token = args.preview.or_else(|| remembered.read().filter(|_| args.yes));
@@ -108,9 +161,18 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     let live = compared_revision(&client, &plan, token).await?;
     let mut request = Request::new(selection.clone(), live, args.no_delete, opened.is_quiet);
     request.look_for(selected);
-    let mut found = difference::find(keyspace.clone(), plan.revision, &client, request).await?;
+    request.is_thorough = args.settle;
+    let found = difference::find(keyspace.clone(), plan.revision, &client, request).await?;
     check_matches(&found, &plan)?;
-    let own_token = Token::new(plan.revision, live, &mut found.differences)?;
+    let layout = if found.has_match { layout } else { Layout::NoMatch };
+    let mut reviewed = if found.has_objects {
+        let rules = Rules { selection, live, only_missing: args.no_delete, settles: args.settle };
+        Box::pin(review::review(keyspace.clone(), &client, found.differences, kubernetes, rules))
+            .await?
+    } else {
+        Reviewed::plain(found.differences, kubernetes, args.settle)?
+    };
+    let own_token = Token::new(plan.revision, live, &mut reviewed.differences)?;
     ensure!(
         token.is_none_or(|token| token == own_token),
         "the changes are no longer those of the preview; run it without --yes to see them"
@@ -127,24 +189,23 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
         doubt.iter().for_each(output::warn);
     }
 
-    let (names, is_json) = (args.selection.objects.names()?, args.store.json);
-    let mut differences =
-        terminating::warn(keyspace.clone(), selection, names, found.differences).await?;
+    let is_json = args.store.json;
     if !is_json {
         let revision = plan.revision;
-        differences = blocking(move || report::preview(differences, revision)).await?;
+        reviewed =
+            blocking(move || report::preview(&mut reviewed, &layout, revision).map(|()| reviewed))
+                .await?;
     }
-    let has_work = differences.count() > 0;
+    let has_work = reviewed.differences.count() > 0;
     let may_ask = has_work && !is_json && allow(&args, &plan, doubt.as_deref()).is_ok();
-    let mut done = Done::new()?;
     let writes = args.yes || may_ask && confirm(&url).await?;
-    if writes {
+    let outcome = if writes {
         // Until all is written, a repeated command stays tied to what the user saw.
         if token.is_some() || !args.yes {
             remembered.write(own_token);
         }
         let client = reconnect(&members, cluster).await?;
-        done = writing::write(keyspace, &client, &mut differences, opened.is_quiet).await?;
+        Box::pin(write(&args, keyspace, &client, &mut reviewed, opened.is_quiet)).await?
     } else {
         remembered.write(own_token);
         if has_work && !is_json {
@@ -153,12 +214,53 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
                 "to make exactly these changes, run it again with {flags}--yes --preview {own_token}"
             ))?;
         }
-    }
-    blocking(move || report::result(differences, done, &plan, own_token, is_json)).await?;
-    if writes {
+        Outcome { done: Done::new()?, is_final: !has_work, settled: None }
+    };
+    // All of the preview is written, even if objects were lost afterwards.
+    if writes && outcome.done.changed.count() + outcome.done.refused.count() == 0 {
         remembered.forget();
     }
-    Ok(())
+    blocking(move || report::result(reviewed, outcome, &plan, own_token, is_json)).await
+}
+
+/// Adds the named objects to `selected`. With `--deleted` it has them already, and their dependents are looked up.
+async fn select(
+    args: &PutBackArgs,
+    keyspace: &Arc<Keyspace>,
+    kubernetes: &Kubernetes,
+    selected: &mut Selected,
+    naming: Naming,
+) -> anyhow::Result<(Selection, Layout)> {
+    if !args.deleted {
+        naming.warn_of_other_prefixes(keyspace).await?;
+        selected.named.extend(naming.learn(keyspace).await?.finish()?);
+        return Ok((selected.selection(), Layout::Keys));
+    }
+    let (keyspace, kubernetes) = (keyspace.clone(), kubernetes.clone());
+    let named = selected.named.clone();
+    let all_names = args.selection.objects.all_names()?;
+    let (selection, skipped) =
+        blocking(move || dependents::select(&keyspace, &kubernetes, &named, &all_names)).await?;
+    Ok((selection, Layout::Kinds(skipped)))
+}
+
+async fn write(
+    args: &PutBackArgs,
+    keyspace: Arc<Keyspace>,
+    client: &MemberClient,
+    Reviewed { differences, objects, survivors, .. }: &mut Reviewed,
+    is_quiet: bool,
+) -> anyhow::Result<Outcome> {
+    let mut done = writing::write(keyspace, client, differences, objects, is_quiet).await?;
+    let failed = "the keys were written, but checking them has failed; run it without --yes to see what differs now";
+    let not_back = conflicts::excuse(client, objects, &mut done).await.context(failed)?;
+    let mut settled = None;
+    if args.settle && objects.count() > 0 {
+        let quiet = Duration::from_secs(args.settle_seconds);
+        let checking = settle::check(client, [objects, survivors], &not_back, quiet, is_quiet);
+        settled = Some(Box::pin(checking).await.context(failed)?);
+    }
+    Ok(Outcome { done, is_final: true, settled })
 }
 
 /// A healthy voter.

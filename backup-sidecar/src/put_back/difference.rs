@@ -5,11 +5,11 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use anyhow::{Context, anyhow};
-use archive::digest::Digest;
+use anyhow::Context;
 use archive_reader::{KeyRow, Keyspace, Rows, Selection, Sorted, Sorter, show_key};
-use etcd::{KeyValue, MemberClient};
+use etcd::MemberClient;
 
+use super::live::{LiveKey, Parts, Read, Source, unreadable};
 use crate::reading::moment::blocking;
 use crate::reading::selection::objects::Unmatched;
 use crate::reading::selection::{self, Selected};
@@ -17,9 +17,10 @@ use crate::terminal::progress::Bar;
 
 /// Leases whose state is remembered. With more, some are looked up twice.
 const MAX_LEASES: usize = 100_000;
-/// How far the keys of the moment are read ahead, to tell etcd where a page probably ends.
-const AHEAD_KEYS: usize = 1000;
-const AHEAD_BYTES: usize = 4 << 20;
+/// The bytes of the moment's keys that are read ahead for one part, to tell etcd where it probably ends.
+const AHEAD_BYTES: usize = 512 << 10;
+/// The length of [`Difference::encode`].
+pub(super) const ENCODED_SIZE: usize = 42;
 
 /// A key that differs from its state at the moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,6 +34,10 @@ pub(super) struct Difference {
     pub old_lease: i64,
     /// The same if that lease is still alive, and otherwise 0.
     pub lease: i64,
+    /// Whether the key may now hold another Kubernetes object, or one that is being deleted.
+    pub is_contested: bool,
+    /// Whether the key stays as it is. Only the review sees such entries, and removes them.
+    pub is_kept: bool,
 }
 
 impl Difference {
@@ -44,7 +49,7 @@ impl Difference {
         if self.deletes() { "delete" } else { "write" }
     }
 
-    /// Everything but the key. The row comes first and is big-endian, so that these bytes sort like the database.
+    /// What is written, without the key. The row comes first and is big-endian, so that these bytes sort like the database.
     pub fn facts(&self) -> Vec<u8> {
         let [present, old_lease, lease] =
             [self.present, self.old_lease, self.lease].map(i64::cast_unsigned);
@@ -52,12 +57,21 @@ impl Difference {
         [revision, sub, present, old_lease, lease].map(u64::to_be_bytes).concat()
     }
 
+    /// For a temporary file. It sorts like [`Self::facts`].
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = self.facts();
+        bytes.extend([self.is_contested, self.is_kept].map(u8::from));
+        bytes
+    }
+
     pub fn new(key: Vec<u8>, facts: &[u8]) -> anyhow::Result<Self> {
         let numbers =
             facts.as_chunks::<8>().0.first_chunk::<5>().context("a temporary file is damaged")?;
         let [revision, sub, present, old_lease, lease] = numbers.map(u64::from_be_bytes);
         let [present, old_lease, lease] = [present, old_lease, lease].map(u64::cast_signed);
-        Ok(Self { key, present, row: [revision, sub], old_lease, lease })
+        let flags = facts.last_chunk::<2>().context("a temporary file is damaged")?;
+        let [is_contested, is_kept] = flags.map(|flag| flag != 0);
+        Ok(Self { key, present, row: [revision, sub], old_lease, lease, is_contested, is_kept })
     }
 
     /// Reads [`Comparison::differences`].
@@ -78,6 +92,8 @@ pub(super) struct Request {
     live: u64,
     only_missing: bool,
     is_quiet: bool,
+    /// Whether all Kubernetes objects that stay are among the differences, and all changed ones count as contested.
+    pub is_thorough: bool,
     /// The keys, prefixes and objects that nothing has matched so far.
     keys: BTreeSet<Vec<u8>>,
     prefixes: Vec<(String, Selection)>,
@@ -91,6 +107,7 @@ impl Request {
             live,
             only_missing,
             is_quiet,
+            is_thorough: false,
             keys: BTreeSet::new(),
             prefixes: Vec::new(),
             objects: Unmatched(Vec::new()),
@@ -112,8 +129,12 @@ impl Request {
 }
 
 pub(super) struct Comparison {
-    /// Sorted by key; see [`Difference::all`].
+    /// Sorted by key; see [`Difference::all`]. Only with `has_objects` are there any that are kept.
     pub differences: Sorted,
+    /// Whether a selected key has held a Kubernetes object.
+    pub has_objects: bool,
+    /// Whether a selected key exists at the moment or now.
+    pub has_match: bool,
     /// Whether the running etcd cannot have come from the state at the moment.
     pub has_other_history: bool,
     pub unmatched_keys: BTreeSet<Vec<u8>>,
@@ -130,53 +151,53 @@ pub(super) async fn find(
 ) -> anyhow::Result<Comparison> {
     let (selection, sorting) =
         (request.selection.clone(), Bar::new("sorting keys", request.is_quiet));
-    let then = blocking(move || Ok(keyspace.rows(&selection, true)?)).await?;
+    let (then, has_objects) = blocking(move || {
+        let mut has_objects = false;
+        let rows = keyspace.rows_seeing(&selection, true, |record| {
+            has_objects = has_objects || kube_objects::is_object(&record.value);
+        })?;
+        Ok((rows, has_objects))
+    })
+    .await?;
     drop(sorting);
-    let (selection, live) = (request.selection.clone(), request.live.cast_signed());
+    let source = Arc::new(Source {
+        client: client.clone(),
+        selection: request.selection.clone(),
+        revision: request.live.cast_signed(),
+        has_objects,
+    });
     let bar = Bar::keys("comparing", None, request.is_quiet);
-    let (found, leases, has_other_history) =
-        (Sorter::default(), HashMap::new(), request.live < revision);
-    let then = Ahead { rows: VecDeque::new(), rest: then };
-    let mut join = Join { client, revision, request, then, found, leases, has_other_history };
-    for (start, is_prefix) in selection.parts() {
-        if !is_prefix {
-            if let Some(now) = client.get_at(start, live).await.map_err(unreadable)? {
-                join.add(now).await?;
-            }
-            continue;
-        }
-        let mut pages = client.pages(start, live);
-        while let Some(page) =
-            pages.next_with_hint(join.then.page_end()?).await.map_err(unreadable)?
-        {
-            bar.add(page.len());
-            for now in page.into_iter().filter(|now| selection.contains(&now.key)) {
-                join.add(now).await?;
-            }
+    let mut join = Join {
+        client,
+        revision,
+        has_other_history: request.live < revision,
+        request,
+        then: Ahead { rows: VecDeque::new(), rest: then },
+        found: Sorter::default(),
+        leases: HashMap::new(),
+        has_objects,
+        has_match: false,
+    };
+    for (start, is_prefix) in source.selection.parts() {
+        if is_prefix {
+            join.add_prefix(Parts::new(source.clone(), start), start, &bar).await?;
+        } else if let Some(now) = client.get_at(start, source.revision).await.map_err(unreadable)? {
+            join.add(LiveKey::new(now, has_objects)).await?;
         }
     }
     join.missing_before(None).await?;
-    let Join { request, found, has_other_history, .. } = join;
+    let Join { request, found, has_other_history, has_match, .. } = join;
     let unmatched_prefixes = request.prefixes.into_iter().map(|(shown, _)| shown).collect();
     let (differences, unmatched_keys) = (found.finish()?, request.keys);
     Ok(Comparison {
         differences,
+        has_objects,
+        has_match,
         has_other_history,
         unmatched_keys,
         unmatched_prefixes,
         unmatched_objects: request.objects,
     })
-}
-
-fn unreadable(error: etcd::Error) -> anyhow::Error {
-    match error {
-        etcd::Error::Compacted => {
-            anyhow!(
-                "etcd has compacted the revision of the preview; run it without --yes for a new preview"
-            )
-        }
-        error => anyhow!(error).context("reading the keys of the running etcd"),
-    }
 }
 
 /// The keys of the moment, of which the next ones are in memory.
@@ -186,15 +207,20 @@ struct Ahead {
 }
 
 impl Ahead {
-    /// The key that comes about a page after the next one.
-    fn page_end(&mut self) -> anyhow::Result<Option<&[u8]>> {
-        let mut bytes: usize = self.rows.iter().map(|row| row.record.key.len()).sum();
-        while self.rows.len() < AHEAD_KEYS && bytes < AHEAD_BYTES {
+    /// Reads up to `count` more keys with this prefix, and returns the one after them.
+    fn part_end(&mut self, prefix: &[u8], count: u16) -> anyhow::Result<Option<Vec<u8>>> {
+        let mut bytes = 0;
+        for _ in 0..count {
+            if bytes >= AHEAD_BYTES
+                || !self.rest.next_key().is_some_and(|it| it.starts_with(prefix))
+            {
+                break;
+            }
             let Some(row) = self.rest.next().transpose()? else { break };
             bytes += row.record.key.len();
             self.rows.push_back(row);
         }
-        Ok(self.rest.next_key())
+        Ok(self.rest.next_key().filter(|key| key.starts_with(prefix)).map(<[u8]>::to_vec))
     }
 
     fn next_key(&self) -> Option<&[u8]> {
@@ -215,31 +241,66 @@ struct Join<'a> {
     /// Whether each lease is alive.
     leases: HashMap<i64, bool>,
     has_other_history: bool,
+    has_objects: bool,
+    has_match: bool,
 }
 
 impl Join<'_> {
+    /// Takes the keys of the running etcd that have the next prefix.
+    async fn add_prefix(
+        &mut self,
+        mut parts: Parts,
+        prefix: &[u8],
+        bar: &Bar,
+    ) -> anyhow::Result<()> {
+        self.missing_before(Some(prefix)).await?;
+        loop {
+            parts.start(|count| self.then.part_end(prefix, count))?;
+            match parts.next().await? {
+                None => return Ok(()),
+                Some(Read::Before(key)) => self.missing_before(Some(&key)).await?,
+                Some(Read::Keys(keys)) => {
+                    bar.add(keys.len());
+                    for now in keys {
+                        self.add(now).await?;
+                    }
+                }
+            }
+        }
+    }
+
     /// Takes the next key of the running etcd.
-    async fn add(&mut self, now: KeyValue) -> anyhow::Result<()> {
+    async fn add(&mut self, now: LiveKey) -> anyhow::Result<()> {
         self.missing_before(Some(&now.key)).await?;
         self.matched(&now.key);
         let then = if self.then.next_key() == Some(&now.key) { self.next_row()? } else { None };
-        let has_value =
-            |then: &KeyRow| then.digest.as_ref() == Some(Digest::of(&now.value).as_bytes());
+        let has_value = |then: &KeyRow| then.digest.as_ref() == Some(now.digest.as_bytes());
         let same_value = then.as_ref().filter(|then| has_value(then));
         // Whatever etcd wrote up to the moment and has not changed since must be in the backup.
         let is_known = same_value
             .is_some_and(|then| then.record.mod_revision == now.mod_revision.cast_unsigned());
         self.has_other_history |= now.mod_revision.cast_unsigned() <= self.revision && !is_known;
-        if self.request.only_missing {
+        let is_new =
+            |then: &KeyRow| then.record.create_revision != now.create_revision.cast_unsigned();
+        let is_contested = self.has_objects
+            && same_value.is_none()
+            && then
+                .as_ref()
+                .is_some_and(|then| self.request.is_thorough || now.is_terminating || is_new(then));
+        let is_kept = match same_value.map(|then| then.record.lease) {
+            _ if self.request.only_missing => true,
+            // An expired lease cannot come back, and dropping the present one would make the key permanent.
+            Some(lease) => lease == now.lease || lease != 0 && !self.is_alive(lease).await?,
+            None => false,
+        };
+        let is_listed = self.request.is_thorough && self.has_objects && then.is_some();
+        if is_kept && !is_contested && !is_listed {
             return Ok(());
         }
-        if let Some(lease) = same_value.map(|then| then.record.lease) {
-            // An expired lease cannot come back, and dropping the present one would make the key permanent.
-            if lease == now.lease || lease != 0 && !self.is_alive(lease).await? {
-                return Ok(());
-            }
-        }
-        self.note(now.key, now.mod_revision, then.as_ref()).await
+        let (key, present) = (now.key, now.mod_revision);
+        let difference =
+            Difference { key, present, is_contested, is_kept, ..Difference::default() };
+        self.note(difference, then.as_ref()).await
     }
 
     /// Notes the keys before `key`, or all that are left: the running etcd lacks them.
@@ -247,7 +308,8 @@ impl Join<'_> {
         while self.then.next_key().is_some_and(|then| key.is_none_or(|key| then < key)) {
             if let Some(then) = self.next_row()? {
                 self.matched(&then.record.key);
-                self.note(then.record.key.clone(), 0, Some(&then)).await?;
+                let key = then.record.key.clone();
+                self.note(Difference { key, ..Difference::default() }, Some(&then)).await?;
             }
         }
         Ok(())
@@ -259,6 +321,7 @@ impl Join<'_> {
     }
 
     fn matched(&mut self, key: &[u8]) {
+        self.has_match = true;
         self.request.keys.remove(key);
         self.request.objects.see(key);
         self.request.prefixes.retain(|(_, prefix)| !prefix.contains(key));
@@ -266,11 +329,9 @@ impl Join<'_> {
 
     async fn note(
         &mut self,
-        key: Vec<u8>,
-        present: i64,
+        mut difference: Difference,
         then: Option<&KeyRow>,
     ) -> anyhow::Result<()> {
-        let mut difference = Difference { key, present, ..Difference::default() };
         if let Some(KeyRow { record, .. }) = then {
             (difference.row, difference.old_lease) =
                 ([record.mod_revision, record.sub_revision], record.lease);
@@ -278,7 +339,7 @@ impl Join<'_> {
                 difference.lease = record.lease;
             }
         }
-        Ok(self.found.push(&difference.key, &difference.facts())?)
+        Ok(self.found.push(&difference.key, &difference.encode())?)
     }
 
     async fn is_alive(&mut self, lease: i64) -> anyhow::Result<bool> {

@@ -4,14 +4,75 @@ use anyhow::ensure;
 use archive_reader::{KeyName, RestorePlan, Sorted, show_key};
 use serde::Serialize;
 
+use super::findings::{Finding, Findings};
+use super::review::Reviewed;
+use super::settle::Settled;
 use super::{difference::Difference, preview::Token, writing::Done};
 use crate::terminal::output::{self, Streamed, counted};
 
-pub(super) fn preview(mut differences: Sorted, revision: u64) -> anyhow::Result<Sorted> {
-    if differences.count() == 0 {
-        output::line(format!("all keys are as they were at revision {revision}"))?;
-        return Ok(differences);
+/// How the preview lists the changes.
+pub(super) enum Layout {
+    Keys,
+    /// For `--deleted`, with a description of what its selection skips.
+    Kinds(Option<String>),
+    /// No selected key exists at the moment or now.
+    NoMatch,
+}
+
+pub(super) fn preview(
+    reviewed: &mut Reviewed,
+    layout: &Layout,
+    revision: u64,
+) -> anyhow::Result<()> {
+    let count = reviewed.differences.count();
+    let (mut deletions, mut expired) = (0, 0);
+    match layout {
+        Layout::NoMatch => {
+            return output::line(format!(
+                "nothing matches the selection, either at revision {revision} or now, so there is nothing to put back"
+            ));
+        }
+        _ if count == 0 => {}
+        Layout::Keys => (deletions, expired) = keys(&mut reviewed.differences)?,
+        Layout::Kinds(skipped) => {
+            let rows = reviewed.kinds.iter().map(|(kind, count)| [kind.clone(), count.to_string()]);
+            output::table(["KIND", "OBJECTS"], &rows.collect::<Vec<_>>())?;
+            skipped.iter().try_for_each(|skipped| output::line(format!("skipped: {skipped}")))?;
+            for difference in Difference::all(&mut reviewed.differences)? {
+                let Difference { lease, old_lease, .. } = difference?;
+                expired += u64::from(lease != old_lease);
+            }
+        }
     }
+    if let Some(skipped) = &mut reviewed.skipped {
+        let line = |it: Finding| format!("skip    {}: {}", it.key.key, it.reason);
+        output::lines(skipped.all()?.map(|it| it.map(line)))?;
+    }
+    if count == 0 {
+        let has_skipped = reviewed.skipped.as_ref().is_some_and(|it| it.count() > 0);
+        let other = if has_skipped {
+            "there is nothing else to put back from"
+        } else {
+            "all keys are as they were at"
+        };
+        return output::line(format!("{other} revision {revision}"));
+    }
+    if reviewed.access.count() > 0 {
+        output::line("these objects grant access, which may have been revoked on purpose:")?;
+        let line = |(key, _): (Vec<u8>, Vec<u8>)| format!("  {}", show_key(&key));
+        output::lines(reviewed.access.entries()?.map(|it| it.map(line)))?;
+    }
+    if expired > 0 {
+        output::line(format!(
+            "{expired} of these keys had a lease that has expired, so they will be permanent"
+        ))?;
+    }
+    let writes = counted(count - deletions, "key");
+    output::line(format!("{writes} to write and {deletions} to delete, as at revision {revision}"))
+}
+
+/// Returns the number of deletions, and of keys whose lease has expired.
+fn keys(differences: &mut Sorted) -> anyhow::Result<(u64, u64)> {
     let (mut deletions, mut expired) = (0, 0);
     let row = |it: Difference| {
         deletions += u64::from(it.deletes());
@@ -25,17 +86,8 @@ pub(super) fn preview(mut differences: Sorted, revision: u64) -> anyhow::Result<
     };
     output::line("CHANGE  KEY")?;
     let mut row = row;
-    output::lines(Difference::all(&mut differences)?.map(|it| it.map(&mut row)))?;
-    if expired > 0 {
-        output::line(format!(
-            "{expired} of these keys had a lease that has expired, so they will be permanent"
-        ))?;
-    }
-    let writes = counted(differences.count() - deletions, "key");
-    output::line(format!(
-        "{writes} to write and {deletions} to delete, as at revision {revision}"
-    ))?;
-    Ok(differences)
+    output::lines(Difference::all(differences)?.map(|it| it.map(&mut row)))?;
+    Ok((deletions, expired))
 }
 
 #[derive(Serialize)]
@@ -67,12 +119,30 @@ struct Json<'a> {
     revision: u64,
     time: Option<jiff::Timestamp>,
     written: u64,
+    #[serde(flatten)]
+    settled: Option<SettledJson<'a>>,
 }
 
-/// Fails unless every difference that was meant to be written was written.
+#[derive(Serialize)]
+struct SettledJson<'a> {
+    lost: Streamed<'a, Finding>,
+    rewritten: u64,
+    skipped: Streamed<'a, Finding>,
+}
+
+/// What became of the preview.
+pub(super) struct Outcome {
+    pub done: Done,
+    /// Whether the command has done all that it would do with `--yes`.
+    pub is_final: bool,
+    /// `None` if no objects were checked.
+    pub settled: Option<Settled>,
+}
+
+/// Fails unless every difference that was meant to be written was written, and has stayed.
 pub(super) fn result(
-    mut differences: Sorted,
-    done: Done,
+    Reviewed { mut differences, mut skipped, .. }: Reviewed,
+    Outcome { done, is_final, mut settled }: Outcome,
     plan: &RestorePlan,
     token: Token,
     is_json: bool,
@@ -100,6 +170,7 @@ pub(super) fn result(
             revision: plan.revision,
             time: plan.time,
             written,
+            settled: skipped.as_mut().map(|it| settled_json(it, settled.as_mut())).transpose()?,
         })?;
     } else if written + deleted + changed.count() + refused.count() > 0 {
         output::lines(left.map(|key| {
@@ -111,6 +182,15 @@ pub(super) fn result(
         let verb = if written == 1 { "was" } else { "were" };
         output::line(format!("{} {verb} written and {deleted} deleted", counted(written, "key")))?;
     }
+    if let Some(settled) = settled.as_mut().filter(|_| !is_json) {
+        print_settled(settled)?;
+    }
+    let lost = settled.map_or(0, |it| it.lost.errors);
+    ensure!(
+        lost == 0,
+        "{} did not last; see the list above. If a GitOps tool manages them, pause its sync, and run this again",
+        counted(lost, "object")
+    );
     ensure!(
         refused.count() == 0,
         "{} could not be put back; they are listed above",
@@ -122,5 +202,44 @@ pub(super) fn result(
         counted(changed.count(), "key"),
         if changed.count() == 1 { "was" } else { "were" },
     );
+    let skipped = skipped.filter(|_| is_final).map_or(0, |it| it.errors);
+    ensure!(
+        skipped == 0,
+        "{} cannot be put back; see the reasons above",
+        counted(skipped, "object")
+    );
     Ok(())
+}
+
+fn settled_json<'a>(
+    skipped: &mut Findings,
+    settled: Option<&mut Settled>,
+) -> anyhow::Result<SettledJson<'a>> {
+    let rewritten = settled.as_ref().map_or(0, |it| it.rewritten);
+    let lost = settled.map(|it| it.lost.all()).transpose()?;
+    let lost = Streamed::new(lost.into_iter().flatten());
+    Ok(SettledJson { lost, rewritten, skipped: Streamed::new(skipped.all()?) })
+}
+
+fn print_settled(Settled { lost, checked, rewritten, waited }: &mut Settled) -> anyhow::Result<()> {
+    if *rewritten > 0 {
+        let objects = counted(rewritten, "object");
+        output::line(format!("wrote {objects} a second time, after Kubernetes had deleted them"))?;
+    }
+    let line = |it: Finding| {
+        let word = if it.expected { "gone, as expected" } else { "lost" };
+        format!("{word}: {}: {}", it.key.key, it.reason)
+    };
+    output::lines(lost.all()?.map(|it| it.map(line)))?;
+    let seconds = waited.as_secs();
+    let checked = u64::try_from(*checked)?;
+    output::line(match (checked, lost.count()) {
+        (1, 0) => format!("the object is still there after {seconds} s"),
+        (_, 0) => format!("all {checked} objects are still there after {seconds} s"),
+        (_, lost) => format!(
+            "still there after {seconds} s: {} of {}",
+            checked - lost,
+            counted(checked, "object")
+        ),
+    })
 }

@@ -1,77 +1,55 @@
-//! Warns of Kubernetes objects that would be put back in the middle of their deletion.
-//!
-//! An object with a finalizer or a grace period is first marked with `deletionTimestamp`, and deleted in a later
-//! revision. So the revision before its deletion is too late.
+//! Refuses to put back an object whose deletion has not finished. Its finalizers are never removed.
 
-use std::sync::Arc;
+use anyhow::bail;
+use archive_reader::show_key;
+use etcd::MemberClient;
+use kube_objects::Metadata;
 
-use archive_reader::{Keyspace, Selection, Sorted, Sorter, show_key};
-use kube_objects::Names;
+use super::kubernetes::Kubernetes;
+use super::live::unreadable;
+use crate::terminal::output::counted;
 
-use super::difference::Difference;
-use crate::reading::moment::blocking;
-use crate::terminal::output;
+/// A deleted namespace can have thousands of objects left.
+const SHOWN: usize = 10;
 
-/// A deleted namespace can have thousands of such pods.
-const SHOWN: u64 = 10;
-
-/// Returns the differences.
-pub(super) async fn warn(
-    keyspace: Arc<Keyspace>,
-    selection: Selection,
-    names: Names,
-    mut differences: Sorted,
-) -> anyhow::Result<Sorted> {
-    blocking(move || {
-        search(&keyspace, &selection, names.prefix().as_bytes(), &mut differences)?;
-        Ok(differences)
-    })
-    .await
-}
-
-/// Reads the database only if a key below the API server's prefix is written.
-fn search(
-    keyspace: &Keyspace,
-    selection: &Selection,
-    prefix: &[u8],
-    differences: &mut Sorted,
+/// Fails if this object of the running etcd is terminating. For a namespace, the error lists what is left in it.
+pub(super) async fn refuse(
+    client: &MemberClient,
+    kubernetes: &Kubernetes,
+    key: &[u8],
+    live: Option<&Metadata>,
 ) -> anyhow::Result<()> {
-    let is_object = |it: &Difference| !it.deletes() && it.key.starts_with(prefix);
-    if !Difference::all(differences)?.any(|it| it.is_ok_and(|it| is_object(&it))) {
-        return Ok(());
-    }
-    let mut marked = Sorter::default();
-    keyspace.records(selection, |record| {
-        if kube_objects::is_being_deleted(&record.value) {
-            marked.push(&record.key, &row([record.mod_revision, record.sub_revision]))?;
-        }
-        Ok(())
-    })?;
-    let (mut marked, mut count) = (marked.finish()?.entries()?, 0);
-    for difference in Difference::all(differences)? {
-        let Difference { key, row: written, .. } = difference?;
-        while marked.next_key().is_some_and(|next| next <= &key[..]) {
-            if marked.next().transpose()?.is_some_and(|it| it.0 == key && it.1 == row(written)) {
-                count += 1;
-                if count <= SHOWN {
-                    output::warn(format!(
-                        "{} has a deletionTimestamp at that moment, so Kubernetes will delete it again; pick an earlier \
-                         moment, or use `get --for-apply`",
-                        show_key(&key)
-                    ));
-                }
-            }
-        }
-    }
-    if count > SHOWN {
-        output::warn(format!(
-            "the same applies to {}",
-            output::counted(count - SHOWN, "more object")
-        ));
-    }
-    Ok(())
+    let Some(live) = live.filter(|it| it.is_terminating) else { return Ok(()) };
+    let left = if live.is_namespace() {
+        contents(client, kubernetes, &live.identity.name).await?
+    } else {
+        String::new()
+    };
+    bail!(
+        "{} is still being deleted{left}; wait until it is gone, and run this again. If it stays, find out why its \
+         finalizers do not finish",
+        show_key(key)
+    )
 }
 
-fn row(row: [u64; 2]) -> Vec<u8> {
-    row.map(u64::to_be_bytes).concat()
+async fn contents(
+    client: &MemberClient,
+    kubernetes: &Kubernetes,
+    namespace: &str,
+) -> anyhow::Result<String> {
+    let (mut shown, mut count) = (Vec::<String>::new(), 0_usize);
+    for prefix in kubernetes.prefixes() {
+        let visit = |found: etcd::KeyValue| {
+            if kubernetes.place(&found.key).is_some_and(|it| it.namespace == Some(namespace)) {
+                count += 1;
+                shown.extend((count <= SHOWN).then(|| show_key(&found.key).into_owned()));
+            }
+        };
+        client.visit_prefix_at(&prefix, 0, visit).await.map_err(unreadable)?;
+    }
+    if count == 0 {
+        return Ok(String::new());
+    }
+    let more = if count > SHOWN { ", ..." } else { "" };
+    Ok(format!(", and has {} left ({}{more})", counted(count, "object"), shown.join(", ")))
 }

@@ -1,21 +1,27 @@
 //! Writes and deletes keys in transactions. Skips keys that have changed since the comparison.
 //!
-//! etcd does not tell its limits on requests, so a refused transaction is halved until it fits or has one key.
+//! etcd does not tell its limits on requests, so a refused transaction is halved until it fits or has one key. A
+//! family of Kubernetes objects is split only if it does not fit into a transaction of its own.
 
 use std::sync::Arc;
 
 use anyhow::Context;
-use archive_reader::{Keyspace, Selection, Sorted, Sorter};
+use archive_reader::{Keyspace, Sorted, Sorter};
 use etcd::MemberClient;
 use tokio::sync::mpsc;
 
 use super::difference::Difference;
+use super::edit::{self, Edit};
+use super::objects::Objects;
 use crate::reading::moment::blocking;
 use crate::terminal::progress::Bar;
 
-/// By default etcd limits a transaction to 128 operations and 1.5 MiB.
+/// The usual limits of a transaction.
 const MOST: usize = 100;
 const LARGEST: usize = 1 << 20;
+/// The limits for one family. By default etcd limits a transaction to 128 operations and 1.5 MiB.
+const MOST_OF_FAMILY: usize = 128;
+const LARGEST_FAMILY: usize = (1536 - 8) << 10;
 /// Values that are read ahead. Each has 1.5 MiB at most, unless `--max-request-bytes` of etcd is higher.
 const AHEAD: usize = 8;
 
@@ -37,93 +43,73 @@ impl Done {
     }
 }
 
-/// A difference with the value to write.
-type Edit = (Difference, Vec<u8>);
-
-/// A transaction contains the key three times: in the comparison, in the write, and in the read that detects a change.
-fn size((difference, value): &Edit) -> usize {
-    3 * difference.key.len() + value.len()
-}
-
-/// Applies the differences: first the writes, then the deletions.
+/// Applies the differences: first the writes of other keys, then `objects` in their order, then the deletions.
 pub(super) async fn write(
     keyspace: Arc<Keyspace>,
     client: &MemberClient,
     differences: &mut Sorted,
+    objects: &mut Objects,
     is_quiet: bool,
 ) -> anyhow::Result<Done> {
     let bar = Bar::keys("writing", Some(differences.count()), is_quiet);
-    let (changed, refused) = (Sorter::default(), Sorter::default());
-    let mut writer =
-        Writer { client, most: MOST, largest: LARGEST, written: 0, deleted: 0, changed, refused };
-    let ((send, mut edits), all) = (mpsc::channel(AHEAD), Difference::all(differences)?);
-    let reading = blocking(move || read(&keyspace, all, &send));
-    let writing = async {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
-        while let Some(edit) = edits.recv().await {
-            if batch.len() >= writer.most || bytes + size(&edit) > writer.largest {
-                bar.add(batch.len());
-                writer.commit(std::mem::take(&mut batch)).await?;
-                bytes = 0;
-            }
-            bytes += size(&edit);
-            batch.push(edit);
+    let mut writer = Writer::new(client);
+    let (send, mut edits) = mpsc::channel(AHEAD);
+    let all = Difference::all(differences)?;
+    let has_objects = objects.count() > 0;
+    let has_only_objects = objects.count() == differences.count();
+    let objects = objects.edits()?;
+    let reading = blocking(move || {
+        // The receiver is gone only after a failure.
+        let send = |edit| drop(send.blocking_send(edit));
+        let mut deletions = Sorter::default();
+        if !has_only_objects {
+            let all = all.map(|difference| {
+                let difference = difference?;
+                if difference.deletes() {
+                    deletions.push(&difference.encode(), &difference.key)?;
+                }
+                Ok(difference)
+            });
+            edit::read_writes(&keyspace, all, |edit| {
+                if !(has_objects && kube_objects::is_object(&edit.value)) {
+                    send(edit);
+                }
+                Ok(())
+            })?;
         }
-        writer.commit(batch).await
+        for edit in objects {
+            send(edit?);
+        }
+        for entry in deletions.finish()?.entries()? {
+            let (facts, key) = entry?;
+            send(Edit::new(Difference::new(key, &facts)?, Vec::new()));
+        }
+        Ok(())
+    });
+    let writing = async {
+        while let Some(edit) = edits.recv().await {
+            bar.add(writer.add(edit).await?);
+        }
+        writer.flush().await
     };
     let outcome = tokio::try_join!(reading, writing);
-    let Writer { written, deleted, changed, refused, .. } = writer;
+    let Writer { written, deleted, .. } = writer;
     outcome.with_context(|| {
         format!(
             "put-back stopped after writing {written} keys and deleting {deleted}; run it again"
         )
     })?;
-    Ok(Done { written, deleted, changed: changed.finish()?, refused: refused.finish()? })
+    writer.finish()
 }
 
-/// Sends the writes in the order of the database, which is read once for their values, and then the deletions.
-fn read(
-    keyspace: &Keyspace,
-    differences: impl Iterator<Item = anyhow::Result<Difference>>,
-    send: &mpsc::Sender<Edit>,
-) -> anyhow::Result<()> {
-    let (mut writes, mut deletions) = (Sorter::default(), Sorter::default());
-    for difference in differences {
-        let difference = difference?;
-        let sorter = if difference.deletes() { &mut deletions } else { &mut writes };
-        sorter.push(&difference.facts(), &difference.key)?;
-    }
-    let sorted = |sorter: Sorter| {
-        let decode = |(facts, key): (Vec<u8>, _)| Difference::new(key, &facts);
-        anyhow::Ok(sorter.finish()?.entries()?.map(move |entry| decode(entry?)).peekable())
-    };
-    let (mut writes, deletions) = (sorted(writes)?, sorted(deletions)?);
-    if writes.peek().is_some() {
-        keyspace.records(&Selection::new(Vec::new(), vec![Vec::new()]), |record| {
-            let row = [record.mod_revision, record.sub_revision];
-            let is_next = |it: &Difference| it.row == row && it.key == record.key;
-            if let Some(Ok(difference)) = writes.next_if(|it| it.as_ref().is_ok_and(is_next)) {
-                // The receiver is gone only after a failure.
-                drop(send.blocking_send((difference, record.value)));
-            }
-            Ok(())
-        })?;
-    }
-    anyhow::ensure!(
-        writes.next().transpose()?.is_none(),
-        "a value is missing in the temporary database"
-    );
-    for deletion in deletions {
-        drop(send.blocking_send((deletion?, Vec::new())));
-    }
-    Ok(())
-}
-
-struct Writer<'a> {
+pub(super) struct Writer<'a> {
     client: &'a MemberClient,
     /// The limits of a transaction, as far as they are known.
     most: usize,
     largest: usize,
+    /// The next transaction, and its size.
+    batch: Vec<Edit>,
+    bytes: usize,
     written: u64,
     deleted: u64,
     changed: Sorter,
@@ -154,7 +140,65 @@ fn refusal(error: &etcd::Error) -> Option<Refusal> {
     .find_map(|(applies, refusal)| applies.then_some(refusal))
 }
 
-impl Writer<'_> {
+/// Where a refused transaction is split: between the two families that are nearest to its middle, if it has several.
+fn middle(batch: &[Edit]) -> usize {
+    let half = batch.len() / 2;
+    let pairs = batch.iter().zip(batch.iter().skip(1)).zip(1_usize..);
+    let borders = pairs.filter(|((one, next), _)| !one.is_related_to(next));
+    borders.map(|(_, index)| index).min_by_key(|index| index.abs_diff(half)).unwrap_or(half)
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(client: &'a MemberClient) -> Self {
+        Self {
+            client,
+            most: MOST_OF_FAMILY,
+            largest: LARGEST_FAMILY,
+            batch: Vec::new(),
+            bytes: 0,
+            written: 0,
+            deleted: 0,
+            changed: Sorter::default(),
+            refused: Sorter::default(),
+        }
+    }
+
+    /// Returns the number of earlier edits that it has committed to make room.
+    pub async fn add(&mut self, edit: Edit) -> anyhow::Result<usize> {
+        let before = self.batch.len();
+        if !self.has_room(&edit, self.most.min(MOST), self.largest.min(LARGEST)) {
+            let family = self.batch.iter().rev().take_while(|it| it.is_related_to(&edit)).count();
+            self.commit_first(before - family).await?;
+        }
+        if !self.has_room(&edit, self.most, self.largest) {
+            self.flush().await?;
+        }
+        let committed = before - self.batch.len();
+        self.bytes += edit.size();
+        self.batch.push(edit);
+        Ok(committed)
+    }
+
+    pub async fn flush(&mut self) -> anyhow::Result<()> {
+        self.commit_first(self.batch.len()).await
+    }
+
+    /// Call [`Self::flush`] first.
+    pub fn finish(self) -> anyhow::Result<Done> {
+        let Self { written, deleted, changed, refused, .. } = self;
+        Ok(Done { written, deleted, changed: changed.finish()?, refused: refused.finish()? })
+    }
+
+    fn has_room(&self, edit: &Edit, most: usize, largest: usize) -> bool {
+        self.batch.len() < most && self.bytes + edit.size() <= largest
+    }
+
+    async fn commit_first(&mut self, count: usize) -> anyhow::Result<()> {
+        let first: Vec<_> = self.batch.drain(..count).collect();
+        self.bytes -= first.iter().map(Edit::size).sum::<usize>();
+        self.commit(first).await
+    }
+
     async fn commit(&mut self, batch: Vec<Edit>) -> anyhow::Result<()> {
         let mut batches = vec![batch];
         while let Some(mut batch) = batches.pop() {
@@ -170,17 +214,17 @@ impl Writer<'_> {
                     Some(why) if why.downcast_ref().and_then(self::refusal).is_none() => {
                         return Err(why);
                     }
-                    Some(why) => self.refused.push(&edit.0.key, why.to_string().as_bytes())?,
+                    Some(why) => self.refused.push(edit.key(), why.to_string().as_bytes())?,
                     None => {}
                 }
                 continue;
             }
             match refusal {
                 Refusal::TooMany => self.most = batch.len() / 2,
-                Refusal::TooLarge => self.largest = batch.iter().map(size).sum::<usize>() / 2,
+                Refusal::TooLarge => self.largest = batch.iter().map(Edit::size).sum::<usize>() / 2,
                 Refusal::OfOneKey => {}
             }
-            let second = batch.split_off(batch.len() / 2);
+            let second = batch.split_off(middle(&batch));
             batches.extend([second, batch]);
         }
         Ok(())
@@ -190,7 +234,7 @@ impl Writer<'_> {
     async fn transact(&mut self, batch: &mut Vec<Edit>) -> anyhow::Result<()> {
         while !batch.is_empty() {
             let mut transaction = self.client.transaction();
-            for (it, value) in &*batch {
+            for Edit { difference: it, value, .. } in &*batch {
                 if it.deletes() {
                     transaction.delete(&it.key, it.present);
                 } else {
@@ -199,9 +243,10 @@ impl Writer<'_> {
             }
             let changed = transaction.commit().await?;
             if changed.is_empty() {
-                batch.drain(..).for_each(|(it, _)| self.count(&it));
+                batch.drain(..).for_each(|it| self.count(&it.difference));
+                fault::point("mid-put-back");
             }
-            batch.retain(|(it, _)| !changed.contains(&it.key));
+            batch.retain(|it| !changed.contains(&it.difference.key));
             changed.iter().try_for_each(|key| self.changed.push(key, &[]))?;
         }
         Ok(())
@@ -209,7 +254,7 @@ impl Writer<'_> {
 
     /// Writes a key that fits into a plain request and into no transaction. A change by a client cannot be excluded
     /// then, so it is looked for before and after the write.
-    async fn alone(&mut self, (it, value): &Edit) -> anyhow::Result<()> {
+    async fn alone(&mut self, Edit { difference: it, value, .. }: &Edit) -> anyhow::Result<()> {
         let client = self.client;
         let is_unchanged = async |revision| {
             let found = client.get_at(&it.key, revision).await?;

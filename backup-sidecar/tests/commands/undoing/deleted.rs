@@ -1,0 +1,117 @@
+//! `--deleted` finds the moment and the dependents.
+
+use super::{Object, Shop, apps, core, definition, namespace, says, widget};
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_namespace_returns_as_it_was_before_its_last_deletion_began() {
+    let shop = Shop::new(&[]).await;
+    let earlier = namespace().recreated();
+    shop.put([&earlier, &earlier.marked()]).await;
+    shop.delete([&earlier]).await;
+    let web = apps("Deployment", "web");
+    let pod = core("Pod", "web").owned_by(&web);
+    let path = "rolebindings/shop/admin";
+    let binding = Object::new("rbac.authorization.k8s.io/v1", "RoleBinding", path);
+    let role = Object::new("rbac.authorization.k8s.io/v1", "ClusterRole", "clusterroles/shop");
+    let kept = [web, core("Pod", "bare"), binding, role.owned_by(&namespace()), namespace()];
+    let claim = core("PersistentVolumeClaim", "scratch").owned_by(&pod);
+    let skipped = [pod, claim, core("Event", "e"), core("Secret", "late").marked()];
+    let elsewhere = Object::new("v1", "Secret", "secrets/other/db");
+    shop.put(kept.iter().chain(&skipped).chain([&elsewhere])).await;
+    let began = shop.put([&namespace().marked()]).await;
+    shop.delete(skipped.iter().chain([&elsewhere])).await;
+    shop.put([&namespace().marked()]).await;
+    shop.delete(&kept).await;
+    shop.back_up().await;
+
+    let preview = shop.run("--deleted namespace/shop").await;
+
+    says(&preview, 0, &[&format!("the deletion of namespace/shop began at revision {began}")]);
+    let texts = [
+        "KIND         OBJECTS\nClusterRole  1\nDeployment   1\nNamespace    1\nPod          1\nRoleBinding  1\n",
+        "skipped: 1 pod with a controller, 1 Event, 1 object already being deleted, 1 dependent of those\n",
+        "on purpose:\n  /registry/rolebindings/shop/admin\n",
+    ];
+    says(&preview, 0, &texts);
+    let token = preview.stdout.split_whitespace().last().unwrap();
+    let run = shop.run(&format!("--deleted -n shop --yes --preview {token}")).await;
+    says(&run, 0, &["all 5 objects are still there"]);
+    for object in &kept {
+        assert!(shop.written(object).await.is_some(), "{}", object.key);
+    }
+    assert_eq!(shop.client.get_prefix(b"/").await.unwrap().len(), kept.len());
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn dependents_return_unless_their_owner_has_been_recreated() {
+    let shop = Shop::new(&[]).await;
+    let [red, blue] = ["red", "blue"].map(widget);
+    let set = apps("StatefulSet", "red").owned_by(&red);
+    let password = core("Secret", "red").owned_by(&set);
+    let orphan = core("Secret", "blue").owned_by(&blue);
+    let web = apps("Deployment", "web");
+    let all = [&web, &definition(), &red, &blue, &set, &password, &orphan];
+    shop.put(all.into_iter().chain([&namespace()])).await;
+    shop.client.put(b"/registry/secrets/shop/opaque", b"k8s:enc:kms:v2:vault:x").await.unwrap();
+    shop.delete(all).await;
+    shop.back_up().await;
+    shop.put([&blue.recreated()]).await;
+
+    let run = shop.run("--deleted crd/widgets.example.com deploy/web -n shop --yes").await;
+
+    let texts = [
+        "widgets/shop/blue: it has been recreated, and is left alone",
+        "secrets/shop/blue: its owner Widget/blue has a new UID",
+        "cannot read the owners of 1 other object",
+        "all 5 objects are still there",
+        "1 object cannot be put back",
+    ];
+    says(&run, 1, &texts);
+    assert!(shop.written(&password).await.is_some() && shop.written(&orphan).await.is_none());
+    assert!(shop.written(&blue.recreated()).await.is_some());
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn earlier_backups_are_searched_and_a_file_needs_the_history() {
+    let shop = Shop::new(&[]).await;
+    let secret = core("Secret", "db");
+    let save = |name: &str| {
+        let file = shop.archive.scratch(name).display().to_string();
+        shop.etcdctl(&["snapshot", "save", &file]);
+        format!("--deleted secret/db -n shop --file {file}")
+    };
+    let compact = async || {
+        let revision = shop.client.put(b"/fig", b"x").await.unwrap();
+        shop.etcdctl(&["compact", &revision.to_string(), "--physical"]);
+        shop.client.put(b"/fig", b"y").await.unwrap();
+    };
+    let line = "--deleted secret/db -n shop";
+    shop.put([&namespace(), &secret]).await;
+    let good = shop.back_up().await;
+    let before = save("before.db");
+    says(&shop.run(line).await, 1, &["found no deletion of secret/db"]);
+    let began = format!("began at revision {}", shop.put([&secret.marked()]).await);
+    let whole = save("whole.db");
+    compact().await;
+    let late = save("late.db");
+    shop.delete([&secret]).await;
+    let nearest = format!("not stored. The nearest state that has the object is revision {good} ");
+    says(&shop.run(line).await, 1, &[&nearest]);
+    shop.back_up().await;
+    compact().await;
+    shop.back_up().await;
+
+    says(&shop.run(&before).await, 1, &[&nearest, &format!("pass --at {good} --no-delete")]);
+    says(&shop.run(&late).await, 1, &["the state before the deletion of secret/db is not stored"]);
+    says(&shop.run(&save("after.db")).await, 1, &["found no deletion", "etcd had compacted"]);
+    says(&shop.run(line).await, 0, &[&began]);
+    says(&shop.run(&format!("{whole} --yes")).await, 0, &[&began, "the object is still there"]);
+    assert!(shop.written(&secret).await.is_some());
+
+    for line in ["--deleted", "--deleted secrets -n shop", "--deleted ns/shop --at 2"] {
+        says(&shop.run(line).await, 2, &["--deleted"]);
+    }
+}
