@@ -18,7 +18,8 @@ use crate::id::KeyId;
 const MAX_FILE_SIZE: usize = 64 << 10;
 const SALT: &[u8] = b"etcd-operator/backup-key/v1";
 
-/// A key file or an escrow recipient cannot be used. The text says what to do, and never contains a key.
+/// A key file, an escrow recipient or an encryption configuration cannot be used. The text says what to do, and never
+/// contains a key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct KeyError(String);
