@@ -1,6 +1,7 @@
 //! Keys, prefixes and Kubernetes objects on the command line.
 
 pub(crate) mod objects;
+pub(crate) mod other_prefixes;
 
 use std::ffi::OsString;
 use std::io::Read;

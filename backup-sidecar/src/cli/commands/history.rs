@@ -48,7 +48,7 @@ pub(crate) struct HistoryArgs {
 
 pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
     let (mut selected, mut naming) = args.selection.read()?;
-    let opened = Opened::new(&args.store, &args.scope).await?;
+    let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
     let bound = async |verb, at: Option<Target>| {
         let Some(at) = at else { return anyhow::Ok(None) };
         let plan = opened.plan(args.choice.lenient(at)?).await?;

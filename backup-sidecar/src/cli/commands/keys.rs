@@ -52,10 +52,11 @@ impl From<&Record> for Key {
 
 pub(super) async fn run(args: KeysArgs) -> anyhow::Result<()> {
     let (mut selected, naming) = args.filter.read()?;
-    let opened = Opened::new(&args.store, &args.scope).await?;
+    let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
     let mut plan = opened.plan(args.choice.lenient(args.at)?).await?;
     let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
     announce("using", &plan);
+    naming.warn_of_other_prefixes(&keyspace).await?;
     selected.named.extend(naming.learn(&keyspace).await?.finish()?);
     let (selection, mut unmatched) = (selected.selection(), Unmatched(selected.named));
     let bar = Bar::new("sorting keys", opened.is_quiet);

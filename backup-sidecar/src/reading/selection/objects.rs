@@ -6,6 +6,7 @@ use std::sync::Arc;
 use archive_reader::{Keyspace, RestorePlan, Selection};
 use kube_objects::{Keys, NameError, Names, Namespaces};
 
+use super::other_prefixes;
 use crate::error::Usage;
 use crate::reading::moment::blocking;
 use crate::reading::opened::Opened;
@@ -22,16 +23,20 @@ pub(crate) struct ObjectArgs {
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
 
-    /// The --etcd-prefix of the API server that stored the objects
+    /// The --etcd-prefix of the API server that stored the objects. Can be repeated, if several API servers share the
+    /// etcd
     #[arg(long, value_name = "PREFIX", default_value = "/registry")]
-    pub etcd_prefix: String,
+    pub etcd_prefix: Vec<String>,
 }
 
 /// Names of objects, whose types may still have to be looked up in CRDs.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Naming {
-    names: Names,
+    /// One for each prefix.
+    names: Vec<Names>,
     arguments: Vec<String>,
+    /// The namespace, if everything in it is selected.
+    whole: Option<String>,
 }
 
 /// What one argument stands for.
@@ -62,38 +67,62 @@ impl ObjectArgs {
                 all.extend(argument.split(',').map(str::to_owned));
             }
         }
-        let names = self.names()?;
+        let names = self.all_names()?;
         if all.is_empty() && self.all_namespaces {
+            let prefixes: Vec<_> = names.iter().map(Names::prefix).collect();
             return Err(Usage(format!(
                 "-A needs a type, such as secrets; for all objects, pass --prefix {}",
-                names.prefix()
+                prefixes.join(" --prefix ")
             )));
         }
         for argument in &all {
-            match names.resolve(argument) {
+            match resolve(&names, argument) {
                 Ok(_) | Err(NameError::UnknownType(_)) => {}
                 Err(error) => return Err(Usage(error.to_string())),
             }
         }
-        Ok(Naming { names, arguments: all })
+        let whole = self.object_namespace.clone().filter(|_| all.is_empty());
+        Ok(Naming { names, arguments: all, whole })
     }
 
     /// Without -n and -A, an argument such as `node/n1` has two readings: a key, and built-in cluster-scoped objects.
     pub fn second_reading(&self, key: &[u8]) -> Option<Named> {
         let text = str::from_utf8(key).ok().filter(|text| !text.starts_with('/'))?;
-        let parts = vec![self.names().ok()?.resolve(text).ok()?];
+        let parts = resolve(&self.all_names().ok()?, text).ok()?;
         Some(Named { text: text.to_owned(), parts, is_required: true, key: Some(key.to_vec()) })
     }
 
-    pub fn names(&self) -> Result<Names, Usage> {
+    /// One for each distinct prefix.
+    pub fn all_names(&self) -> Result<Vec<Names>, Usage> {
         let namespaces = match (self.object_namespace.clone(), self.all_namespaces) {
             (Some(_), true) => return Err(Usage("pass either -n or -A, not both".into())),
             (Some(one), false) => Namespaces::One(one),
             (None, true) => Namespaces::All,
             (None, false) => Namespaces::Unspecified,
         };
-        Names::new(&self.etcd_prefix, namespaces).map_err(|error| Usage(error.to_string()))
+        let mut all: Vec<Names> = Vec::new();
+        for prefix in &self.etcd_prefix {
+            let names = Names::new(prefix, namespaces.clone());
+            let names = names.map_err(|error| Usage(error.to_string()))?;
+            if all.iter().all(|earlier| earlier.prefix() != names.prefix()) {
+                all.push(names);
+            }
+        }
+        Ok(all)
     }
+}
+
+/// The keys below each prefix whose API server knows the type.
+fn resolve(all: &[Names], argument: &str) -> Result<Vec<Keys>, NameError> {
+    let (mut parts, mut unknown) = (Vec::new(), None);
+    for names in all {
+        match names.resolve(argument) {
+            Ok(keys) => parts.push(keys),
+            Err(error @ NameError::UnknownType(_)) => unknown = Some(error),
+            Err(error) => return Err(error),
+        }
+    }
+    unknown.filter(|_| parts.is_empty()).map_or(Ok(parts), Err)
 }
 
 impl Naming {
@@ -104,11 +133,13 @@ impl Naming {
         }
         let keyspace = keyspace.clone();
         blocking(move || {
-            let prefix = self.names.definitions_prefix().into_bytes();
-            keyspace.records(&Selection::new(Vec::new(), vec![prefix]), |record| {
-                self.names.add_definition(&record.value);
-                Ok(())
-            })?;
+            for names in &mut self.names {
+                let prefix = names.definitions_prefix().into_bytes();
+                keyspace.records(&Selection::new(Vec::new(), vec![prefix]), |record| {
+                    names.add_definition(&record.value);
+                    Ok(())
+                })?;
+            }
             Ok(self)
         })
         .await
@@ -126,33 +157,42 @@ impl Naming {
         self.learn(&Arc::new(opened.keyspace(&mut plan.clone()).await?)).await
     }
 
+    /// If a whole namespace is selected, warns of its objects below prefixes that are not.
+    pub async fn warn_of_other_prefixes(&self, keyspace: &Arc<Keyspace>) -> anyhow::Result<()> {
+        let Some(namespace) = self.whole.clone() else { return Ok(()) };
+        let (keyspace, names) = (keyspace.clone(), self.names.clone());
+        blocking(move || other_prefixes::warn(&keyspace, &names, &namespace)).await
+    }
+
     /// Whether every type is known.
     pub fn is_complete(&self) -> bool {
         let is_unknown =
-            |it: &String| matches!(self.names.resolve(it), Err(NameError::UnknownType(_)));
+            |it: &String| matches!(resolve(&self.names, it), Err(NameError::UnknownType(_)));
         !self.arguments.iter().any(is_unknown)
     }
 
     pub fn finish(self) -> Result<Vec<Named>, Usage> {
-        let Self { names, arguments } = self;
-        if let Some(whole) = names.whole_namespace().filter(|_| arguments.is_empty()) {
+        let Self { names, arguments, whole } = self;
+        if whole.is_some() {
             let text = "objects of that namespace".to_owned();
-            return Ok(vec![Named { text, parts: whole.into(), is_required: false, key: None }]);
+            let parts = names.iter().filter_map(Names::whole_namespace).flatten().collect();
+            return Ok(vec![Named { text, parts, is_required: false, key: None }]);
         }
-        let resolve = |text: String| {
-            let keys = match (names.resolve(&text), names.assume(&text)) {
-                (Ok(keys), _) => keys,
-                (Err(NameError::UnknownType(unknown)), Some(keys)) => {
+        let look_up = |text: String| {
+            let assumed: Option<Vec<_>> = names.iter().map(|it| it.assume(&text)).collect();
+            let parts = match (resolve(&names, &text), assumed) {
+                (Ok(parts), _) => parts,
+                (Err(NameError::UnknownType(unknown)), Some(parts)) => {
                     output::warn(format!(
                         "found no CRD for {unknown:?}, so it is read as PLURAL.GROUP"
                     ));
-                    keys
+                    parts
                 }
                 (Err(error), _) => return Err(Usage(error.to_string())),
             };
-            Ok(Named { is_required: text.contains('/'), text, parts: vec![keys], key: None })
+            Ok(Named { is_required: text.contains('/'), text, parts, key: None })
         };
-        arguments.into_iter().map(resolve).collect()
+        arguments.into_iter().map(look_up).collect()
     }
 }
 
@@ -163,12 +203,15 @@ impl Named {
 
     /// Says that nothing matches. `when` is such as `at revision 7`.
     pub fn not_found(&self, when: &str) -> String {
-        let start = self.parts.last().map(Keys::start).unwrap_or_default();
+        // A Namespace's own key is below the prefix of its contents.
+        let has_one_object = self.parts.iter().all(Keys::is_single);
+        let parts = self.parts.iter().filter(|part| has_one_object || !part.is_single());
+        let starts: Vec<_> = parts.map(|part| archive_reader::show_key(part.start())).collect();
         let or_key = if self.key.is_some() { "key or object " } else { "" };
         format!(
             "found no {or_key}{} {when} (looked for {}); check the name, -n and --etcd-prefix",
             archive_reader::show_key(self.text.as_bytes()),
-            archive_reader::show_key(start),
+            starts.join(" and "),
         )
     }
 }
