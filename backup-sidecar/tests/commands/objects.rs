@@ -8,7 +8,7 @@ use crate::harness::{Archive, Run};
 
 const V: Version = Version::V3_6;
 /// As a real API server has stored it: `db` in the namespace `shop`.
-const SECRET: &[u8] = include_bytes!("../../../tests/fuzz/seeds/object/secret");
+pub const SECRET: &[u8] = include_bytes!("../../../tests/fuzz/seeds/object/secret");
 /// The same, while it waits for a finalizer.
 const DELETING: &[u8] = include_bytes!("../../../tests/fuzz/seeds/object/secret-being-deleted");
 /// `widgets.example.com`, with the short name `wd`.
@@ -18,14 +18,14 @@ const DEFINITION_KEY: &str =
 /// A Secret that has only a field 99.
 const FROM_THE_FUTURE: &[u8] = b"k8s\0\x0a\x0c\x0a\x02v1\x12\x06Secret\x12\x03\x98\x06\x01";
 
-struct Scene {
+pub struct Scene {
     cluster: Cluster,
-    archive: Archive,
+    pub archive: Archive,
 }
 
 impl Scene {
     /// The first key has revision 2.
-    async fn with(keys: &[(&str, &[u8])]) -> Self {
+    pub async fn with(keys: &[(&str, &[u8])]) -> Self {
         let scene = Self { cluster: Cluster::start(V, 1).await, archive: Archive::in_a_folder() };
         scene.change(keys).await;
         scene
@@ -48,13 +48,13 @@ impl Scene {
         V.etcdctl(&self.cluster.members[0].place.client_url, words);
     }
 
-    async fn run(&self, line: &str) -> Run {
+    pub async fn run(&self, line: &str) -> Run {
         let mut command = self.archive.command(&line.split(' ').collect::<Vec<_>>());
         command.env("ETCDCTL_ENDPOINTS", &self.cluster.members[0].place.client_url);
         Run::of(command.spawn().unwrap()).await
     }
 
-    async fn ok(&self, line: &str) -> Run {
+    pub async fn ok(&self, line: &str) -> Run {
         let run = self.run(line).await;
         assert_eq!(run.code, Some(0), "{line}: {run:?}");
         run
@@ -252,4 +252,99 @@ async fn a_patch_shows_what_changed_inside_each_value() {
     let patch = &scene.json("diff --from 5 --patch --json").await[0]["patch"];
     assert!(patch.as_str().unwrap().contains("+color: blue"), "{patch}");
     assert_eq!(scene.json("diff --from 5 --json").await[0].get("patch"), None);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_namespace_may_be_below_several_prefixes() {
+    let keys = ["/kubernetes.io/secrets/shop/db", "/openshift.io/routes/shop/web"];
+    let gone = "/earlier/secrets/shop/db";
+    let scene = Scene::with(&[
+        (gone, SECRET),
+        (gone, b""),
+        ("/app/carts/shop/17", b"no object"),
+        (keys[0], SECRET),
+        (keys[1], &widget("red")),
+    ])
+    .await;
+    scene.change(&keys.map(|key| (key, &b""[..]))).await;
+    let one = "-n shop --at 6 --etcd-prefix /kubernetes.io";
+    let both = format!("{one} --etcd-prefix /openshift.io --etcd-prefix kubernetes.io/");
+    for command in ["keys", "get", "diff", "put-back"] {
+        let run = scene.ok(&format!("{command} {one}")).await;
+        assert!(run.stderr.contains("also has objects below /openshift.io;"), "{command}: {run:?}");
+        let run = scene.ok(&format!("{command} {both}")).await;
+        assert!(!run.stderr.contains("also has objects"), "{command}: {run:?}");
+    }
+    let run = scene.ok("keys -n shop --at 6").await;
+    assert!(run.stderr.contains("below /kubernetes.io, /openshift.io;"), "{run:?}");
+    assert_eq!(
+        scene.json(&format!("get {both} -o json")).await["items"].as_array().unwrap().len(),
+        2
+    );
+    assert_eq!(scene.json(&format!("get secret/db {both} -o json")).await["kind"], "Secret");
+    let run = scene.run(&format!("get secret/d {both}")).await;
+    assert!(run.fails(1).contains("shop/d and /openshift.io/secrets/shop/d)"), "{run:?}");
+
+    scene.ok(&format!("put-back {both} --yes")).await;
+    let client = scene.cluster.client(0).await;
+    for key in keys {
+        assert_eq!(client.get_prefix(key.as_bytes()).await.unwrap().len(), 1, "{key}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn manifests_come_in_an_order_and_form_that_kubernetes_keeps() {
+    let object = |kind: &str, name: &str| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": name, "namespace": "shop"}});
+    let token = |name: &str, account: &str| {
+        let mut secret = object("Secret", name);
+        secret["type"] = "kubernetes.io/service-account-token".into();
+        secret["data"] =
+            json!({"token": "b2xk", "ca.crt": "Y2E=", "namespace": "c2hvcA==", "own": "eA=="});
+        secret["metadata"]["annotations"] = json!({
+            "kubernetes.io/service-account.name": account, "kubernetes.io/service-account.uid": "1",
+        });
+        secret
+    };
+    let mut large = object("ConfigMap", "large");
+    large["data"] = json!({"text": "x".repeat(300_000)});
+    let in_order = [
+        object("ServiceAccount", "ci"),
+        token("z-token", "ci"),
+        object("ServiceAccount", "ci-2"),
+        token("orphan", "gone"),
+        object("Secret", "db"),
+        large,
+        object("Pod", "web"),
+        object("Endpoints", "api"),
+        object("ResourceQuota", "limit"),
+    ];
+    let name = |object: &Value| object["metadata"]["name"].as_str().unwrap().to_owned();
+    let stored = in_order.each_ref().map(|it| {
+        let plural = it["kind"].as_str().unwrap().to_lowercase();
+        (format!("/registry/{plural}s/shop/{}", name(it)), it.to_string())
+    });
+    let scene =
+        Scene::with(&stored.each_ref().map(|(key, value)| (&**key, value.as_bytes()))).await;
+
+    let run = scene.ok("get -n shop --for-apply -o json").await;
+    let list: Value = serde_json::from_str(&run.stdout).unwrap();
+    let items = list["items"].as_array().unwrap();
+    assert_eq!(items.iter().map(name).collect::<Vec<_>>(), in_order.each_ref().map(name));
+    assert_eq!(items[1]["data"], json!({"own": "eA=="}));
+    assert_eq!(
+        items[1]["metadata"]["annotations"],
+        json!({"kubernetes.io/service-account.name": "ci"})
+    );
+    assert_eq!(items[3], in_order[3]);
+    for words in [
+        "z-token: the token is left out",
+        "orphan: Kubernetes deletes this token Secret",
+        "large is too large for a client-side apply; use `kubectl apply --server-side`",
+    ] {
+        assert!(run.stderr.contains(words), "{}", run.stderr);
+    }
+    assert_eq!(run.stderr.matches("warning").count(), 3, "{}", run.stderr);
+    assert_eq!(scene.json("get secret/z-token -n shop --for-apply -o json").await, in_order[1]);
 }

@@ -2,12 +2,15 @@
 
 mod patch;
 
+use std::sync::Arc;
+
 use anyhow::ensure;
 use archive::layout::LATEST;
-use archive_reader::{Difference, RestorePlan, Rows, Target, Values, differences, input};
+use archive_reader::{Difference, Keyspace, RestorePlan, Rows, Target, Values, differences, input};
 use serde::Serialize;
 
 use crate::flags::args::{ScopeArgs, SourceArgs};
+use crate::flags::at_rest::AtRestArgs;
 use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
 use crate::reading::opened::Opened;
 use crate::reading::selection::objects::Unmatched;
@@ -35,6 +38,8 @@ pub(crate) struct DiffArgs {
     #[command(flatten)]
     pub filter: FilterArgs,
     #[command(flatten)]
+    pub at_rest: AtRestArgs,
+    #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
     pub store: SourceArgs,
@@ -59,17 +64,21 @@ struct Row {
 }
 
 pub(super) async fn run(args: DiffArgs) -> anyhow::Result<()> {
+    let at_rest = args.at_rest.read()?;
     let (mut selected, naming) = args.filter.read()?;
-    let opened = Opened::new(&args.store, &args.scope).await?;
+    let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
     let mut from = opened.plan(args.choice.lenient(args.from)?).await?;
     let mut to = opened.plan(args.choice.lenient(args.to)?).await?;
     check_order(&from, &to)?;
     let naming = naming.learn_at(&opened, &to).await?.learn_at(&opened, &from).await?;
-    selected.named.extend(naming.finish()?);
+    selected.named.extend(naming.clone().finish()?);
     // One after the other, because each needs disk space for a database.
     let unmatched = Unmatched(selected.named.clone());
-    let before = side(&opened, &mut from, &selected, unmatched, args.patch).await?;
-    let after = side(&opened, &mut to, &selected, before.unmatched, args.patch).await?;
+    let keyspace = Arc::new(opened.keyspace(&mut from).await?);
+    naming.warn_of_other_prefixes(&keyspace).await?;
+    let before = side(&opened, keyspace, &selected, unmatched, args.patch).await?;
+    let keyspace = Arc::new(opened.keyspace(&mut to).await?);
+    let after = side(&opened, keyspace, &selected, before.unmatched, args.patch).await?;
     // Damage may have shortened `latest`.
     check_order(&from, &to)?;
     announce("from", &from);
@@ -78,7 +87,8 @@ pub(super) async fn run(args: DiffArgs) -> anyhow::Result<()> {
     let (is_json, width) = (args.store.json, to.revision.to_string().len().max("REVISION".len()));
     blocking(move || {
         let values = before.values.zip(after.values);
-        let mut patches = values.map(|(before, after)| Patches::new(before, after)).transpose()?;
+        let mut patches =
+            values.map(|(before, after)| Patches::new(before, after, at_rest)).transpose()?;
         let all = differences(before.rows, after.rows)?.map(|difference| {
             let difference = difference?;
             let patch = patches.as_mut().map(|all| all.take(&difference)).transpose()?;
@@ -91,12 +101,12 @@ pub(super) async fn run(args: DiffArgs) -> anyhow::Result<()> {
 
 async fn side(
     opened: &Opened,
-    plan: &mut RestorePlan,
+    keyspace: Arc<Keyspace>,
     selected: &Selected,
     mut unmatched: Unmatched,
     with_values: bool,
 ) -> anyhow::Result<Side> {
-    let (keyspace, selection) = (opened.keyspace(plan).await?, selected.selection());
+    let selection = selected.selection();
     let _bar = Bar::new("sorting keys", opened.is_quiet);
     blocking(move || {
         if !unmatched.0.is_empty() {

@@ -1,5 +1,6 @@
 //! `get`: prints the value of a key at a moment, or Kubernetes objects.
 
+mod manifests;
 mod objects;
 
 use std::ffi::OsString;
@@ -11,12 +12,15 @@ use anyhow::bail;
 use archive::layout::LATEST;
 use archive_reader::{Keyspace, RestorePlan, Target, input, parse_key, printable, show_key};
 use base64::{Engine, engine::general_purpose::STANDARD};
+use encryption::KeyLabel;
+use kube_objects::Keys;
 use serde_json::json;
 use snapshot::Record;
 
 use super::keys::Key;
 use crate::error::Usage;
 use crate::flags::args::{ScopeArgs, SourceArgs};
+use crate::flags::at_rest::AtRestArgs;
 use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
 use crate::reading::opened::Opened;
 use crate::reading::selection;
@@ -42,13 +46,15 @@ pub(crate) struct GetArgs {
     #[arg(short, long, value_name = "FORMAT")]
     pub output: Option<Format>,
 
-    /// Remove the fields that Kubernetes sets, so that `kubectl apply` can create the object again. An object with
-    /// unknown fields needs --allow-inexact
+    /// Remove the fields that Kubernetes sets and order the objects, so that `kubectl apply --server-side` can create
+    /// them again. An object with unknown fields needs --allow-inexact
     #[arg(long)]
     pub for_apply: bool,
 
     #[command(flatten)]
     pub objects: ObjectArgs,
+    #[command(flatten)]
+    pub at_rest: AtRestArgs,
     #[command(flatten)]
     pub choice: ChoiceArgs,
     #[command(flatten)]
@@ -63,16 +69,18 @@ pub(super) async fn run(args: GetArgs) -> anyhow::Result<()> {
             Usage("--json describes the key; for the object, pass -o json instead".into()).into()
         );
     }
+    let printer = args.printer()?;
     if !args.objects.is_used() {
-        return by_key(&args).await;
+        return by_key(&args, printer).await;
     }
     if args.key_from.is_some() {
         return Err(Usage("--key-from names a key, so omit -n and -A".into()).into());
     }
     let naming = args.objects.naming(&args.key)?;
     let (plan, keyspace) = args.open().await?;
+    naming.warn_of_other_prefixes(&keyspace).await?;
     let named = naming.learn(&keyspace).await?.finish()?;
-    by_name(&args, &plan, keyspace, named).await
+    by_name(&args, printer, &plan, keyspace, named).await
 }
 
 impl GetArgs {
@@ -80,13 +88,17 @@ impl GetArgs {
         self.output.is_some() || self.for_apply
     }
 
-    fn printer(&self) -> Printer {
-        let format = self.output.unwrap_or(Format::Yaml);
-        Printer { format, for_apply: self.for_apply, allow_inexact: self.choice.allow_inexact }
+    fn printer(&self) -> anyhow::Result<Printer> {
+        Ok(Printer {
+            format: self.output.unwrap_or(Format::Yaml),
+            for_apply: self.for_apply,
+            allow_inexact: self.choice.allow_inexact,
+            at_rest: self.at_rest.read()?,
+        })
     }
 
     async fn open(&self) -> anyhow::Result<(RestorePlan, Arc<Keyspace>)> {
-        let opened = Opened::new(&self.store, &self.scope).await?;
+        let opened = Opened::choosing(&self.store, &self.scope, self.choice).await?;
         let mut plan = opened.plan(self.choice.lenient(self.at)?).await?;
         let keyspace = opened.keyspace(&mut plan).await?;
         Ok((plan, Arc::new(keyspace)))
@@ -100,7 +112,7 @@ impl GetArgs {
     }
 }
 
-async fn by_key(args: &GetArgs) -> anyhow::Result<()> {
+async fn by_key(args: &GetArgs, printer: Printer) -> anyhow::Result<()> {
     let (raw, key) = match (&args.key[..], &args.key_from) {
         ([raw], _) => (raw.as_encoded_bytes(), parse_key(raw.as_encoded_bytes())),
         ([], Some(file)) => (&[][..], selection::key_from(file)?),
@@ -116,10 +128,9 @@ async fn by_key(args: &GetArgs) -> anyhow::Result<()> {
         found = args.find(&keyspace, raw).await?;
     }
     // A single object can be described by --json, and a list cannot.
-    let second =
-        args.objects.second_reading(raw).filter(|it| !args.store.json || single(it).is_some());
+    let second = args.objects.second_reading(raw).filter(|it| !args.store.json || is_single(it));
     if let Some(named) = second.filter(|_| found.is_none()) {
-        return by_name(args, &plan, keyspace, vec![named]).await;
+        return by_name(args, printer, &plan, keyspace, vec![named]).await;
     }
     let advice = if found.is_none() { hint(&key) } else { "" };
     let row = existing(found, &key, &plan, advice)?;
@@ -127,7 +138,10 @@ async fn by_key(args: &GetArgs) -> anyhow::Result<()> {
         return describe(&row, &plan);
     }
     if args.decodes() {
-        return args.printer().one(&row.key, &row.value, row.mod_revision);
+        return printer.one(&row.key, &row.value, row.mod_revision);
+    }
+    if !printer.at_rest.is_empty() && KeyLabel::of(&row.value).is_some() {
+        output::note("these are the stored bytes; pass -o yaml to decrypt them");
     }
     if io::stdout().is_terminal() {
         if kube_objects::decode(&row.value).is_ok() {
@@ -143,23 +157,33 @@ async fn by_key(args: &GetArgs) -> anyhow::Result<()> {
 
 async fn by_name(
     args: &GetArgs,
+    printer: Printer,
     plan: &RestorePlan,
     keyspace: Arc<Keyspace>,
     named: Vec<Named>,
 ) -> anyhow::Result<()> {
-    let (printer, when) = (args.printer(), format!("at revision {}", plan.revision));
+    let when = format!("at revision {}", plan.revision);
     if let [only] = &named[..]
-        && let Some(key) = single(only)
+        && is_single(only)
     {
-        let Some(found) = args.find(&keyspace, key).await? else {
-            announce("using", plan);
-            bail!("{}", only.not_found(&when));
-        };
-        let row = existing(Some(found), key, plan, "")?;
-        if args.store.json {
-            return describe(&row, plan);
+        let mut found = Vec::new();
+        for part in &only.parts {
+            found.extend(args.find(&keyspace, part.start()).await?);
         }
-        return printer.one(&row.key, &row.value, row.mod_revision);
+        // The same name below several prefixes makes a list.
+        if found.iter().filter(|row| !row.is_deletion).count() <= 1 {
+            let best = found.into_iter().max_by_key(|row| (!row.is_deletion, row.mod_revision));
+            let Some(best) = best else {
+                announce("using", plan);
+                bail!("{}", only.not_found(&when));
+            };
+            let key = best.key.clone();
+            let row = existing(Some(best), &key, plan, "")?;
+            if args.store.json {
+                return describe(&row, plan);
+            }
+            return printer.one(&row.key, &row.value, row.mod_revision);
+        }
     }
     if args.store.json {
         return Err(
@@ -170,11 +194,9 @@ async fn by_name(
     blocking(move || printer.all(&keyspace, &named, &when)).await
 }
 
-fn single(named: &Named) -> Option<&[u8]> {
-    match &named.parts[..] {
-        [only] if only.is_single() => Some(only.start()),
-        _ => None,
-    }
+/// Whether it names one object below each prefix.
+fn is_single(named: &Named) -> bool {
+    named.parts.iter().all(Keys::is_single)
 }
 
 /// Says which data is used, and fails if the key did not exist in it.

@@ -3,12 +3,14 @@
 use std::convert::Infallible;
 use std::io::IsTerminal;
 
-use anyhow::{Context, bail, ensure};
-use archive_reader::{KeyValue, Keyspace, printable, show_key};
-use kube_objects::{Error, Object};
+use anyhow::{Context, anyhow, ensure};
+use archive_reader::{KeyValue, Keyspace, Sorter, printable, show_key};
+use encryption::AtRest;
+use kube_objects::Object;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::manifests::Manifests;
 use crate::reading::selection;
 use crate::reading::selection::objects::Named;
 use crate::terminal::output::{self, Streamed, counted};
@@ -19,12 +21,16 @@ pub(crate) enum Format {
     Json,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct Printer {
     pub format: Format,
     pub for_apply: bool,
     pub allow_inexact: bool,
+    pub at_rest: AtRest,
 }
+
+/// A key, the stored bytes of its value, and its revision.
+type Row = (Vec<u8>, Vec<u8>, u64);
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -35,8 +41,8 @@ struct List<'a> {
 }
 
 impl Printer {
-    pub fn one(self, key: &[u8], value: &[u8], revision: u64) -> anyhow::Result<()> {
-        let object = self.object(key, value, revision)?;
+    pub fn one(&self, key: &[u8], value: &[u8], revision: u64) -> anyhow::Result<()> {
+        let object = self.object(key, value, revision, &mut Manifests::default())?;
         match self.format {
             Format::Yaml => print_yaml(&object.to_yaml()?),
             Format::Json => output::json(&object.json),
@@ -45,7 +51,7 @@ impl Printer {
 
     /// Prints YAML documents or a JSON `List`. An object that cannot be printed is named, and fails the command at the
     /// end. Blocks.
-    pub fn all(self, keyspace: &Keyspace, named: &[Named], when: &str) -> anyhow::Result<()> {
+    pub fn all(&self, keyspace: &Keyspace, named: &[Named], when: &str) -> anyhow::Result<()> {
         let mut all = Vec::new();
         for one in named {
             let parts = one.parts.iter().map(|part| keyspace.values(&selection::of_objects(part)));
@@ -58,11 +64,38 @@ impl Printer {
             }
             all.push(live);
         }
+        let rows = all.into_iter().flatten().map(|row| {
+            let KeyValue { key, revision, value, .. } = row?;
+            Ok((key, value.unwrap_or_default(), revision))
+        });
+        if self.for_apply { self.print(self.ordered(rows)?) } else { self.print(rows) }
+    }
+
+    /// Sorts the stored bytes, because decrypted ones must not reach a temporary file.
+    fn ordered<I: Iterator<Item = anyhow::Result<Row>>>(
+        &self,
+        rows: I,
+    ) -> anyhow::Result<impl Iterator<Item = anyhow::Result<Row>> + use<I>> {
+        let mut sorter = Sorter::default();
+        for (index, row) in rows.enumerate() {
+            let (key, value, revision) = row?;
+            // An object that cannot be decoded is named when its turn comes.
+            let place = self.decode(&key, &value).map(|it| it.place_for_apply());
+            let head = [u64::try_from(index)?, revision, u64::try_from(key.len())?];
+            let head = head.map(u64::to_be_bytes);
+            sorter
+                .push(&place.unwrap_or_default(), &[head.as_flattened(), &key, &value].concat())?;
+        }
+        let entries = sorter.finish()?.entries()?;
+        Ok(entries.map(|entry| unpack(&entry?.1).context("a temporary file is damaged")))
+    }
+
+    fn print(&self, rows: impl Iterator<Item = anyhow::Result<Row>>) -> anyhow::Result<()> {
         let mut left_out = 0_u64;
-        let objects = all.into_iter().flatten().filter_map(|row| {
-            let object = row.map_err(anyhow::Error::from).and_then(|row| {
-                let KeyValue { key, revision, value, .. } = row;
-                self.object(&key, &value.unwrap_or_default(), revision)
+        let mut manifests = Manifests::default();
+        let objects = rows.filter_map(|row| {
+            let object = row.and_then(|(key, value, revision)| {
+                self.object(&key, &value, revision, &mut manifests)
             });
             left_out += u64::from(object.is_err());
             object.inspect_err(|error| output::warn(format!("{error:#}"))).ok()
@@ -76,7 +109,7 @@ impl Printer {
         Ok(())
     }
 
-    fn list(self, mut objects: impl Iterator<Item = Object>) -> anyhow::Result<()> {
+    fn list(&self, mut objects: impl Iterator<Item = Object>) -> anyhow::Result<()> {
         match self.format {
             Format::Yaml => {
                 objects.try_for_each(|it| print_yaml(&format!("---\n{}", it.to_yaml()?)))
@@ -88,9 +121,16 @@ impl Printer {
         }
     }
 
-    fn object(self, key: &[u8], value: &[u8], revision: u64) -> anyhow::Result<Object> {
+    fn object(
+        &self,
+        key: &[u8],
+        value: &[u8],
+        revision: u64,
+        manifests: &mut Manifests,
+    ) -> anyhow::Result<Object> {
+        let decoded = self.decode(key, value);
         let key = show_key(key);
-        let mut object = decode(value).with_context(|| key.to_string())?;
+        let mut object = decoded.with_context(|| key.to_string())?;
         if let Some(summary) = unknown_fields(&object) {
             ensure!(
                 !self.for_apply || self.allow_inexact,
@@ -100,25 +140,26 @@ impl Printer {
         }
         object.set_revision(revision);
         if self.for_apply {
-            if object.has_owners() {
-                output::warn(format!(
-                    "{key}: ownerReferences are left out, because Kubernetes deletes an object whose owner has a new UID"
-                ));
-            }
-            object.prepare_for_apply();
+            manifests.prepare(&key, &mut object);
         }
         Ok(object)
     }
+
+    fn decode(&self, key: &[u8], value: &[u8]) -> anyhow::Result<Object> {
+        let plain = self.at_rest.decrypt(key, value).map_err(|error| {
+            anyhow!("{error}. `put-back` can still restore it, if the API server has the key")
+        })?;
+        kube_objects::decode(&plain)
+            .map_err(|error| anyhow!("{error}; `get KEY` without -o prints its bytes"))
+    }
 }
 
-fn decode(value: &[u8]) -> anyhow::Result<Object> {
-    match kube_objects::decode(value) {
-        Ok(object) => Ok(object),
-        Err(error @ Error::Encrypted(_)) => {
-            bail!("{error}; `put-back` can still restore it, if the API server has the key")
-        }
-        Err(error) => bail!("{error}; `get KEY` without -o prints its bytes"),
-    }
+fn unpack(entry: &[u8]) -> Option<Row> {
+    let head = entry.as_chunks::<8>().0.first_chunk::<3>()?;
+    let [_, revision, length] = head.map(u64::from_be_bytes);
+    let rest = entry.get(size_of_val(head)..)?;
+    let (key, value) = rest.split_at_checked(usize::try_from(length).ok()?)?;
+    Some((key.to_vec(), value.to_vec(), revision))
 }
 
 /// `unknown field 99 in .spec and 2 more`
