@@ -1,6 +1,8 @@
 //! The fuzz targets. Each takes any bytes, and panics if a parser breaks one of its promises.
 
 #[cfg(any(test, feature = "all-targets"))]
+mod at_rest;
+#[cfg(any(test, feature = "all-targets"))]
 mod gzip;
 #[cfg(any(test, feature = "all-targets"))]
 mod inflate;
@@ -18,6 +20,10 @@ pub(crate) type Target = fn(&[u8]);
 
 /// Each name is also a folder in `seeds`.
 pub(crate) const ALL: &[(&str, Target)] = &[
+    #[cfg(any(test, feature = "all-targets"))]
+    ("at-rest", at_rest::value),
+    #[cfg(any(test, feature = "all-targets"))]
+    ("at-rest-config", at_rest::configuration),
     #[cfg(any(test, feature = "all-targets"))]
     ("gzip", gzip::run),
     #[cfg(any(test, feature = "all-targets"))]

@@ -91,6 +91,9 @@ fn read_as_file(bytes: &[u8], checked: Option<&Checked>) {
     for file in [bytes, &bytes[..bytes.len() - 32]] {
         let found = FileReader::open(file).and_then(FileReader::check).ok();
         assert!(checked.is_none() || found.as_ref().map(|it| &it.checked) == checked);
+        for transaction in [snapshot::Transaction::Newest, snapshot::Transaction::Previous] {
+            drop(FileReader::recover(file, transaction).and_then(FileReader::check));
+        }
     }
 }
 
