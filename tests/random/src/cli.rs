@@ -5,6 +5,7 @@
 
 mod api_server;
 mod at_rest;
+mod attachments;
 mod backups;
 mod certificates;
 mod clock;
@@ -16,6 +17,7 @@ mod keyring;
 mod listing;
 mod members;
 mod objects;
+mod plain_restores;
 mod probes;
 mod program;
 mod reads;
@@ -24,6 +26,7 @@ mod retention;
 mod secrets;
 mod selection;
 mod snapshot_files;
+mod standalone;
 mod store;
 mod undo;
 mod upkeep;
@@ -110,10 +113,15 @@ async fn run_all(world: &mut World, operations: &[Operation]) -> Result<Vec<Stri
         world.step_began = world.clock.now();
         let before = world.before();
         let what = || format!("operation {step}, {operation:?}");
+        let mut aspects = world.aspects().await.with_context(what)?;
         if perform(world, operation).await.with_context(what)? {
             ran.push(operation.name());
         }
+        if operation.changes_etcd() {
+            aspects = world.aspects().await.with_context(what)?;
+        }
         world.catch_up().await.with_context(what)?;
+        world.check_untouched(aspects).await.with_context(what)?;
         world.check_retention(operation, &before);
         world.glance(&before).await.with_context(what)?;
     }
@@ -129,6 +137,16 @@ async fn perform(world: &mut World, operation: &Operation) -> Result<bool> {
         Operation::Upgrade => world.upgrade().await,
         Operation::Replace { same_id } => world.replace(same_id).await,
         Operation::Resume => world.resume().await,
+        Operation::RollBack { index, same_id, writes } => {
+            world.roll_back(index, same_id, writes).await
+        }
+        Operation::FetchBumped { request, bump, takes_over, same_id } => {
+            world.fetch_bumped(request, bump, takes_over, same_id).await
+        }
+        Operation::ChangeFile { change } => world.change_file(change),
+        Operation::FetchFiles { request, with_data, occupied } => {
+            world.fetch_files(request, with_data, occupied).await
+        }
         Operation::SaveSnapshot { alarm } => world.save_snapshot(alarm).await,
         Operation::Import => world.import().await,
         Operation::ReadFile { index, form, pipe, by } => {

@@ -3,9 +3,9 @@
 use fastrand::Rng;
 
 use crate::plan::{
-    Alarm, AtRest, Between, Condition, Config, Feature, Form, Grouping, Harm, Keys, Moment,
-    Operation, Part, Plan, Reader, Reason, Request, Scope, Share, Source, Then, Undo, Victim,
-    Which,
+    Alarm, AtRest, Between, Bump, Condition, Config, Feature, FileChange, Form, Grouping, Harm,
+    Keys, Moment, Operation, Part, Plan, Reader, Reason, Request, Scope, Share, Source, Then, Undo,
+    Victim, Which,
 };
 
 const LENGTH: usize = 30;
@@ -33,7 +33,7 @@ const ALWAYS: [Kind; 5] = [
 ];
 
 /// Each seed enables about a third of these groups, so that rare operations meet often.
-const GROUPS: [&[Kind]; 17] = [
+const GROUPS: [&[Kind]; 18] = [
     &[(3, |_| Operation::Compact), (1, |_| Operation::AddUser), (1, |_| Operation::Upgrade)],
     &[(2, |it| Operation::Replace { same_id: it.one_in(3) }), (3, |_| Operation::Resume)],
     &[(5, Generator::save_snapshot), (4, Generator::restore), (1, |_| Operation::Import)],
@@ -51,6 +51,7 @@ const GROUPS: [&[Kind]; 17] = [
     &[(4, Generator::read_file), (2, Generator::restore)],
     &[(4, Generator::undo), (1, Generator::create_objects), (1, Generator::delete_object)],
     &[(4, Generator::get_secret), (1, Generator::create_objects), (2, Generator::usage)],
+    &[(4, Generator::fetch_bumped), (2, Generator::roll_back)],
 ];
 
 const WITH_LOG: [Kind; 2] =
@@ -59,14 +60,35 @@ const WITH_LOG: [Kind; 2] =
 const WITH_COPY: [Kind; 3] =
     [(4, Generator::copy), (2, Generator::copy_partly), (1, |_| Operation::SwapStores)];
 
+const WITH_STANDALONE: [Kind; 5] = [
+    (5, Generator::roll_back),
+    (2, Generator::follow),
+    (1, Generator::fetch_bumped),
+    (1, |it| Operation::Replace { same_id: it.one_in(2) }),
+    (1, |_| Operation::Resume),
+];
+
+const WITH_ATTACHMENTS: [Kind; 2] = [(2, Generator::change_file), (4, Generator::fetch_files)];
+
 pub fn plan(seed: u64) -> Plan {
+    generate(seed, false)
+}
+
+pub fn standalone_plan(seed: u64) -> Plan {
+    generate(seed, true)
+}
+
+fn generate(seed: u64, is_standalone: bool) -> Plan {
     let mut rng = Rng::with_seed(seed);
-    let config = config(&mut rng);
-    let has_log = config.has(Feature::Serve) || rng.u8(..4) > 0;
+    let config = config(&mut rng, is_standalone);
+    let is_served = config.has(Feature::Serve) || config.has(Feature::Standalone);
+    let has_log = is_served || rng.u8(..4) > 0;
     let mut kinds = ALWAYS.to_vec();
     kinds.extend(GROUPS.iter().filter(|_| rng.u8(..3) == 0).flat_map(|group| group.iter()));
     kinds.extend(WITH_LOG.iter().filter(|_| has_log));
     kinds.extend(WITH_COPY.iter().filter(|_| config.has(Feature::Copy)));
+    kinds.extend(WITH_STANDALONE.iter().filter(|_| config.has(Feature::Standalone)));
+    kinds.extend(WITH_ATTACHMENTS.iter().filter(|_| config.has(Feature::Attachments)));
     let weighted = kinds.iter().flat_map(|&(weight, make)| (0..weight).map(move |_| make));
     let makers: Vec<_> = weighted.collect();
 
@@ -84,13 +106,21 @@ pub fn plan(seed: u64) -> Plan {
     Plan { config, operations: [generator.operations, ending].concat() }
 }
 
-fn config(rng: &mut Rng) -> Config {
-    use Feature::{Copy, Encryption, Passwords, Serve, StoreClock, Tls};
+fn config(rng: &mut Rng, is_standalone: bool) -> Config {
+    use Feature::{
+        Attachments, Copy, Encryption, NoLog, Passwords, Serve, Standalone, StoreClock, Tls,
+    };
     let mut features: std::collections::BTreeSet<_> =
         [Tls, Passwords, Encryption, Copy, StoreClock].into_iter().filter(|_| rng.bool()).collect();
-    // `serve` reads etcd's certificates only from a fixed path in /etc.
-    if !features.contains(&Tls) && rng.bool() {
+    if rng.u8(..4) == 0 || is_standalone {
+        features.insert(Standalone);
+        features.extend((rng.u8(..3) == 0).then_some(NoLog));
+    } else if !features.contains(&Tls) && rng.bool() {
+        // The operator's `serve` reads etcd's certificates only from a fixed path in /etc.
         features.insert(Serve);
+    }
+    if features.contains(&Encryption) && rng.bool() {
+        features.insert(Attachments);
     }
     Config { minor: rng.u8(5..=7), features }
 }
@@ -98,7 +128,7 @@ fn config(rng: &mut Rng) -> Config {
 /// Looks at what the run has left, ends all faults, and checks that a backup and a restore work again.
 fn ending(config: &Config) -> Vec<Operation> {
     let store = if config.has(Feature::Copy) { Which::Second } else { Which::First };
-    vec![
+    let mut ending = vec![
         Operation::Verify { store, keys: Keys::All, rebuild: false },
         Operation::Heal,
         Operation::Audit { store: Which::First },
@@ -110,7 +140,11 @@ fn ending(config: &Config) -> Vec<Operation> {
             then: Then::Inspect,
             kill_at: None,
         },
-    ]
+    ];
+    if config.has(Feature::Standalone) {
+        ending.insert(2, Operation::Follow { keys: Keys::All, kill_at: None });
+    }
+    ending
 }
 
 struct Generator {
@@ -191,7 +225,46 @@ impl Generator {
     }
 
     fn follow(&mut self) -> Operation {
-        Operation::Follow { keys: self.keys(), kill_at: self.kill_at(&LOG_POINTS) }
+        let mut points = LOG_POINTS.to_vec();
+        if self.config.has(Feature::Standalone) {
+            points.extend(BACKUP_POINTS.iter().chain(&COPY_POINTS));
+        }
+        Operation::Follow { keys: self.keys(), kill_at: self.kill_at(&points) }
+    }
+
+    /// Mostly to a lower revision than that of the newest backup.
+    fn roll_back(&mut self) -> Operation {
+        if !self.has("SaveSnapshot") || self.one_in(3) {
+            self.operations.push(Operation::SaveSnapshot { alarm: None });
+        }
+        self.prepare(Self::write);
+        if !self.one_in(3) {
+            self.prepare(Self::back_up);
+        }
+        let writes = self.pick(&[0, 0, 0, 1, 6]);
+        Operation::RollBack { index: self.back(), same_id: !self.one_in(3), writes }
+    }
+
+    fn fetch_bumped(&mut self) -> Operation {
+        let bump = self.pick(&[Bump::Auto, Bump::Auto, Bump::By(1_000_000_000), Bump::By(2)]);
+        let takes_over = self.rng.bool();
+        Operation::FetchBumped {
+            request: self.request(),
+            bump,
+            takes_over,
+            same_id: self.rng.bool(),
+        }
+    }
+
+    fn change_file(&mut self) -> Operation {
+        use FileChange::{Lose, Renew, ToggleOptional};
+        let change = self.pick(&[Renew, Renew, ToggleOptional, ToggleOptional, Lose]);
+        Operation::ChangeFile { change }
+    }
+
+    fn fetch_files(&mut self) -> Operation {
+        let with_data = self.rng.bool();
+        Operation::FetchFiles { request: self.request(), with_data, occupied: self.one_in(6) }
     }
 
     fn read(&mut self) -> Operation {
@@ -353,10 +426,14 @@ impl Generator {
     }
 
     fn damage(&mut self) -> Operation {
-        use Part::{Data, Manifest, Note, Piece, Run};
+        use Part::{Attachments, Data, Manifest, Note, Piece, Run};
+        let mut parts = vec![Data, Data, Manifest, Piece, Piece, Run, Note];
+        if self.config.has(Feature::Attachments) {
+            parts.extend([Attachments; 2]);
+        }
         Operation::Damage {
             store: self.store(),
-            part: self.pick(&[Data, Data, Manifest, Piece, Piece, Run, Note]),
+            part: self.pick(&parts),
             index: self.back(),
             harm: self.pick(&[Harm::Flip, Harm::Truncate, Harm::Delete, Harm::Forbid]),
         }
@@ -384,6 +461,11 @@ mod tests {
     }
 
     #[test]
+    fn every_seed_can_be_standalone() {
+        assert!((0..50).all(|seed| standalone_plan(seed).config.has(Feature::Standalone)));
+    }
+
+    #[test]
     fn a_plan_survives_its_file() {
         for plan in (0..50).map(plan) {
             assert_eq!(serde_json::from_str::<Plan>(&plan.to_json().unwrap()).unwrap(), plan);
@@ -391,14 +473,16 @@ mod tests {
     }
 
     #[test]
-    fn fifty_seeds_cover_every_possible_pair_of_features() {
-        let configs: Vec<_> = (0..50).map(|seed| plan(seed).config).collect();
+    fn seeds_cover_every_possible_pair_of_features() {
+        use Feature::{NoLog, Serve, Standalone, Tls};
+        let impossible = [(Tls, Serve), (Serve, Standalone), (Serve, NoLog)];
+        let configs: Vec<_> = (0..500).map(|seed| plan(seed).config).collect();
         let features: BTreeSet<_> = configs.iter().flat_map(|it| it.features.clone()).collect();
-        assert_eq!(features.len(), 6);
+        assert_eq!(features.len(), 9);
         for &one in &features {
             for &other in features.range(one..) {
                 let is_covered = configs.iter().any(|it| it.has(one) && it.has(other));
-                assert_eq!(is_covered, (one, other) != (Feature::Tls, Feature::Serve));
+                assert_eq!(is_covered, !impossible.contains(&(one, other)));
             }
         }
     }

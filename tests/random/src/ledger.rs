@@ -89,6 +89,22 @@ impl Ledger {
         id
     }
 
+    /// Whether the running etcd has descended from a state, so that no restore has undone it.
+    pub fn leads_to_present(&self, earlier: StateId) -> bool {
+        let mut states = std::iter::successors(Some(self.current()), |id| match self[*id].origin {
+            Origin::Empty => None,
+            Origin::Written(before) | Origin::Continued(before) => Some(before),
+        });
+        let earlier = &self[earlier];
+        states.any(|id| self[id].revision == earlier.revision && self[id].data == earlier.data)
+    }
+
+    /// The earliest time at which another etcd took the place of the one that had this state.
+    pub fn replaced(&self, id: StateId) -> Option<Time> {
+        let mut later = self.states.iter().skip(id + 1);
+        later.find(|it| !matches!(it.origin, Origin::Written(_))).map(|it| it.earliest)
+    }
+
     /// Whether different states have this revision.
     pub fn is_ambiguous(&self, revision: i64) -> bool {
         let found = self.find(|it| it.revision == revision);
@@ -175,6 +191,15 @@ mod tests {
         assert_eq!(ledger.writes(2, 4), [(0, 1), (1, 4)]);
         assert_eq!(ledger.writes(3, 4), [(1, 4)]);
         assert_eq!([2, 4, 6].map(|id| ledger.branch(id)), [0, 3, 5]);
+    }
+
+    #[test]
+    fn a_restore_undoes_the_states_after_its_source() {
+        let ledger = ledger();
+        let undone: Vec<_> = (0..7).filter(|&id| !ledger.leads_to_present(id)).collect();
+        assert_eq!(undone, [2]);
+        assert_eq!(ledger.replaced(1), Some(ledger[3].earliest));
+        assert_eq!(ledger.replaced(5), None);
     }
 
     #[test]

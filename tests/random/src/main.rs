@@ -42,6 +42,9 @@ struct Args {
     /// Test the operator on the local Kubernetes, and not the command line
     #[arg(long)]
     kubernetes: bool,
+    /// Give every seed a configuration with `serve --standalone`
+    #[arg(long, conflicts_with_all = ["kubernetes", "replay"])]
+    standalone: bool,
     /// Run this many seeds at a time
     #[arg(long, value_name = "N", default_value = "1", requires = "kubernetes")]
     jobs: NonZeroUsize,
@@ -93,7 +96,8 @@ fn main() -> Result<ExitCode> {
     if args.inside {
         return cli::run_inside(&binaries, &args.out).map(|()| ExitCode::SUCCESS);
     }
-    let plans = plans(&args, generate::plan)?;
+    let generate = if args.standalone { generate::standalone_plan } else { generate::plan };
+    let plans = plans(&args, generate)?;
     run_all(&args, plans, &|plan, folder| cli::run(plan, &binaries, folder))
 }
 

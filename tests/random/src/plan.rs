@@ -35,6 +35,12 @@ pub enum Feature {
     Serve,
     /// The stores' clock stays right when that of the programs is wrong, as with a file server.
     StoreClock,
+    /// `serve --standalone` takes the place of `follow`.
+    Standalone,
+    /// `serve --standalone` writes no change log.
+    NoLog,
+    /// Writers that have a key attach two files.
+    Attachments,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -54,6 +60,29 @@ pub enum Operation {
     },
     /// The etcd that ran before takes the place of the running one.
     Resume,
+    /// etcdutl restores a snapshot file with its old revisions, and clients write at once.
+    RollBack {
+        index: u8,
+        same_id: bool,
+        writes: u8,
+    },
+    /// etcdutl restores the output of `fetch --bump-revision`.
+    FetchBumped {
+        request: Request,
+        bump: Bump,
+        takes_over: bool,
+        same_id: bool,
+    },
+    /// Changes a file that is attached to backups.
+    ChangeFile {
+        change: FileChange,
+    },
+    FetchFiles {
+        request: Request,
+        with_data: bool,
+        /// The folder has another file under the name of an attachment.
+        occupied: bool,
+    },
     SaveSnapshot {
         alarm: Option<Alarm>,
     },
@@ -250,6 +279,22 @@ pub enum Reason {
     Scheduled,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Bump {
+    Auto,
+    By(i64),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum FileChange {
+    /// The file of `--attach` gets new content.
+    Renew,
+    /// It is deleted.
+    Lose,
+    /// The file of `--attach-if-present` is created or deleted.
+    ToggleOptional,
+}
+
 /// An alarm that is raised while a snapshot is taken.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Alarm {
@@ -385,6 +430,7 @@ pub enum Part {
     Manifest,
     Piece,
     Run,
+    Attachments,
     /// Any other file.
     Note,
 }
@@ -419,11 +465,37 @@ impl Config {
     pub fn has(&self, feature: Feature) -> bool {
         self.features.contains(&feature)
     }
+
+    /// Whether `Follow` starts a change log.
+    pub fn has_log(&self) -> bool {
+        !self.has(Feature::Standalone) || !self.has(Feature::NoLog)
+    }
 }
 
 impl Operation {
     pub fn name(&self) -> String {
         format!("{self:?}").chars().take_while(char::is_ascii_alphabetic).collect()
+    }
+
+    /// Whether the tester or `put-back` may change or replace the running etcd.
+    pub fn changes_etcd(&self) -> bool {
+        matches!(
+            self,
+            Self::Write { .. }
+                | Self::Compact
+                | Self::AddUser
+                | Self::Upgrade
+                | Self::Replace { .. }
+                | Self::Resume
+                | Self::RollBack { .. }
+                | Self::FetchBumped { takes_over: true, .. }
+                | Self::CreateObjects { .. }
+                | Self::DeleteObject { .. }
+                | Self::Undo { .. }
+                | Self::Read { command: Reader::PutBack, .. }
+                | Self::Restore { then: Then::Continue { .. }, .. }
+                | Self::RestoreMembers { .. }
+        )
     }
 }
 

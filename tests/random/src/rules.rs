@@ -14,6 +14,7 @@ pub enum Rule {
     Available,
     Retained,
     Unchanged,
+    Untouched,
     Whole,
     Access,
     SameSelection,

@@ -45,7 +45,11 @@ impl World {
         }
         etcd::disarm(&mut self.live.client).await?;
 
-        if !output.is_ok() {
+        // The backup is stored without a file that cannot be read.
+        let lacks_file = self.attaches(&keys) && self.attachments.is_incomplete();
+        let has_result = output.json["id"].is_string() || output.json["unchanged"] == true;
+        let is_stored_anyway = lacks_file && has_result;
+        if !output.is_ok() && !is_stored_anyway {
             let has_cause = output.code == ABORTED || alarm.is_some() || self.may_refuse(&keys);
             if !has_cause || asks_for_uid(&output) {
                 self.unavailable("once", Which::First, &output);
@@ -69,6 +73,13 @@ impl World {
         }
         if stored.id() == Some(output.text("id")) {
             self.taken.insert(output.text("id").to_owned(), extras);
+            // A scheduled backup may turn out to be one that the follower has just taken.
+            if self.attaches(&keys) && reason == Reason::OnDemand {
+                self.attachments.promise(output.text("id"));
+                if !stored.has_files || lacks_file && output.is_ok() {
+                    self.violate(Rule::Whole, "attach", format!("a file is missing, but {output}"));
+                }
+            }
         }
         let was_encrypted = before.backups().last().is_some_and(|it| it.key.is_some());
         if was_encrypted && keys.is_empty() && choice != Keys::Declined && !output.has_warned() {
@@ -100,16 +111,26 @@ impl World {
     /// A command that writes the running etcd's data to the first store.
     pub fn writer(&self, command: &str, choice: Keys, keys: &Held) -> Call {
         let call = self.site.pass(keys.pass(self.on_store(command, Which::First)));
+        let call = if self.attaches(keys) { self.attachments.pass(call) } else { call };
         call.with_some("--uid", self.uid.as_ref())
             .flag_if(choice == Keys::Declined, "--no-encryption")
     }
 
+    /// Attachments need a key.
+    fn attaches(&self, keys: &Held) -> bool {
+        self.config.has(Feature::Attachments) && !keys.is_empty()
+    }
+
     /// Whether the manual gives a writer a reason to refuse: the store, a missing key, or another history.
     pub fn may_refuse(&self, keys: &Held) -> bool {
+        self.cannot_write(keys) || self.has_other_history()
+    }
+
+    pub fn cannot_write(&self, keys: &Held) -> bool {
         let store = self.store(Which::First);
         let mut objects = store.contents.objects.iter();
         let lacks_key = objects.any(|it| it.key.is_some() && !keys.opens(it.key.as_ref()));
-        !store.is_writable() || lacks_key || self.has_other_history()
+        !store.is_writable() || lacks_key
     }
 
     fn has_other_history(&self) -> bool {

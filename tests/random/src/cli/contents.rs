@@ -23,6 +23,8 @@ pub struct Object {
     /// The last state that it holds.
     pub state: StateId,
     pub key: Option<String>,
+    /// Whether a backup was stored with attachments.
+    pub has_files: bool,
     /// When the tester first saw it in any store.
     pub seen: Time,
     /// Whether its files, and the file that describes a piece's run, are as they were written.
@@ -230,12 +232,13 @@ impl Catalog {
         };
         if !self.objects.contains_key(path) {
             let Some((kind, revision)) = parse(path) else { return Ok(None) };
-            let key = match kind {
+            let (key, has_files) = match kind {
                 Kind::Backup { .. } => {
                     let manifest: Value = serde_json::from_slice(&fs::read(cluster.join(path))?)?;
-                    manifest["encryption"]["key"].as_str().map(str::to_owned)
+                    let key = manifest["encryption"]["key"].as_str().map(str::to_owned);
+                    (key, manifest["attachments"].is_object())
                 }
-                Kind::Piece { .. } => self.key_of_run(folder, beside("run-")),
+                Kind::Piece { .. } => (self.key_of_run(folder, beside("run-")), false),
             };
             // A merged piece may be of an etcd that no longer runs.
             let mut earlier = self.objects.values().filter(|it| it.path.starts_with(folder));
@@ -250,6 +253,7 @@ impl Catalog {
                 kind,
                 state,
                 key,
+                has_files,
                 seen: now,
                 is_intact: true,
                 is_broken: false,

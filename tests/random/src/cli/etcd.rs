@@ -155,7 +155,7 @@ pub async fn leases(client: &mut Client) -> Result<BTreeSet<i64>> {
     Ok(client.leases().await?.leases().iter().map(etcd_client::LeaseStatus::id).collect())
 }
 
-async fn alarms(client: &mut Client) -> Result<Vec<(u64, AlarmType)>> {
+pub async fn alarms(client: &mut Client) -> Result<Vec<(u64, AlarmType)>> {
     let response = client.alarm(AlarmAction::Get, AlarmType::None, None).await?;
     Ok(response.alarms().iter().map(|it| (it.member_id(), it.alarm())).collect())
 }

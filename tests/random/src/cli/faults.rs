@@ -9,7 +9,7 @@ use std::{
 use anyhow::Result;
 use fastrand::Rng;
 
-use super::world::World;
+use super::{attachments, world::World};
 use crate::plan::{Condition, Feature, Harm, Part, Share, Which, from_end};
 
 impl World {
@@ -146,6 +146,7 @@ fn part_of(path: &str) -> Option<Part> {
         ("data.", Part::Data),
         ("manifest-", Part::Manifest),
         ("run", Part::Run),
+        (attachments::STORED, Part::Attachments),
         ("0000", Part::Piece),
     ];
     Some(starts.iter().find(|it| name.starts_with(it.0)).map_or(Part::Note, |it| it.1))

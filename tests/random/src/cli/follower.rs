@@ -1,4 +1,4 @@
-//! The program that writes the change log: `follow` or `serve`.
+//! The program that writes the change log: `follow` or `serve`, also with `--standalone`.
 
 use std::{
     fs::{self, File},
@@ -20,9 +20,9 @@ use crate::plan::{Feature, Keys, Which};
 
 /// How long the change log is kept.
 pub const KEEP_HOURS: i64 = 2;
-const MAX_LOSS: &str = "1s";
+pub const MAX_LOSS: &str = "1s";
 /// How long the tester still waits for a follower that has complained.
-const GRACE: Duration = Duration::from_secs(3);
+pub const GRACE: Duration = Duration::from_secs(3);
 
 impl World {
     /// Starts the follower, or restarts it with the present keys and UID.
@@ -31,6 +31,10 @@ impl World {
         let keys = self.keyring.hold_to_write(choice)?;
         let call = if self.config.has(Feature::Serve) {
             self.serve(&keys)?
+        } else if self.config.has(Feature::Standalone) {
+            // It chooses the UID, and `once` beside it uses the same.
+            self.uid = None;
+            self.standalone(choice, &keys)?
         } else {
             let call = self.writer("follow", choice, &keys).with("--max-loss", MAX_LOSS);
             call.with("--keep", format!("{KEEP_HOURS}h"))
@@ -47,6 +51,7 @@ impl World {
             earlier_files,
             knows_damage,
             reached: None,
+            protected: None,
         });
         Ok(true)
     }
@@ -80,22 +85,18 @@ impl World {
 
     /// Scans the stores, after the follower has stored etcd's state, has exited, or has said why it cannot.
     pub async fn catch_up(&mut self) -> Result<()> {
+        if self.config.has(Feature::Standalone) {
+            self.await_protection().await?;
+        }
         let start = Instant::now();
         loop {
             self.scan()?;
-            let Some(follower) = &mut self.follower else { return Ok(()) };
-            let status = follower.child.try_wait()?;
+            if self.has_exited()? {
+                return Ok(());
+            }
+            let Some(follower) = &self.follower else { return Ok(()) };
             let said = fs::read_to_string(&follower.log)?;
             let keys = follower.keys.clone();
-            if let Some(status) = status {
-                println!("the follower exited with {status}: {said}");
-                self.follower = None;
-                let has_cause = status.code() == Some(1) && self.may_refuse(&keys);
-                if status.code() != Some(ABORTED) && !has_cause {
-                    self.unavailable("follower", Which::First, format!("{status}: {said}"));
-                }
-                return self.scan();
-            }
             let is_caught_up = self.is_caught_up();
             if is_caught_up && let Some(follower) = &mut self.follower {
                 follower.reached = Some(self.ledger.current());
@@ -104,7 +105,7 @@ impl World {
                 println!("waited {:.1?} for the follower", start.elapsed());
                 return Ok(());
             }
-            let has_cause = self.may_refuse(&keys) || self.store(Which::First).is_tampered;
+            let has_cause = self.follower_may_refuse(&keys) || self.store(Which::First).is_tampered;
             if !said.is_empty() && has_cause && start.elapsed() > GRACE {
                 println!("the follower is behind, and is stopped: {said}");
                 return self.stop_following(true).await.map(drop);
@@ -118,8 +119,34 @@ impl World {
         }
     }
 
+    /// Judges and forgets a follower that has exited by itself.
+    pub fn has_exited(&mut self) -> Result<bool> {
+        let Some(follower) = &mut self.follower else { return Ok(false) };
+        let Some(status) = follower.child.try_wait()? else { return Ok(false) };
+        let said = fs::read_to_string(&follower.log)?;
+        let keys = follower.keys.clone();
+        println!("the follower exited with {status}: {said}");
+        self.follower = None;
+        let has_cause = status.code() == Some(1) && self.follower_may_refuse(&keys);
+        if status.code() != Some(ABORTED) && !has_cause {
+            self.unavailable("follower", Which::First, format!("{status}: {said}"));
+        }
+        self.scan()?;
+        Ok(true)
+    }
+
+    /// Another history is no excuse for `serve --standalone`.
+    fn follower_may_refuse(&self, keys: &Held) -> bool {
+        if self.config.has(Feature::Standalone) {
+            self.cannot_write(keys)
+        } else {
+            self.may_refuse(keys)
+        }
+    }
+
     fn is_caught_up(&self) -> bool {
-        let Some(follower) = &self.follower else { return true };
+        let follower = self.follower.as_ref().filter(|_| self.config.has_log());
+        let Some(follower) = follower else { return true };
         let contents = &self.store(Which::First).contents;
         let new = contents.files.iter().filter(|it| !follower.earlier_files.contains(it));
         let uids: Vec<_> = new.filter_map(|it| Some(it.split_once("/log/")?.0)).collect();
@@ -155,7 +182,7 @@ impl World {
         // A backup fails if its own reservation is harmed while it runs, and the follower has had no time to retry it.
         let is_harmed = self.store(Which::First).is_tampered && said.contains("/attempt.json");
         let has_cause = is_killed || is_harmed || status.code() == Some(ABORTED);
-        if !status.success() && !has_cause && !self.may_refuse(&follower.keys) {
+        if !status.success() && !has_cause && !self.follower_may_refuse(&follower.keys) {
             self.unavailable("follower", Which::First, format!("{status} after SIGTERM: {said}"));
         }
         Ok(true)

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{contents::Contents, follower::KEEP_HOURS, world::World};
+use super::{
+    contents::{Contents, Object},
+    follower::KEEP_HOURS,
+    world::World,
+};
 use crate::{
     ledger::StateId,
     plan::{Feature, Operation, Which},
@@ -37,7 +41,9 @@ impl World {
         self.check_encryption(&before.contents[0].files);
         let has_follower = before.had_follower || matches!(operation, Operation::Follow { .. });
         for which in [Which::First, Which::Second] {
-            let is_tended = which == Which::First || self.config.has(Feature::Serve);
+            let is_standalone = self.config.has(Feature::Standalone);
+            let is_tended =
+                which == Which::First || self.config.has(Feature::Serve) || is_standalone;
             let own = match *operation {
                 Operation::Prune { store, .. } if store == which => Licence::Backups,
                 Operation::Copy { expire_log: true, .. } if which == Which::Second => {
@@ -53,8 +59,38 @@ impl World {
                 let rule =
                     if licence == Licence::Nothing { Rule::Unchanged } else { Rule::Retained };
                 self.violate(rule, &subject, format!("the {which:?} store lost {loss}"));
+            } else if is_standalone
+                && is_follower
+                && let Some(loss) = self.undone_loss(which, &before.contents[which as usize])
+            {
+                self.violate(Rule::Retained, "undone", format!("the {which:?} store lost {loss}"));
             }
         }
+    }
+
+    /// An archive that `serve --standalone` has left keeps a backup, and its last state for as long as a log is kept.
+    fn undone_loss(&self, which: Which, before: &Contents) -> Option<String> {
+        let store = self.store(which);
+        // Unencrypted data ages out once there is an encrypted backup.
+        if store.is_tampered || before.mixes_keys() || store.contents.mixes_keys() {
+            return None;
+        }
+        let border = self.clock.now().right - KEEP_HOURS * 3_600_000;
+        before.backups().iter().find_map(|backup| {
+            let is_own = |it: &Object| it.uid == backup.uid;
+            let last = before.objects.iter().rfind(|it| is_own(it))?.state;
+            let replaced = self.ledger.replaced(last)?;
+            let had = before.reach_with(&self.ledger, is_own).all;
+            let has = store.contents.reach_with(&self.ledger, is_own).all;
+            let is_in_use = store.contents.objects.iter().any(|it| is_own(it) && it.state > last);
+            let is_recent = self.clock.can_tell_age() && replaced.right > border && !is_in_use;
+            let last = self.ledger.original(last);
+            if has.is_empty() {
+                return Some(format!("the last backup of {}", backup.uid));
+            }
+            let is_lost = is_recent && had.contains(&last) && !has.contains(&last);
+            is_lost.then(|| format!("state {last}, the last of {}", backup.uid))
+        })
     }
 
     fn loss(&self, which: Which, before: &Contents, licence: Licence) -> Option<String> {

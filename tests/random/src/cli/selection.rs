@@ -227,7 +227,7 @@ impl World {
     }
 
     /// Whether a backup in the store was taken while etcd reported corruption.
-    fn has_alarm(&self, which: Which) -> bool {
+    pub fn has_alarm(&self, which: Which) -> bool {
         let backups = self.store(which).contents.backups();
         let mut extras = backups.iter().filter_map(|it| self.taken.get(it.id()?));
         extras.any(|it| it.alarm == Some(Alarm::Corrupt))

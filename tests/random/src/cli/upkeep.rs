@@ -166,8 +166,9 @@ impl World {
         // Damage counts if it costs a backup or a state.
         let whole = store.contents.reach_with(&self.ledger, opens).all;
         let usable = store.contents.reach_with(&self.ledger, |it| opens(it) && !it.is_broken).all;
+        let is_harmed = |it: &Object| !it.is_intact || self.has_lost_files(store, it);
         let is_damaged =
-            whole != usable || store.contents.backups().iter().any(|it| opens(it) && !it.is_intact);
+            whole != usable || store.contents.backups().iter().any(|it| opens(it) && is_harmed(it));
         let has_log = !before.reach(&self.ledger, &keys).logged.is_empty();
         // If the latest changes are of an etcd with lower revisions, they do not continue the newest backup.
         let is_sound = !store.is_tampered && !before.outranks_a_later_etcd(&self.ledger);

@@ -16,12 +16,14 @@ use tokio::io::AsyncWriteExt;
 
 use super::{
     api_server::Deletion,
+    attachments::Attachments,
     clock::Clock,
     contents::Catalog,
     etcd::{FIRST_TOKEN, Site},
     keyring::{Held, Keyring},
     objects::Registry,
     program::{ABORTED, Call, Output, tool},
+    standalone::Protected,
     store::{Store, files, mount_memory},
 };
 use crate::{
@@ -62,6 +64,8 @@ pub struct Follower {
     pub knows_damage: bool,
     /// The last state that it has stored.
     pub reached: Option<StateId>,
+    /// Only for `serve --standalone`.
+    pub protected: Option<Protected>,
 }
 
 pub struct World {
@@ -71,6 +75,7 @@ pub struct World {
     pub clock: Clock,
     pub site: Site,
     pub keyring: Keyring,
+    pub attachments: Attachments,
     pub stores: [Store; 2],
     pub catalog: Catalog,
     pub ledger: Ledger,
@@ -114,6 +119,7 @@ impl World {
             step_began: clock.now(),
             clock,
             keyring,
+            attachments: Attachments::new(&folder.join("attached"))?,
             stores: [Store::new(&folder.join("a"))?, Store::new(&folder.join("b"))?],
             catalog: Catalog::default(),
             ledger: Ledger::default(),

@@ -1,0 +1,132 @@
+//! Restores a file with `etcdutl snapshot restore` and none of its options for revisions, as distributions do.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::Result;
+use etcd_client::Client;
+
+use super::{
+    etcd::{self, FIRST_TOKEN},
+    program::{Output, tool},
+    selection::Selection,
+    world::World,
+};
+use crate::{
+    ledger::{Origin, StateId},
+    plan::{Bump, Request, from_end},
+    rules::Rule,
+};
+
+const FILE: &str = "plain.db";
+
+impl World {
+    pub async fn roll_back(&mut self, index: u8, same_id: bool, writes: u8) -> Result<bool> {
+        let Some(snapshot) = from_end(&self.snapshots, index).cloned() else { return Ok(false) };
+        fs::write(self.folder.join(FILE), &snapshot.bytes)?;
+        let folder = self.restore_plainly(same_id)?;
+        self.take_over(&folder).await?;
+        self.record(0, Origin::Continued(snapshot.state)).await?;
+        self.write(writes, index.into()).await
+    }
+
+    pub async fn fetch_bumped(
+        &mut self,
+        request: Request,
+        bump: Bump,
+        takes_over: bool,
+        same_id: bool,
+    ) -> Result<bool> {
+        let Some(selection) = self.select(request)? else { return Ok(false) };
+        let value = match bump {
+            Bump::Auto => "auto".to_owned(),
+            Bump::By(number) => number.to_string(),
+        };
+        let call = selection.sidecar(self, "fetch").with("--bump-revision", value);
+        let output = self.call(&call.with("--output", FILE).flag("--force")).await?;
+        if !output.is_ok() {
+            // `auto` needs the revisions of the whole store.
+            if bump != Bump::Auto || !self.store(request.store).is_tampered {
+                self.judge(&selection, &output, &[]);
+            }
+            return Ok(true);
+        }
+        let folder = self.restore_plainly(same_id)?;
+        let states = if takes_over {
+            self.take_over(&folder).await?;
+            let mut client = self.live.client.clone();
+            let states = self.inspect_bumped(&mut client, &selection, &output, bump).await?;
+            let origin = states.last().map_or(Origin::Empty, |it| Origin::Continued(*it));
+            self.record(0, origin).await?;
+            states
+        } else {
+            let place = &self.site.spare[0];
+            let _process = self.site.start(place, &folder, FIRST_TOKEN);
+            let mut client = self.site.connect(place, self.site.has_passwords).await?;
+            etcd::disarm(&mut client).await?;
+            self.inspect_bumped(&mut client, &selection, &output, bump).await?
+        };
+        self.judge(&selection, &output, &states);
+        Ok(true)
+    }
+
+    /// Returns the folder that has the new data directory.
+    fn restore_plainly(&mut self, same_id: bool) -> Result<PathBuf> {
+        let token = if same_id { FIRST_TOKEN.to_owned() } else { self.name("token") };
+        let folder = self.new_folder()?;
+        let place = &self.site.live;
+        let mut etcdutl = Command::new(self.site.version().program("etcdutl"));
+        etcdutl.args(["snapshot", "restore"]).arg(self.folder.join(FILE));
+        etcdutl.arg("--data-dir").arg(folder.join(&place.name));
+        etcdutl.args(["--name", &place.name, "--initial-cluster-token", &token]);
+        etcdutl.args(["--initial-advertise-peer-urls", &place.peer_url]);
+        etcdutl.args(["--initial-cluster", &format!("{}={}", place.name, place.peer_url)]);
+        println!("$ {etcdutl:?}");
+        tool(&mut etcdutl)?;
+        Ok(folder)
+    }
+
+    async fn take_over(&mut self, folder: &Path) -> Result<()> {
+        self.hand_over(folder.into()).await?;
+        self.start_live(FIRST_TOKEN, self.site.has_passwords).await?;
+        // etcdutl keeps the alarms of a snapshot.
+        etcd::disarm(&mut self.live.client).await.map(drop)
+    }
+
+    /// Checks the revisions of a restored etcd, and returns the states that have its keys and the reported revision.
+    async fn inspect_bumped(
+        &mut self,
+        client: &mut Client,
+        selection: &Selection,
+        output: &Output,
+        bump: Bump,
+    ) -> Result<Vec<StateId>> {
+        let (revision, data) = etcd::read(client, 0).await?;
+        let mut states = self.states_with_revision(output);
+        states.retain(|it| self.ledger[*it].data == data);
+
+        let restored = output.json["revision"].as_i64().unwrap_or_default();
+        let is_as_asked = match bump {
+            Bump::Auto => revision > restored,
+            Bump::By(number) => revision == restored + number,
+        };
+        if !is_as_asked || output.json["bumpedRevision"] != revision {
+            self.violate(Rule::Exact, "bump", format!("etcd has revision {revision}: {output}"));
+        }
+        // A watch from before the restore must be cancelled.
+        if etcd::read(client, revision - 1).await.is_ok() {
+            self.violate(Rule::Exact, "bump+compaction", format!("it is not compacted: {output}"));
+        }
+        let intact = selection.contents.objects.iter().filter(|it| it.is_intact);
+        let highest = intact.map(|it| self.ledger[it.state].revision).max().unwrap_or_default();
+        let is_promised = bump == Bump::Auto || !output.has_warned();
+        if is_promised && revision <= highest {
+            let details = format!("etcd has revision {revision}, the store {highest}: {output}");
+            self.violate(Rule::Exact, "bump+stored", details);
+        }
+        Ok(states)
+    }
+}
