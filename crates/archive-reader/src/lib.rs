@@ -20,6 +20,7 @@ mod database;
 mod dates;
 mod describe;
 mod error;
+mod highest;
 mod inexact;
 pub mod input;
 mod inventory;

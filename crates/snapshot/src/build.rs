@@ -14,6 +14,7 @@
 
 mod appender;
 mod builder;
+mod bump;
 mod changes;
 mod error;
 mod keys;
@@ -28,6 +29,7 @@ mod raft;
 use std::fs::File;
 
 pub use builder::Builder;
+pub use bump::bump_revision;
 pub use changes::{Change, Entry, LogError, no_log};
 pub use error::{Error, Result};
 pub use leases::UNKNOWN_TTL;

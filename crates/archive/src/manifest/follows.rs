@@ -80,6 +80,11 @@ impl Follows {
         self.0.values().filter_map(|seen| seen.backup).max_by_key(BackupId::start)
     }
 
+    /// The highest revision of all archives.
+    pub fn highest_revision(&self) -> Option<u64> {
+        self.0.values().map(|seen| seen.revision).max()
+    }
+
     fn add(&mut self, archive: &ArchivePath, found: Seen) {
         if self.0.len() >= MAX_ARCHIVES && !self.0.contains_key(archive.uid()) {
             return;

@@ -71,7 +71,7 @@ fn follows(last: &[u8], key: &[u8]) -> Result<()> {
 }
 
 /// Appends the digest to the database. A checker error means that the file was written or read back incorrectly.
-fn seal(file: &File, size: u64) -> Result<Checked> {
+pub(super) fn seal(file: &File, size: u64) -> Result<Checked> {
     let refused = |error| Error::Write(io::Error::new(io::ErrorKind::InvalidData, error));
     let (mut checker, mut piece, mut offset) = (Checker::new(), vec![0; PIECE], 0);
     while offset < size {

@@ -20,10 +20,11 @@ use sha1::{Digest as _, Sha1};
 use super::{
     Result,
     appender::Appender,
+    bump::continue_at,
     merge::META,
     raft::{self, TERM},
 };
-use crate::{Database, revision::Revision};
+use crate::Database;
 
 const MEMBERS: &[u8] = b"members";
 const REMOVED: &[u8] = b"members_removed";
@@ -88,10 +89,8 @@ impl NewCluster {
         // With the old index, etcd would skip that many entries of the new log.
         new.put(META, b"consistent_index", &self.index.to_be_bytes());
         new.put(META, b"term", &TERM.to_be_bytes());
-        if let Some(main) = revision {
-            let key = Revision { main, sub: 0 }.to_key(false);
-            new.push(&key, b"")?;
-            new.put(META, b"scheduledCompactRev", &key);
+        if let Some(revision) = revision {
+            continue_at(&mut new, revision)?;
         }
         new.finish().map(drop)
     }
