@@ -4,12 +4,14 @@
 //!
 //! 1. copies the backups that the copy's retention would keep, newest first, and reads each back
 //! 2. copies the pieces of the change log that the copy does not cover yet
-//! 3. replaces a backup or piece that is damaged in one store with the good one from the other
+//! 3. replaces a backup, its attachments or a piece that is damaged in one store with the good one from the other
 //! 4. prunes the copy by its own rules
 //!
 //! Nothing in the copy is deleted or replaced because it is missing or different in the first store.
 
+mod attachments;
 mod backup;
+mod objects;
 mod pieces;
 mod prune;
 mod repair;
@@ -32,7 +34,9 @@ use serde::Serialize;
 use crate::change_log::Locks;
 use crate::cluster_archive::{both::is_better, is_withheld};
 use crate::retention::how_to_retire;
+use attachments::Outcome;
 
+pub(crate) use attachments::CheckedAttachments;
 pub(crate) use backup::escrowed;
 pub(crate) use side::Side;
 
@@ -47,6 +51,7 @@ pub(crate) struct Copier {
     /// How far back the copy's change log reaches. `None`: no piece expires.
     pub(crate) keep_log: Option<SignedDuration>,
     pub(crate) locks: Locks,
+    pub(crate) attachments: CheckedAttachments,
 }
 
 /// What a round has done.
@@ -92,12 +97,29 @@ impl Copier {
         let is_changed = is_repaired || done.backups + done.pieces > added;
         let first = if is_repaired { self.from.reader.inventory().await? } else { first };
         let copied = if is_changed { self.to.reader.inventory().await? } else { copied };
+        Box::pin(self.repair_attachments(&first.catalog, &copied.catalog, done)).await;
         let good = copied.catalog.backups.iter().filter(|one| one.is_good());
         let newest = good.map(|one| one.id.revision()).max();
         done.lacking.take_if(|(revision, _)| Some(*revision) <= newest);
         done.warnings.extend(self.warnings(&first, &copied));
         let pruned = Box::pin(self.prune(&first, &copied, wanted, done)).await;
         backups.and(pieces).and(pruned)
+    }
+
+    async fn repair_attachments(&mut self, first: &Catalog, copied: &Catalog, done: &mut Summary) {
+        for (id, outcome) in self.attachments.repair([&self.from, &self.to], first, copied).await {
+            let what = format!("the attachments of backup {id}");
+            match outcome {
+                Outcome::Intact => {}
+                Outcome::Repaired => done.repaired += 1,
+                Outcome::Lost(error) => {
+                    done.warnings.push(format!("neither store has {what}: {error}"));
+                }
+                Outcome::Failed(error) => {
+                    done.skipped.push(format!("{what} were not repaired: {error}"));
+                }
+            }
+        }
     }
 
     /// The damage that is left in either store, and the part of the log that the keys hide.
@@ -236,6 +258,9 @@ async fn repair(
         return Ok(());
     }
     let listed = archive::catalogue::list_in(&bad.store, archive, id.start()).await?;
+    // The damaged backup may be the only one with intact attachments.
+    let attached = archive::catalogue::read(&good.store, archive, id).await?.manifest.attachments();
+    attachments::copy(bad, good, archive, id, attached).await?;
     archive::prune::delete(&bad.store, archive, id).await?;
     fault::point("mid-repair");
     if backup::copy(good, bad, archive, id).await?.is_none() {

@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 pub(crate) mod at_rest;
+pub(crate) mod attach;
 pub(crate) mod config;
 pub(crate) mod etcd_prefix;
 pub(crate) mod user;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{
+    attachments::Files,
     attempt::Attempt,
     digest::Digest,
     inventory::Listing,
@@ -17,6 +18,7 @@ use etcd::{ClusterId, MemberId, Window};
 use jiff::{SignedDuration, Timestamp};
 use tokio_util::sync::CancellationToken;
 
+use super::attachments::{self, Attachments};
 use super::earlier::{self, Search};
 use super::handling::Handling;
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
@@ -48,6 +50,8 @@ pub(crate) struct EtcdBackup {
     pub rate: Option<Rate>,
     /// Whether to refuse an unencrypted backup after an encrypted one.
     pub guards_encryption: bool,
+    /// The files that each backup gets.
+    pub attachments: Attachments,
     /// Aborts a running upload and removes what was stored of it.
     pub stop: CancellationToken,
 }
@@ -66,7 +70,8 @@ impl BackupRunner for EtcdBackup {
             compare::refuse_unencrypted(&store, &archive).await?;
         }
         let has_no_operator = matches!(self.cluster_info, ClusterInfoSource::None);
-        if self.is_unchanged(&*store, &archive, &job, &all).await? {
+        let files = self.attachments.read().await;
+        if self.is_unchanged(&*store, &archive, &job, &all, &files).await? {
             if has_no_operator {
                 let before = Search::start(&store, &archive).finish().await;
                 earlier::warn(&store, &archive, before, None).await;
@@ -75,7 +80,7 @@ impl BackupRunner for EtcdBackup {
         }
         let mut failed = Vec::new();
         let (manifest, digest, before) = loop {
-            let writing = self.write(store.clone(), &archive, &chosen, &job, &progress);
+            let writing = self.write(store.clone(), &archive, &chosen, &job, &files, &progress);
             let error = match Box::pin(writing).await {
                 Ok(written) => break written,
                 Err(error) => error,
@@ -117,6 +122,7 @@ impl EtcdBackup {
         archive: &ArchivePath,
         job: &BackupJob,
         all: &[ReachableMember],
+        files: &Files,
     ) -> Result<bool, BackupError> {
         let is_scheduled = job.reason == Reason::Scheduled;
         let is_by_etcd = matches!(self.owner, Owner::ByEtcd { .. });
@@ -126,6 +132,11 @@ impl EtcdBackup {
             return Ok(false);
         }
         let Some(newest) = compare::newest(store, archive).await? else { return Ok(false) };
+        if self.attachments.is_empty() && newest.attachments().is_some() {
+            tracing::warn!(
+                "the newest backup has attachments, but new ones will have none; pass --attach"
+            );
+        }
         if let Some(why) =
             compare::why_lower_revision(&newest, all).filter(|_| has_no_operator && !is_by_etcd)
         {
@@ -154,6 +165,7 @@ impl EtcdBackup {
                 Ok(false)
             }
             None if !is_scheduled || !compare::is_unchanged(&newest, all) => Ok(false),
+            None if !Box::pin(attachments::are_stored(store, &newest, files)).await => Ok(false),
             None => Ok(!is_by_etcd || compare::has_same_keys(&newest, all).await),
         }
     }
@@ -223,6 +235,7 @@ impl EtcdBackup {
         archive: &ArchivePath,
         source: &ReachableMember,
         job: &BackupJob,
+        files: &Files,
         progress: &Progress,
     ) -> Result<(Manifest, Digest, Option<Listing>), StreamError> {
         let attempt = Attempt::begin(store.clone(), archive.clone(), now()).await?;
@@ -263,6 +276,7 @@ impl EtcdBackup {
         if let Some(before) = &before {
             manifest.set_follows(&self.follows(archive, before));
         }
+        attempt.attach(&mut manifest, files).await?;
         attempt.seal(&mut manifest).await?;
         // Write the hold before the manifest, so that an earlier release never lists the log's first backup without its
         // hold.

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 
 use archive::{
+    attachments, catalogue,
     digest::Digest,
     layout::{ArchivePath, BackupId},
     store::Store,
@@ -23,12 +24,30 @@ pub(crate) async fn run(
     on_progress: OnProgress<'_>,
 ) -> Finding {
     match check(store, archive, id, spool, on_progress).await {
+        (finding @ Finding::Good { .. }, None) => {
+            Box::pin(warn_of_attachments(&**store, archive, id)).await;
+            finding
+        }
         (finding, None) => finding,
         (Finding::Good { .. }, Some(error)) => Finding::Unknown(error),
         (finding, Some(error)) => {
             tracing::warn!(%error, "cannot store the result of the verification");
             finding
         }
+    }
+}
+
+/// The backup stays good without its attachments, because its data can be restored.
+async fn warn_of_attachments(store: &dyn Store, archive: &ArchivePath, id: BackupId) {
+    if store.keys().is_empty() {
+        return;
+    }
+    let reading = async {
+        let manifest = catalogue::read(store, archive, id).await?.manifest;
+        attachments::read(store, &manifest).await
+    };
+    if let Err(error) = reading.await {
+        tracing::warn!(backup = %id, "cannot verify the attachments: {error}");
     }
 }
 
@@ -62,7 +81,7 @@ pub(crate) async fn check(
 
 #[cfg(test)]
 mod tests {
-    use archive::{catalogue, store::objects::Objects};
+    use archive::store::objects::Objects;
 
     use super::*;
     use crate::scheduler::tests::failing_store::{FailingStore, Faults};

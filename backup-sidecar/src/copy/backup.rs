@@ -6,7 +6,6 @@ use archive::{
     Error, Result, catalogue,
     digest::Digest,
     download::{self, Origin},
-    key::Key,
     layout::{ArchivePath, BackupId, ESCROWED_KEYS},
     manifest::Manifest,
     store::{Span, Store, Upload},
@@ -18,6 +17,8 @@ use futures::TryStreamExt;
 use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
+use super::attachments;
+use super::objects::{in_target, put};
 use super::side::Side;
 
 /// `key.age` has a key file of at most 64 KiB.
@@ -55,6 +56,7 @@ pub(super) async fn copy(
         if let Some(escrowed) = escrowed {
             put(to, &archive.object(id, ESCROWED_KEYS)?, escrowed, lock).await?;
         }
+        attachments::copy(from, to, archive, id, manifest.attachments()).await?;
         put(to, &archive.manifest(id)?, bytes, lock).await
     };
     let copied = Box::pin(copying).await;
@@ -188,31 +190,4 @@ async fn read(
         return Err(Error::damaged(what, "the SHA-256 of its data does not match its manifest"));
     }
     Ok(())
-}
-
-/// Writes a small object under its stored name, and reads it back. Keeps the same bytes from another process or an
-/// interrupted round, and removes any others.
-pub(super) async fn put(to: &Side, key: &Key, bytes: Bytes, lock: Option<Timestamp>) -> Result<()> {
-    let store = to.store.inner();
-    let writing = async {
-        let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-        store.put_if_absent(key, bytes.clone(), lock).await?;
-        let there = store.get(key, Span::ALL).await?;
-        if there.size() == size && there.bytes(size).await? == bytes {
-            return Ok(());
-        }
-        store.delete(key).await?;
-        Err(Error::damaged(key, "other bytes were read back than were written"))
-    };
-    writing.await.map_err(in_target)
-}
-
-/// An error of the target must not be taken for a damaged, deleted or locked source.
-fn in_target(error: Error) -> Error {
-    match error {
-        Error::Damaged { .. } | Error::NotFound(_) | Error::Locked(_) => {
-            Error::Other { what: "writing the copy".to_owned(), detail: error.to_string() }
-        }
-        error => error,
-    }
 }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use jiff::SignedDuration;
 
-use super::{Copier, Summary, backup::put};
+use super::{Copier, Summary, objects::put};
 use crate::change_log::MERGED_SIZE;
 use crate::cluster_archive::merged::{steps, without_false_merges, without_merged};
 

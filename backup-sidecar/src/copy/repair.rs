@@ -7,7 +7,7 @@ use archive::{
 };
 use archive_reader::Inventory;
 
-use super::{Copier, Side, Summary, backup::put};
+use super::{Copier, Side, Summary, objects::put};
 use crate::cluster_archive::merged::is_whole;
 
 impl Copier {

@@ -61,11 +61,17 @@ pub(crate) struct KeyArgs {
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct EncryptionArgs {
     /// An age public key to which the key file is encrypted in each backup, as key.age. Can be repeated
-    #[arg(long, value_name = "PUBLIC_KEY", requires = "key_file")]
+    #[arg(
+        long,
+        value_name = "PUBLIC_KEY",
+        value_delimiter = ',',
+        env = "ETCD_BACKUP_ESCROW",
+        requires = "key_file"
+    )]
     pub escrow: Vec<String>,
 
     /// Write unencrypted data even if the newest backup is encrypted
-    #[arg(long, conflicts_with = "key_file")]
+    #[arg(long, env = "ETCD_BACKUP_NO_ENCRYPTION", conflicts_with = "key_file")]
     pub no_encryption: bool,
 }
 

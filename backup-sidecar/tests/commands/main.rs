@@ -11,8 +11,10 @@
 
 mod access;
 mod at_rest;
+mod attachments;
 mod auth;
 mod brought_files;
+mod bumping;
 mod copies;
 mod damage;
 mod encrypted;

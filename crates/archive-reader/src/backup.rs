@@ -3,6 +3,7 @@
 use api::sidecar::StoredBackup;
 use archive::{
     Error,
+    attachments::Attached,
     catalogue::{Committed, Listed},
     inventory::{Obstacle, Usability},
     key::Key,
@@ -30,6 +31,8 @@ pub struct Backup {
     pub listed: Option<Listed>,
     /// Its keys, if its manifest was read from a store and it is encrypted.
     pub encryption: Option<Encryption>,
+    /// Its attachments, if its manifest was read from a store and names any.
+    pub attachments: Option<Attached>,
     /// What its writer found under the cluster's name, if its manifest was read from a store and records that.
     pub follows: Option<Follows>,
     pub(crate) locked_until: Option<Timestamp>,
@@ -81,6 +84,7 @@ impl Backup {
             source_member: Some(manifest.source.member_id),
             listed: None,
             encryption: manifest.encryption(),
+            attachments: manifest.attachments(),
             follows: manifest.follows(),
             locked_until,
             live_keys: manifest.counts.live_keys,
@@ -109,6 +113,7 @@ impl Backup {
             source_member: None,
             listed: Some(listed),
             encryption: None,
+            attachments: None,
             follows: None,
             locked_until: None,
             live_keys: None,
@@ -141,6 +146,7 @@ impl Backup {
             source_member: None,
             listed: None,
             encryption: None,
+            attachments: None,
             follows: None,
             locked_until: None,
             live_keys: None,

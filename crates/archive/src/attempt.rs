@@ -15,13 +15,14 @@ use encryption::Encryptor;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
+    attachments::Files,
     authenticity, catalogue,
     digest::Digest,
     encoding::Encoding,
     error::{Error, Result},
     key::Key,
-    layout::{ATTEMPT, ArchivePath, BackupId, DATA, ENCRYPTED_DATA, ESCROWED_KEYS},
-    manifest::{ENCRYPTED_FORMAT, ENCRYPTION, Encryption, Escrowed, Manifest},
+    layout::{ATTACHMENTS, ATTEMPT, ArchivePath, BackupId, DATA, ENCRYPTED_DATA, ESCROWED_KEYS},
+    manifest::{ATTACHED, ENCRYPTED_FORMAT, ENCRYPTION, Encryption, Escrowed, Manifest},
     store::{Put, Span, Store, Upload, retry},
     time,
 };
@@ -116,6 +117,28 @@ impl Attempt {
         manifest.stored.encodings = Encoding { is_encrypted: true }.names();
         // The manifest stays readable, and the spec may hold the values of environment variables.
         manifest.spec = None;
+        Ok(())
+    }
+
+    /// Stores files with the backup, and records them in its manifest. Does nothing if there are none. Fails if the
+    /// store has no keys.
+    pub async fn attach(&self, manifest: &mut Manifest, files: &Files) -> Result<()> {
+        if files.is_empty() {
+            return Ok(());
+        }
+        let keys = self.store.keys();
+        let key = keys.current().ok_or_else(|| Error::BadInput("attachments need a key".into()))?;
+        let path = self.archive.object(manifest.id, ATTACHMENTS)?;
+        let bytes = files.pack(self.start).and_then(|tar| keys.encrypt(key, path.as_str(), &tar));
+        let bytes = Bytes::from(bytes.map_err(|error| Error::encrypting(&path, &error))?);
+        let put = || self.store.put_if_absent(&path, bytes.clone(), manifest.locked_until);
+        if retry(put).await? == Put::AlreadyThere {
+            return Err(Error::AlreadyExists(path.to_string()));
+        }
+        let attached = serde_json::to_value(files.describe(&bytes, &keys)).map_err(|error| {
+            Error::BadInput(format!("the manifest of {}: {error}", manifest.id))
+        })?;
+        manifest.unknown.insert(ATTACHED.to_owned(), attached);
         Ok(())
     }
 

@@ -16,7 +16,10 @@ use crate::{
     digest::Digest,
     error::{Error, Result},
     key::Key,
-    layout::{ArchivePath, BackupId, ENCRYPTED_DATA, FOR_GOOD, Kind, ObjectPath, PIN, VERSION},
+    layout::{
+        ATTACHMENTS, ArchivePath, BackupId, ENCRYPTED_DATA, FOR_GOOD, Kind, ObjectPath, PIN,
+        VERSION,
+    },
     manifest::Manifest,
     store::{Entry, Span, Store},
 };
@@ -70,6 +73,11 @@ impl Listed {
     /// Whether its data is encrypted, judging by the name of that object.
     pub fn is_encrypted(&self) -> bool {
         self.archive.object(self.id, ENCRYPTED_DATA).is_ok_and(|key| self.others.contains(&key))
+    }
+
+    /// Whether its folder has the object with attachments.
+    pub fn has_attachments(&self) -> bool {
+        self.archive.object(self.id, ATTACHMENTS).is_ok_and(|key| self.others.contains(&key))
     }
 
     /// Whether the backup has failed a restore drill although its bytes may be intact.

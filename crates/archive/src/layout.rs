@@ -37,6 +37,8 @@ pub const DATA: &str = "data.db.gz";
 pub const ENCRYPTED_DATA: &str = "data.db.gz.age";
 /// The key file of an encrypted backup, encrypted to the escrow recipients.
 pub const ESCROWED_KEYS: &str = "key.age";
+/// The files that are attached to an encrypted backup, see [`crate::attachments`].
+pub const ATTACHMENTS: &str = "files.age";
 /// Users may write this instead of an ID: the newest backup that is not known to be damaged.
 pub const LATEST: &str = "latest";
 /// How long a backup is kept after a client has read it. A restore over a slow line may take long, and its
@@ -247,6 +249,7 @@ pub(crate) enum Kind {
     Attempt,
     Data,
     EscrowedKeys,
+    Attachments,
     /// With the last revision of the backup.
     Manifest(u64),
     Verified(Timestamp),
@@ -279,6 +282,7 @@ impl Kind {
         match name {
             DATA | ENCRYPTED_DATA => Self::Data,
             ESCROWED_KEYS => Self::EscrowedKeys,
+            ATTACHMENTS => Self::Attachments,
             ATTEMPT => Self::Attempt,
             _ => Self::parse_numbered(name).unwrap_or(Self::Unknown),
         }

@@ -6,6 +6,7 @@
 //!     data.db.gz                written once
 //!     data.db.gz.age            in its place if the backup is encrypted
 //!     key.age                   the key file of an encrypted backup, for the escrow recipients
+//!     files.age                 small files that are attached to an encrypted backup
 //!     manifest-<revision>.json  written last, only if absent: with it the backup is committed
 //!     verified-<UTC>.json       the result of each verification is a new object;
 //!     damaged-<UTC>.json        its name says whether the backup is good
@@ -19,6 +20,7 @@
 //! crate does not call etcd or Kubernetes. `archive-reader` combines its parts to answer questions about an archive.
 
 pub mod abandoned;
+pub mod attachments;
 pub mod attempt;
 pub mod authenticity;
 pub mod catalogue;

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::{
+    attachments::Attached,
     digest::Digest,
     error::{Error, Result},
     layout::{ArchivePath, BackupId},
@@ -38,6 +39,8 @@ pub(crate) const ENCRYPTION: &str = "encryption";
 const FILE: &str = "file";
 /// The field of [`Manifest::follows`], also in [`Manifest::unknown`].
 const FOLLOWS: &str = "follows";
+/// The field of [`Manifest::attachments`], also in [`Manifest::unknown`].
+pub(crate) const ATTACHED: &str = "attachments";
 
 /// Everything known about one backup.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -323,6 +326,11 @@ impl Manifest {
     pub fn encryption(&self) -> Option<Encryption> {
         let field = self.unknown.get(ENCRYPTION).filter(|_| self.format == ENCRYPTED_FORMAT)?;
         Encryption::deserialize(field).ok()
+    }
+
+    /// `None` if no file was to be attached to the backup.
+    pub fn attachments(&self) -> Option<Attached> {
+        Attached::deserialize(self.unknown.get(ATTACHED)?).ok()
     }
 
     /// `None` if the backup was taken from a running etcd.

@@ -48,6 +48,13 @@ pub fn released(name: &str) -> PathBuf {
     path
 }
 
+/// The path of a program of release dfdbd306. Panics with instructions if the program is missing.
+pub fn of_dfdbd306(name: &str) -> PathBuf {
+    let path = cache().join("release-dfdbd306").join(name);
+    assert!(path.is_file(), "{} is missing: run `cargo xtask test --all`", path.display());
+    path
+}
+
 /// The path of Debian's `age` or `age-keygen`. Panics with instructions if the program is missing.
 pub fn age(name: &str) -> PathBuf {
     let path = cache().join("tools/age/usr/bin").join(name);

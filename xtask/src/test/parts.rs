@@ -124,6 +124,7 @@ impl Parts<'_> {
             }
             Part::FirstRelease => {
                 first_release::build(&self.run.progress).await?;
+                Box::pin(previous_release::build(&self.run.progress)).await?;
                 self.with_servers("tests with the first release", filters::WITH_FIRST_RELEASE).await
             }
             Part::Scripts => Box::pin(scripts::run(self.run)).await,

@@ -16,7 +16,7 @@ use jiff::SignedDuration;
 
 use crate::change_log::Locks;
 use crate::clock::Clock;
-use crate::copy::{Copier, Side, Summary};
+use crate::copy::{CheckedAttachments, Copier, Side, Summary};
 use crate::error::Usage;
 use crate::flags::args::{KeepArgs, KeyArgs, ScopeArgs};
 use crate::flags::config;
@@ -102,6 +102,7 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
             retention,
             keep_log: args.keep_log,
             locks: Locks::default(),
+            attachments: CheckedAttachments::default(),
         };
         let round = async {
             Box::pin(copier.round(&mut done)).await?;

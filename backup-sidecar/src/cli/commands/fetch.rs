@@ -1,4 +1,7 @@
-//! `fetch`: writes the database of a backup or a moment into a file.
+//! `fetch`: writes the database of a backup or a moment into a file, and its attachments into a folder.
+
+mod bump;
+mod files;
 
 use std::fs::File;
 use std::io::IsTerminal;
@@ -7,6 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use archive::timeline::{Moment, OtherUsers};
 use archive_reader::{DatabaseFile, RestorePlan, Target, input};
+use serde_json::json;
 use tempfile::TempDir;
 
 use crate::error::Usage;
@@ -15,6 +19,8 @@ use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
 use crate::reading::opened::{Opened, private_folder};
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
+use bump::Bump;
+use files::Extraction;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FetchArgs {
@@ -41,10 +47,19 @@ pub(crate) struct FetchArgs {
     pub keep_revisions: bool,
 
     /// The file to write; it appears only after every byte was checked. `-` is the standard output
-    #[arg(short, long, value_name = "FILE")]
-    pub output: PathBuf,
+    #[arg(short, long, value_name = "FILE", required_unless_present = "files_to")]
+    pub output: Option<PathBuf>,
 
-    /// Replace the file if it exists
+    /// Add N to the revision in the file, and mark all older revisions as compacted, so that clients read again after
+    /// any tool has restored it. `auto` continues 1000000000 after the highest stored revision of the cluster's name
+    #[arg(long, value_name = "N", requires = "output", conflicts_with = "keep_revisions")]
+    pub bump_revision: Option<Bump>,
+
+    /// Write the backup's attachments into this folder. No file is replaced. Without -o, the database is not downloaded
+    #[arg(long, value_name = "DIR", conflicts_with = "file")]
+    pub files_to: Option<PathBuf>,
+
+    /// Replace the database file if it exists
     #[arg(long)]
     pub force: bool,
 
@@ -57,70 +72,154 @@ pub(crate) struct FetchArgs {
 }
 
 pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
-    let is_piped = args.output == Path::new("-");
-    if !is_piped {
-        refuse_existing(&args)?;
-    } else if args.store.json || std::io::stdout().is_terminal() {
-        return Err(Usage("`-o -` writes the database to the standard output; redirect that, and leave out --json".into()).into());
+    match &args.output {
+        Some(path) if path != Path::new("-") => refuse_existing(&args, path)?,
+        Some(_) if args.store.json || std::io::stdout().is_terminal() => {
+            return Err(Usage("`-o -` writes the database to the standard output; redirect that, and leave out --json".into()).into());
+        }
+        _ => {}
     }
     let at = args.at.or(args.at_or_last_backup);
     let at = moment::combined(args.id.as_deref(), args.revision, at)?;
     let mut opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
     let mut plan = opened.plan(args.choice.lenient(at)?).await?;
     refuse_inexact(&args, &plan)?;
-    let unwritten =
-        || format!("cannot write {}; check the folder and its free space", args.output.display());
-    let beside = args.output.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let temporary = std::env::temp_dir();
-    let beside = if is_piped { &temporary } else { beside.unwrap_or(Path::new(".")) };
-    let name = args.output.file_name().unwrap_or_default();
-    let new_folder = || private_folder(beside, name).with_context(unwritten);
-    let (written, _folder) = Box::pin(database(&args, &mut opened, &mut plan, new_folder)).await?;
+    // Before the download, which would be in vain if this fails.
+    let mut files = Box::pin(attachments(&args, &opened, &plan)).await?;
+    let Some(path) = &args.output else {
+        return files.map_or(Ok(()), |files| write_files_alone(&args, &plan, &files));
+    };
+    let name = path.file_name().unwrap_or_default();
+    let new_folder = || private_folder(&beside(path), name).with_context(|| unwritten(path));
+    let (mut written, _folder) =
+        Box::pin(database(&args, &mut opened, &mut plan, new_folder)).await?;
     refuse_inexact(&args, &plan)?;
     let has_moment = at.moment.is_some() || args.at.or(args.at_or_last_backup).is_some();
     if let Some(id) = at.backup.filter(|_| !has_moment) {
         plan.warnings.extend(Box::pin(opened.reader.left_out(id)).await);
     }
-    let (id, revision, size) = (plan.manifest.id, plan.revision, written.size);
     if written.other_users == Some(OtherUsers::Opened)
         || opened.reader.lacks_later_passwords(&plan).await?
     {
-        bail!("revision {revision} cannot be restored: {}", OtherUsers::Opened);
+        bail!("revision {} cannot be restored: {}", plan.revision, OtherUsers::Opened);
     }
-    if is_piped {
-        announce("using", &plan);
-        written.remarks().iter().for_each(output::warn);
-        let mut file = File::open(&written.path).with_context(unwritten)?;
-        return blocking(move || {
-            Ok(std::io::copy(&mut file, &mut std::io::stdout().lock()).map(drop)?)
-        })
-        .await;
+    let bumped = match args.bump_revision {
+        Some(bump) => bump.revision(&opened, &plan).await?,
+        None => None,
+    };
+    if let Some(revision) = bumped {
+        let _bar = Bar::new("raising the revision", opened.is_quiet);
+        bump::apply(&mut written, revision).await.with_context(|| unwritten(path))?;
     }
-    let (file, bar) =
-        (File::open(&written.path).with_context(unwritten)?, Bar::new("hashing", opened.is_quiet));
-    let hash = blocking(move || {
-        file.sync_all()?;
-        Ok(archive_reader::hash(file, size)?)
-    });
-    let hash = hash.await.with_context(unwritten)?;
-    drop(bar);
-    refuse_existing(&args)?;
-    let kept =
-        std::fs::rename(&written.path, &args.output).and_then(|()| File::open(beside)?.sync_all());
-    kept.with_context(unwritten)?;
-    announce("using", &plan);
-    let file = args.output.display().to_string();
+    if files.as_ref().is_some_and(|files| files.backup != plan.manifest.id) {
+        files = Box::pin(attachments(&args, &opened, &plan)).await?;
+    }
+    files.iter().try_for_each(Extraction::write)?;
+    let fetched = Fetched { plan, written, bumped, files };
+    if path == Path::new("-") {
+        return fetched.pipe(path).await;
+    }
+    fetched.keep(&args, path, opened.is_quiet).await
+}
+
+/// A checked database in its temporary folder, and the attachments that were written.
+struct Fetched {
+    plan: RestorePlan,
+    written: DatabaseFile,
+    /// The revision at which etcd will continue, if it was raised.
+    bumped: Option<u64>,
+    files: Option<Extraction>,
+}
+
+impl Fetched {
+    async fn pipe(&self, path: &Path) -> anyhow::Result<()> {
+        announce("using", &self.plan);
+        self.written.remarks().iter().for_each(output::warn);
+        self.additions().for_each(output::note);
+        let mut file = File::open(&self.written.path).with_context(|| unwritten(path))?;
+        blocking(move || Ok(std::io::copy(&mut file, &mut std::io::stdout().lock()).map(drop)?))
+            .await
+    }
+
+    /// Gives the database its name, and prints the result.
+    async fn keep(&self, args: &FetchArgs, path: &Path, is_quiet: bool) -> anyhow::Result<()> {
+        let Self { plan, written, .. } = self;
+        let (id, revision, size) = (plan.manifest.id, plan.revision, written.size);
+        let file = File::open(&written.path).with_context(|| unwritten(path))?;
+        let bar = Bar::new("hashing", is_quiet);
+        let hash = blocking(move || {
+            file.sync_all()?;
+            Ok(archive_reader::hash(file, size)?)
+        });
+        let hash = hash.await.with_context(|| unwritten(path))?;
+        drop(bar);
+        refuse_existing(args, path)?;
+        let kept = std::fs::rename(&written.path, path);
+        kept.and_then(|()| File::open(beside(path))?.sync_all())
+            .with_context(|| unwritten(path))?;
+        announce("using", plan);
+        let file = path.display().to_string();
+        if args.store.json {
+            let result = json!({
+                "id": id, "revision": revision, "time": plan.time, "inexact": plan.inexact, "file": file, "size": size,
+                "hash": hash, "unknownLeases": written.unknown_leases, "otherUsers": written.other_users.is_some()
+            });
+            let bumped = self.bumped.map(|bumped| json!({"bumpedRevision": bumped}));
+            let files = self.files.as_ref().map(|files| json!({"files": files.names}));
+            return output::json(&bumped.into_iter().chain(files).fold(result, output::merged));
+        }
+        output::line(format!("{id}: {} in {file}, {}", output::bytes(size), output::hash(hash)))?;
+        if revision != id.revision() {
+            output::line(format!("it holds the data as it was at revision {revision}"))?;
+        }
+        written.remarks().into_iter().chain(self.additions()).try_for_each(output::line)
+    }
+
+    /// What was done besides writing the data.
+    fn additions(&self) -> impl Iterator<Item = String> {
+        let bumped = self.bumped.map(|revision| {
+            format!("etcd will continue at revision {revision}, with all earlier ones compacted")
+        });
+        bumped.into_iter().chain(self.files.as_ref().map(Extraction::summary))
+    }
+}
+
+/// `None` without `--files-to`.
+async fn attachments(
+    args: &FetchArgs,
+    opened: &Opened,
+    plan: &RestorePlan,
+) -> anyhow::Result<Option<Extraction>> {
+    let Some(folder) = &args.files_to else { return Ok(None) };
+    Extraction::prepare(opened, plan, folder, args.choice.allow_inexact).await.map(Some)
+}
+
+fn write_files_alone(
+    args: &FetchArgs,
+    plan: &RestorePlan,
+    files: &Extraction,
+) -> anyhow::Result<()> {
+    files.write()?;
+    announce("using", plan);
     if args.store.json {
-        return output::json(&serde_json::json!({
-            "id": id, "revision": revision, "time": plan.time, "inexact": plan.inexact, "file": file, "size": size,
-            "hash": hash, "unknownLeases": written.unknown_leases, "otherUsers": written.other_users.is_some()
+        return output::json(&json!({
+            "id": files.backup, "revision": plan.revision, "time": plan.time, "inexact": plan.inexact,
+            "files": files.names
         }));
     }
-    output::line(format!("{id}: {} in {file}, {}", output::bytes(size), output::hash(hash)))?;
-    if revision != id.revision() {
-        output::line(format!("it holds the data as it was at revision {revision}"))?;
+    output::line(files.summary())
+}
+
+/// The folder in which the database is built.
+fn beside(path: &Path) -> PathBuf {
+    if path == Path::new("-") {
+        return std::env::temp_dir();
     }
-    written.remarks().iter().try_for_each(output::line)
+    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")).into()
+}
+
+fn unwritten(path: &Path) -> String {
+    format!("cannot write {}; check the folder and its free space", path.display())
 }
 
 /// Writes the database into a new folder. For `--time`, damage that shows only now counts as if it had been marked.
@@ -163,11 +262,11 @@ fn refuse_inexact(args: &FetchArgs, plan: &RestorePlan) -> anyhow::Result<()> {
     args.choice.check(plan)
 }
 
-fn refuse_existing(args: &FetchArgs) -> anyhow::Result<()> {
-    if !args.force && args.output.exists() {
+fn refuse_existing(args: &FetchArgs, path: &Path) -> anyhow::Result<()> {
+    if !args.force && path.exists() {
         bail!(
             "{} already exists; choose another name, or pass --force to replace it",
-            args.output.display()
+            path.display()
         );
     }
     Ok(())

@@ -4,9 +4,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{anyhow, bail};
+use anyhow::{Context, anyhow, bail};
 use archive::{
-    abandoned,
+    abandoned, keep,
     manifest::{Manifest, Reason},
 };
 use tokio::time::timeout;
@@ -16,8 +16,9 @@ use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use crate::backup::pipeline::Rate;
 use crate::backup::{EtcdBackup, Owner};
 use crate::clock::now;
-use crate::error::BackupError;
+use crate::error::{BackupError, Usage};
 use crate::flags::args::{EncryptionArgs, EtcdArgs, OwnerArgs, ScopeArgs, StoreArgs};
+use crate::flags::attach::AttachArgs;
 use crate::flags::config::client_url;
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
@@ -39,6 +40,8 @@ pub(crate) struct OnceArgs {
     pub owner: OwnerArgs,
     #[command(flatten)]
     pub encryption: EncryptionArgs,
+    #[command(flatten)]
+    pub attach: AttachArgs,
 
     /// Why the backup is taken. `before-recovery` and `final` can back up a single surviving member without a quorum;
     /// `scheduled` stores nothing if nothing has changed since the last backup
@@ -52,6 +55,10 @@ pub(crate) struct OnceArgs {
     /// Maximum MB per second to read from etcd, so that its clients are not slowed down; 0 means no limit
     #[arg(long, value_name = "MB", env = "ETCD_BACKUP_RATE", default_value_t = 0)]
     pub rate: u32,
+
+    /// Protect the backup from retention, as `prune --keep` does
+    #[arg(long)]
+    pub keep: bool,
 }
 
 /// The reason for a backup. The names are the same as in manifests.
@@ -77,6 +84,10 @@ impl From<ReasonArg> for Reason {
 }
 
 pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
+    if args.keep && args.reason == ReasonArg::Scheduled {
+        let advice = "`--reason scheduled` may store nothing that --keep could keep; pass only one";
+        return Err(Usage(advice.into()).into());
+    }
     let owner = Owner::try_from(args.owner)?;
     let members = EtcdConnection::try_from(args.etcd)?;
     let is_tls = members.tls.is_some();
@@ -95,6 +106,7 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
         lock,
         rate,
         guards_encryption,
+        attachments: args.attach.checked(&opened.store.keys())?,
         stop: stop.clone(),
     };
     let job = BackupJob { reason: args.reason.into(), request: None, member, cluster: None };
@@ -109,19 +121,32 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
             finish_interrupted(work).await?
         }
     };
-    match outcome {
-        BackupOutcome::Unchanged if args.store.json => {
-            output::json(&serde_json::json!({"unchanged": true}))
-        }
+    let problem = match outcome {
         BackupOutcome::Unchanged => {
-            output::line("unchanged since the last backup; nothing was written")
+            print_unchanged(args.store.json)?;
+            backup.attachments.read().await.problem()
         }
         BackupOutcome::Stored { manifest, .. } => {
             print_result(&opened, &manifest, args.store.json)?;
+            if args.keep {
+                let kept = keep::begin(&*opened.store, &manifest.archive()?, manifest.id).await;
+                kept.context("the backup is stored, but not protected from retention")?;
+            }
             remove_abandoned(&opened, &manifest).await;
-            Ok(())
+            manifest.attachments().and_then(|attached| attached.problem())
         }
+    };
+    match problem {
+        Some(problem) => bail!("the backup is stored, but without some files: {problem}"),
+        None => Ok(()),
     }
+}
+
+fn print_unchanged(is_json: bool) -> anyhow::Result<()> {
+    if is_json {
+        return output::json(&serde_json::json!({"unchanged": true}));
+    }
+    output::line("unchanged since the last backup; nothing was written")
 }
 
 /// Waits until the interrupted backup has removed its objects or has completed. A second signal ends the wait.

@@ -92,6 +92,11 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
         let escrow = it.escrow.map_or(0, |escrow| escrow.recipients.len());
         ("encrypted", format!("with key {}; escrow recipients: {escrow}", it.key))
     }));
+    let facts = facts.chain(manifest.attachments().map(|it| {
+        let names = it.names().collect::<Vec<_>>().join(", ");
+        let parts = Some(names).filter(|names| !names.is_empty()).into_iter().chain(it.problem());
+        ("attachments", parts.collect::<Vec<_>>().join("; "))
+    }));
     print(facts, manifest)
 }
 
@@ -105,7 +110,7 @@ fn print(facts: impl IntoIterator<Item = Fact>, manifest: &Manifest) -> anyhow::
 
 async fn changes(opened: &Opened, target: Target, args: &ShowArgs) -> anyhow::Result<()> {
     let plan = opened.plan(target).await?;
-    let moment = |around: &[Around]| serde_json::json!({"revision": plan.revision, "time": plan.time, "inexact": plan.inexact, "around": around});
+    let moment = |around: &[Around]| serde_json::json!({"revision": plan.revision, "backup": plan.manifest.id, "time": plan.time, "inexact": plan.inexact, "around": around});
     if args.around == 0 {
         if args.store.json {
             plan.warnings.iter().for_each(output::warn);

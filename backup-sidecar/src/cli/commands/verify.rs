@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Once};
 
 use anyhow::{Context, bail, ensure};
-use archive::{layout::ArchivePath, log::damage, timeline::Timeline};
+use archive::{attachments, layout::ArchivePath, log::damage, timeline::Timeline};
 use archive_reader::{Backup, Catalog, Error, FileSource, Finding, LogFinding, Target};
 use jiff::Timestamp;
 use serde::Serialize;
@@ -85,14 +85,25 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         let finding = verify(&opened, backup, &args).await?;
         // Retention may delete a backup while `--all` reads for hours.
         let is_good = matches!(finding, Finding::Good { .. });
-        bad += usize::from(!(is_good || args.all && matches!(finding, Finding::Removed)));
+        let mut is_bad = !(is_good || args.all && matches!(finding, Finding::Removed));
         let (mut line, mut result) = describe(backup, &finding);
         if is_good {
             warn_of_file(&opened, backup).await;
             if let Err(error) = check_escrow(&opened, backup).await {
-                bad += 1;
+                is_bad = true;
                 line = format!("{line}, but not with an escrow key: {error}");
                 result = output::merged(result, json!({"escrowProblem": error.to_string()}));
+            }
+            if let Some(AttachmentProblem { text, is_failure }) =
+                Box::pin(check_attachments(&opened, backup)).await
+            {
+                if is_failure {
+                    is_bad = true;
+                    line = format!("{line}, but not its attachments: {text}");
+                } else {
+                    output::warn(format!("backup {} lacks attachments: {text}", backup.id));
+                }
+                result = output::merged(result, json!({"attachmentProblem": text}));
             }
             let replaced = replaced_at(backup, &backups);
             let checking = log_of(&opened, backup, replaced, &args, &mut timelines);
@@ -107,6 +118,7 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
             }
             logs.extend(before.into_iter().chain(after).map(|it| it.found));
         }
+        bad += usize::from(is_bad);
         if !args.store.json {
             output::line(line)?;
         }
@@ -203,6 +215,29 @@ async fn check_escrow(opened: &OpenStore, backup: &Backup) -> archive::Result<()
     }
     let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
     crate::copy::escrowed(&*opened.store, &backup.archive, &committed.manifest).await.map(drop)
+}
+
+struct AttachmentProblem {
+    text: String,
+    /// False for attachments that are only absent, as in a copy that release dfdbd306 has made.
+    is_failure: bool,
+}
+
+/// No problem marks the backup, because its data can still be restored.
+async fn check_attachments(opened: &OpenStore, backup: &Backup) -> Option<AttachmentProblem> {
+    backup.attachments.as_ref()?;
+    let reading = async {
+        let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
+        attachments::read(&*opened.store, &committed.manifest).await
+    };
+    let (text, is_failure) = match reading.await {
+        Ok(files) => (files?.problem()?, false),
+        Err(error @ archive::Error::NotFound(_)) => {
+            (format!("{error}; `copy` adds it if another store has it"), false)
+        }
+        Err(error) => (error.to_string(), true),
+    };
+    Some(AttachmentProblem { text, is_failure })
 }
 
 /// Opening the file checks it.

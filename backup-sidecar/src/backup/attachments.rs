@@ -1,0 +1,171 @@
+//! Reads the files that are attached to each backup, and decides when they need a new one.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::{
+    Error,
+    attachments::{self, Attached, Files, MAX_SIZE, Name},
+    manifest::Manifest,
+    store::Store,
+};
+use encryption::Keys;
+use futures::future::join_all;
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, timeout};
+
+/// The files are small and local, but their mount may hang.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// A file that keeps changing must not push the older backups out.
+const SHORTEST_INTERVAL: Duration = Duration::from_mins(5);
+
+/// One file to attach.
+#[derive(Debug)]
+pub(crate) struct Attachment {
+    pub(crate) name: Name,
+    path: PathBuf,
+    /// Whether the file need not exist.
+    is_optional: bool,
+    /// Held by the thread that reads, so that a mount that hangs blocks only one thread for each file.
+    turn: Arc<Mutex<()>>,
+}
+
+impl Attachment {
+    pub(crate) fn new(name: Name, path: PathBuf, is_optional: bool) -> Self {
+        Self { name, path, is_optional, turn: Arc::default() }
+    }
+
+    async fn read(&self) -> io::Result<Vec<u8>> {
+        let reading = async {
+            let turn = self.turn.clone().lock_owned().await;
+            let path = self.path.clone();
+            spawn_blocking(move || {
+                let _turn = turn;
+                read_file(&path)
+            })
+            .await?
+        };
+        timeout(READ_TIMEOUT, reading).await?
+    }
+}
+
+/// Reads no more than is needed to see that the file is too large.
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    // Opening a named pipe would block.
+    if !fs::metadata(path)?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let mut content = Vec::new();
+    File::open(path)?.take(MAX_SIZE).read_to_end(&mut content)?;
+    Ok(content)
+}
+
+/// The files that every backup gets. The default has none.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Attachments(Arc<[Attachment]>);
+
+impl Attachments {
+    pub(crate) fn new(all: Vec<Attachment>) -> Self {
+        Self(all.into())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The files as they are now. Those that cannot be read are left out, with the reason.
+    pub(crate) async fn read(&self) -> Files {
+        let reads: Vec<_> = self.0.iter().map(Attachment::read).collect();
+        let mut files = Files::default();
+        for (one, read) in self.0.iter().zip(join_all(reads).await) {
+            match read {
+                Ok(content) => files.insert(one.name.clone(), content.into()),
+                Err(error) if one.is_optional && error.kind() == io::ErrorKind::NotFound => {}
+                // Without the path, which may be a secret that was passed by mistake.
+                Err(error) => files.leave_out(&one.name, &error.to_string()),
+            }
+        }
+        files
+    }
+}
+
+/// Whether the backup has these files intact, so that they need no new one.
+pub(super) async fn are_stored(store: &dyn Store, backup: &Manifest, files: &Files) -> bool {
+    if files.names().next().is_none() {
+        return true;
+    }
+    if files.differ_from(backup.attachments().as_ref(), &store.keys()) {
+        return false;
+    }
+    let read = attachments::read(store, backup).await;
+    !matches!(read, Err(Error::NotFound(_) | Error::Damaged { .. }))
+}
+
+/// Limits how often changed files cause a backup.
+#[derive(Debug, Default)]
+pub(crate) struct Renewal {
+    last: Option<Instant>,
+    /// What was logged last.
+    problem: Option<String>,
+}
+
+impl Renewal {
+    /// Whether to take a backup now, because the newest one lacks these files. Also logs which files cannot be
+    /// attached, whenever that changes.
+    pub(crate) fn is_due(&mut self, files: &Files, newest: Option<&Attached>, keys: &Keys) -> bool {
+        let problem = files.problem();
+        if let Some(new) = problem.as_ref().filter(|_| problem != self.problem) {
+            tracing::warn!("{new}");
+        }
+        self.problem = problem;
+        let is_early = self.last.is_some_and(|last| last.elapsed() < SHORTEST_INTERVAL);
+        if is_early || !files.differ_from(newest, keys) {
+            return false;
+        }
+        self.last = Some(Instant::now());
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_an_optional_file_that_does_not_exist_is_no_problem() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("small"), "plum").unwrap();
+        fs::write(folder.path().join("large"), vec![0; 2 << 20]).unwrap();
+        fs::create_dir(folder.path().join("folder")).unwrap();
+        let all =
+            [("large", true), ("small", true), ("absent", true), ("folder", true), ("gone", false)];
+        let all = all.map(|(name, is_optional)| {
+            Attachment::new(name.parse().unwrap(), folder.path().join(name), is_optional)
+        });
+        let files = Attachments::new(all.into()).read().await;
+        assert_eq!(files.names().collect::<Vec<_>>(), ["small"]);
+        assert_eq!(
+            files.problem().unwrap(),
+            "cannot attach folder: it is not a regular file; cannot attach gone: No such file or directory (os error \
+             2); cannot attach large: the attachments would exceed 1 MiB"
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn changed_files_are_due_at_once_and_then_every_five_minutes() {
+        let keys = Keys::parse("the key file", Keys::generate().as_bytes()).unwrap();
+        let mut renewal = Renewal::default();
+        let mut files = Files::default();
+        assert!(!renewal.is_due(&files, None, &keys));
+        files.insert("token".parse().unwrap(), "plum".into());
+        assert!(renewal.is_due(&files, None, &keys));
+        tokio::time::advance(Duration::from_mins(4)).await;
+        assert!(!renewal.is_due(&files, None, &keys));
+        tokio::time::advance(Duration::from_mins(1)).await;
+        assert!(renewal.is_due(&files, None, &keys));
+    }
+}

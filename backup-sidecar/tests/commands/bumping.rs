@@ -1,0 +1,106 @@
+//! `fetch --bump-revision`: a file that continues at a higher revision, whatever restores it.
+
+use std::process::Stdio;
+
+use serde_json::Value;
+use testbed::programs::Version;
+use tokio::process::Command;
+
+use crate::{
+    followed::Followed,
+    harness::{Archive, Run, output},
+    logged::{fetch, stop},
+    moments::{keys, keys_at},
+    restored::Restored,
+};
+
+const JUMP: i64 = 1_000_000_000;
+
+testbed::on_each_version!(a_raised_file_restores_with_the_plain_etcdutl_and_cancels_old_watches);
+
+async fn a_raised_file_restores_with_the_plain_etcdutl_and_cancels_old_watches(version: Version) {
+    let log = Followed::new(version, Archive::in_a_folder()).await;
+    let child = log.begin().await;
+    let wanted = log.put("/fig", "green").await;
+    let seen = log.put("/fig", "undone").await;
+    stop(child).await;
+    let backup = log.archive.ids().await.pop().unwrap();
+    let moment = format!("--at={wanted}");
+
+    // etcd's own file, and one that was rebuilt with the log.
+    for (source, revision) in [(&backup, 2), (&moment, wanted)] {
+        let (result, file) = fetch(&log.archive, &[source, "--bump-revision=1000000000"]).await;
+        let raised = revision + JUMP;
+        assert_eq!([&result["revision"], &result["bumpedRevision"]], [revision, raised]);
+        let words = ["snapshot", "status", file.to_str().unwrap(), "-w=json"];
+        let status: Value =
+            serde_json::from_slice(&output(version.program("etcdutl"), &words)).unwrap();
+        assert_eq!(status["revision"], raised);
+        assert_eq!(status["hash"], result["hash"]);
+        let expected = keys_at(&log.client, revision).await.unwrap();
+        let listed = log.archive.run(&["keys", "--file", file.to_str().unwrap()]).await;
+        assert_eq!(listed.stdout, "/fig\n", "the row that holds the revision is no key");
+
+        let restored = Restored::start(version, &std::fs::read(&file).unwrap(), &[]).await;
+        assert_eq!(keys_at(&restored.client, raised).await.unwrap(), expected);
+        assert_eq!(restored.client.put(b"/fig", b"new").await.unwrap(), raised + 1);
+        // A client resumes after the last revision that it has seen.
+        let words = ["watch", "/fig", &format!("--rev={}", seen + 1)];
+        let mut watch = Command::from(version.etcdctl_command(&restored.place.client_url, &words));
+        watch.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        let run = Run::of(watch.spawn().unwrap()).await;
+        assert!(run.stderr.contains("required revision has been compacted"), "{run:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_second_restore_is_raised_beyond_the_first_or_warns() {
+    let log = Followed::in_a_folder().await;
+    let archive = &log.archive;
+    let first = archive.take(&log.cluster, &["--uid=first"]).await.id.to_string();
+    let (result, file) = fetch(archive, &["latest", "--bump-revision=auto"]).await;
+    assert_eq!(result["bumpedRevision"], 2 + JUMP);
+    let restored = Restored::start(Version::V3_6, &std::fs::read(&file).unwrap(), &[]).await;
+    let highest = restored.client.put(b"/fig", b"later").await.unwrap();
+    let url = &restored.place.client_url;
+    archive.json(&["once", "--cluster=kv", "--uid=second", "--endpoints", url]).await;
+    // Another name has revisions of its own.
+    restored.client.put(b"/fig", b"still later").await.unwrap();
+    archive.json(&["once", "--cluster=other", "--endpoints", url]).await;
+
+    let words = ["fetch", &first, "--cluster=kv", "--uid=first", "--force", "-o"];
+    let fetch_with = async |bump: &str| {
+        archive
+            .run(&[&words[..], &[file.to_str().unwrap(), "--bump-revision", bump]].concat())
+            .await
+    };
+    let warning = format!("may have seen revision {highest}");
+    for (bump, raised, is_enough) in [
+        ("1000000001", highest, false),
+        ("1000000002", highest + 1, true),
+        ("auto", highest + JUMP, true),
+    ] {
+        let run = fetch_with(bump).await;
+        assert!(run.stdout.contains(&format!("continue at revision {raised},")), "{run:?}");
+        assert_eq!(run.stderr.contains(&warning), !is_enough, "{run:?}");
+    }
+    assert!(fetch_with("9223372036854775807").await.fails(2).contains("pass a smaller value"));
+    assert_eq!(fetch_with("many").await.code, Some(2));
+}
+
+#[tokio::test]
+async fn the_change_log_counts_and_a_raised_file_can_be_raised_again() {
+    let archive = Archive::golden();
+    let end = fetch(&archive, &["latest"]).await.0["revision"].as_i64().unwrap();
+    let oldest = archive.ids().await.pop().unwrap();
+    let (result, file) = fetch(&archive, &[&oldest, "--bump-revision=auto"]).await;
+    assert_eq!(result["bumpedRevision"], end + JUMP);
+
+    let once = archive.scratch("once.db");
+    std::fs::rename(file, &once).unwrap();
+    let words = ["--file", once.to_str().unwrap(), "--bump-revision=auto"];
+    let (result, twice) = fetch(&archive, &words).await;
+    assert_eq!(result["bumpedRevision"], end + 2 * JUMP);
+    assert_eq!(keys(&twice), keys(&once));
+}
