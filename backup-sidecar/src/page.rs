@@ -67,6 +67,10 @@ pub(crate) struct UiArgs {
     /// For `kubectl etcd ui`: offer commands that begin with this text, and exit when standard input closes
     #[arg(long, value_name = "COMMAND", hide = true)]
     pub plugin_command: Option<String>,
+
+    /// For `kubectl etcd ui`: the plugin's name for this installation of the chart etcd-backup
+    #[arg(long, value_name = "NAME", hide = true, requires = "plugin_command")]
+    pub plugin_installation: Option<String>,
 }
 
 pub(crate) async fn run(args: UiArgs) -> anyhow::Result<()> {
@@ -121,7 +125,7 @@ async fn open(args: &UiArgs) -> anyhow::Result<(Reader, Option<Undo>)> {
     let OpenStore { reader, location, .. } =
         OpenStore::with_copy(&source.of_store(), &args.scope).await?;
     let undo = if let Some(command) = &args.plugin_command {
-        Undo::plugin(command, &args.prefixes)
+        Undo::plugin(command, args.plugin_installation.as_deref(), &args.prefixes)
     } else {
         let configs = &args.at_rest.encryption_config;
         Undo::direct(&location.to_string(), &args.key, &args.scope, &args.prefixes, configs)?

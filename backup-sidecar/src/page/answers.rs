@@ -72,6 +72,7 @@ impl Answers {
             "cluster": cluster.map(|it| json!({"namespace": it.namespace(), "name": it.cluster()})),
             "store": self.reader.source().name(),
             "isPlugin": self.is_for_plugin(),
+            "isInstallation": self.undo.as_ref().is_some_and(Undo::is_installation),
             "isFile": self.undo.is_none(),
             "now": clock::now().as_second(),
             "logged": outline.logged(),

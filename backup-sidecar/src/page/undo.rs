@@ -18,8 +18,12 @@ pub(super) struct Undo {
 
 /// The program that the commands run.
 enum Program {
-    /// The start of a command of the kubectl plugin, already quoted.
-    Plugin(String),
+    Plugin {
+        /// The start of a command of the kubectl plugin, already quoted.
+        command: String,
+        /// The plugin's name for an installation of the chart etcd-backup. `None` for a Cluster.
+        installation: Option<String>,
+    },
     /// This binary, with the flags that select the store. A store's URL has no credentials.
     Direct(Vec<String>),
 }
@@ -32,8 +36,10 @@ pub(super) enum Keys {
 
 impl Undo {
     /// Its commands name no encryption configuration, because only the plugin knows the path.
-    pub fn plugin(command: &str, prefixes: &EtcdPrefixArgs) -> Self {
-        Self { program: Program::Plugin(command.to_owned()), object_flags: prefixes.words() }
+    pub fn plugin(command: &str, installation: Option<&str>, prefixes: &EtcdPrefixArgs) -> Self {
+        let installation = installation.map(str::to_owned);
+        let program = Program::Plugin { command: command.to_owned(), installation };
+        Self { program, object_flags: prefixes.words() }
     }
 
     pub fn direct(
@@ -62,7 +68,11 @@ impl Undo {
     }
 
     pub fn is_plugin(&self) -> bool {
-        matches!(self.program, Program::Plugin(_))
+        matches!(self.program, Program::Plugin { .. })
+    }
+
+    pub fn is_installation(&self) -> bool {
+        matches!(self.program, Program::Plugin { installation: Some(_), .. })
     }
 
     /// Without `--yes`, so that it shows a preview and asks.
@@ -119,7 +129,10 @@ impl Undo {
     fn line(&self, verb: &str, cluster: &str, words: &[String]) -> String {
         let words = words.iter().map(String::as_str);
         let (program, words): (_, Vec<_>) = match &self.program {
-            Program::Plugin(command) => (&**command, [cluster].into_iter().chain(words).collect()),
+            Program::Plugin { command, installation } => {
+                let name = installation.as_deref().unwrap_or(cluster);
+                (&**command, [name].into_iter().chain(words).collect())
+            }
             Program::Direct(flags) => {
                 let flags = flags.iter().map(String::as_str);
                 ("etcd-backup-sidecar", words.chain(["--cluster", cluster]).chain(flags).collect())
@@ -190,14 +203,17 @@ mod tests {
     }
 
     fn deleted(prefix: &str, key: &str) -> Option<String> {
-        let undo = Undo::plugin("kubectl etcd -n shop", &prefixes(prefix));
+        let undo = Undo::plugin("kubectl etcd -n shop", None, &prefixes(prefix));
         undo.deleted("kv", &prefixes(prefix).names().unwrap(), key.as_bytes())
     }
 
     /// The plugin's tests run each line of that file.
     #[test]
     fn the_plugin_takes_the_cluster_after_the_verb() {
-        let undo = Undo::plugin("kubectl etcd -n shop", &prefixes("/registry"));
+        let undo = Undo::plugin("kubectl etcd -n shop", None, &prefixes("/registry"));
+        let external =
+            Undo::plugin("kubectl etcd -n shop", Some("external/prod"), &prefixes("/registry"));
+        let names = prefixes("/registry").names().unwrap();
         let missing = Keys::Below { prefix: Vec::new(), only_missing: true };
         let all_keys = Keys::Below { prefix: b"/cart/".into(), only_missing: false };
         let backup = Some(BACKUP.parse().unwrap());
@@ -212,6 +228,11 @@ mod tests {
             undo.restore("kv", at(5)),
             undo.restore("kv", in_backup),
             undo.restore("kv", Target::new(backup, None)),
+            external.put_back("prod", &all_keys, in_backup),
+            external.deleted("prod", &names, b"/registry/services/specs/cart/web").unwrap(),
+            external.restore("prod", at(5)),
+            external.restore("prod", in_backup),
+            external.restore("prod", Target::new(backup, None)),
         ];
         let expected = include_str!("../../../crates/kubectl-etcd/tests/page-commands.txt");
         assert_eq!(Vec::from(all), expected.lines().collect::<Vec<_>>());

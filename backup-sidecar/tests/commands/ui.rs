@@ -161,6 +161,10 @@ async fn without_a_change_log_the_page_says_so_and_offers_the_backups() {
     std::fs::write(drill, "{}").unwrap();
     let commands = Page::start(&archive, &PLUGIN).await.walk("backupsOnly").await;
     assert_eq!(commands, [format!("kubectl etcd -n shop restore kv --at {id}")]);
+
+    let flags = [&PLUGIN[..], &["--plugin-installation", "external/kv"]].concat();
+    let commands = Page::start(&archive, &flags).await.walk("installation").await;
+    assert_eq!(commands, [format!("kubectl etcd -n shop restore external/kv --at {id}")]);
 }
 
 #[tokio::test]

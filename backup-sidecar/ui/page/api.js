@@ -17,6 +17,7 @@
  * @property {{namespace: string, name: string} | null} cluster
  * @property {string} store
  * @property {boolean} isPlugin
+ * @property {boolean} isInstallation Whether the plugin serves an installation of the chart etcd-backup, and not a Cluster.
  * @property {boolean} isFile Whether `store` is a snapshot file, which is then the only backup.
  * @property {number} now
  * @property {[number, number] | null} logged The first and the last second of the change log.

@@ -13,6 +13,8 @@ export class Commands {
   #panel = new Panel("commands");
   /** Whether the commands are those of the kubectl plugin. */
   isPlugin = false;
+  /** Whether the plugin's `restore` only prints steps. */
+  isInstallation = false;
 
   clear() {
     this.#panel.show(hint("A command appears here for the changes that you select."));
@@ -62,11 +64,22 @@ export class Commands {
       this.#panel.show(
         object !== null && command("deleted", "Bring back this object", `${undoes} It shows a preview and asks first.${endpoints}`, object),
         putBack !== null && command("put-back", title, `${effect} It shows a preview and asks first.${endpoints}`, putBack),
-        this.isPlugin
-          ? command("restore", "Roll back the whole cluster", `It returns every key to ${moment}. It shows what will change and asks first.`, restore)
-          : command("restore", "Get the whole database", `It writes etcd.db as of ${moment}, for etcdutl snapshot restore.`, restore),
+        this.#restore(moment, restore),
       );
     });
+  }
+
+  /**
+   * @param {string} moment
+   * @param {string} text
+   */
+  #restore(moment, text) {
+    if (this.isInstallation) {
+      return command("restore", "Get the steps of a restore", `It prints the steps that return every key to ${moment}, and changes nothing.`, text);
+    }
+    return this.isPlugin
+      ? command("restore", "Roll back the whole cluster", `It returns every key to ${moment}. It shows what will change and asks first.`, text)
+      : command("restore", "Get the whole database", `It writes etcd.db as of ${moment}, for etcdutl snapshot restore.`, text);
   }
 }
 

@@ -34,6 +34,7 @@ function refresh() {
   notices.load(timeline ? "" : "Listing the store…", async (signal) => {
     const overview = await ask("overview", {}, signal);
     commands.isPlugin = overview.isPlugin;
+    commands.isInstallation = overview.isInstallation;
     const shown = summarize(overview, onBackup);
     byId("timeline").hidden = byId("details").hidden = !overview.logged;
     if (timeline) timeline.update(overview);

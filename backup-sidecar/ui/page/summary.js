@@ -33,23 +33,26 @@ export function summarize(overview, onBackup) {
   fill(byId("backup-count"), number(backups.length));
   fill(byId("backup-list"), element("div", "rows", ...backups.map((backup) => row(backup, onBackup))));
 
-  const advice = overview.isPlugin ? "set spec.backup.changeLog" : "run etcd-backup-sidecar follow";
+  const setting = overview.isInstallation ? "the chart's value changeLog.enabled" : "spec.backup.changeLog";
+  const advice = overview.isPlugin ? `set ${setting}` : "run etcd-backup-sidecar follow";
   const noLog = `This cluster has no change log, so only its backups are shown. To record every change, ${advice}.`;
   return [...warnings.map(sentence), ...(logged || warnings.length > 0 ? [] : [noLog])].map(notice);
 }
 
 /** @param {Overview} overview */
-function facts({ logged, backups, now }) {
+function facts({ logged, backups, now, isInstallation }) {
   const ago = (/** @type {number} */ second) => `${duration(Math.max(now - second, 0))} ago`;
   /** @type {(name: string, value: string, isBad?: boolean) => HTMLElement} */
   const fact = (name, value, isBad) => element("div", "", element("dt", "", name), element("dd", isBad ? "bad" : "", value));
   const good = backups.find(({ problem }) => problem === null);
   const [drill] = backups.flatMap(({ drills }) => drills).sort((one, other) => other.time - one.time);
-  return [
+  const always = [
     logged ? fact("Log written", ago(logged[1]), now - logged[1] > LONGEST_PAUSE) : fact("Log", "none"),
     fact("Last backup", good ? ago(good.time) : "none usable", !good),
-    fact("Last drill", drill ? `${drill.passed ? "passed" : "failed"} ${ago(drill.time)}` : "none", drill?.passed === false),
   ];
+  // The chart's drills leave no record in the store.
+  if (isInstallation) return always;
+  return [...always, fact("Last drill", drill ? `${drill.passed ? "passed" : "failed"} ${ago(drill.time)}` : "none", drill?.passed === false)];
 }
 
 /**

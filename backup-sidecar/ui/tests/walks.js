@@ -73,6 +73,14 @@ const WALKS = {
     await copy(page, "restore");
   },
 
+  async installation(page) {
+    await shows(page, "#notices", /no change log.*changeLog\.enabled/);
+    assert.doesNotMatch(await page.locator("#facts").innerText(), /drill/i);
+    await page.getByRole("button", { name: "drill passed" }).click();
+    await shows(page, "#restore", /prints the steps.*changes nothing/);
+    await copy(page, "restore");
+  },
+
   async deletedObject(page) {
     await clickSpike(page);
     await page.getByRole("button", { name: "/registry/secrets/shop/db" }).click();

@@ -18,6 +18,9 @@ Examples:
   # Roll the whole cluster back
   kubectl etcd restore kv --at '10m ago'
 
+  # With the chart etcd-backup, installed as prod. If a Cluster has that name too, write external/prod
+  kubectl etcd -n kube-system put-back prod --deleted namespace/shop
+
 Exit codes: 0 success, 1 failure, 2 invalid command line.
 ";
 
@@ -40,7 +43,7 @@ pub(crate) struct Args {
 /// The flags of kubectl that select a Kubernetes and a namespace.
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct Connection {
-    /// The namespace of the Cluster. Default: that of the context
+    /// The namespace of the Cluster or the installation. Default: that of the context
     #[arg(short, long, global = true, overrides_with = "namespace")]
     pub namespace: Option<String>,
 
@@ -80,7 +83,7 @@ pub(crate) enum Command {
     /// Restore some keys as they were at a revision or a time
     #[command(after_help = IN_SIDECAR)]
     PutBack(SidecarArgs),
-    /// Restore the whole cluster in place, or as a new cluster
+    /// Restore the whole cluster in place, or as a new cluster. For the chart etcd-backup, only print the steps
     Restore(RestoreArgs),
     /// Serve a page with the cluster's history on localhost
     Ui(UiArgs),
@@ -99,10 +102,10 @@ pub(crate) enum Format {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct StatusArgs {
-    /// The name of the Cluster
+    /// The name of the Cluster, or of an installation of the chart etcd-backup
     pub cluster: String,
 
-    /// Print the Cluster object, with what needs attention in the field `attention`
+    /// Print the Cluster object or the installation's status, with what needs attention in the field `attention`
     #[arg(short, long, value_name = "FORMAT")]
     pub output: Option<Format>,
 }
@@ -121,7 +124,7 @@ pub(crate) struct Following {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct BackupArgs {
-    /// The name of the Cluster
+    /// The name of the Cluster, or of an installation of the chart etcd-backup
     pub cluster: String,
 
     /// The name of the Backup object. Default: generated
@@ -138,7 +141,7 @@ pub(crate) struct BackupArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DrillArgs {
-    /// The name of the Cluster
+    /// The name of the Cluster, or of an installation of the chart etcd-backup
     pub cluster: String,
 
     #[command(flatten)]
@@ -147,7 +150,7 @@ pub(crate) struct DrillArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct SidecarArgs {
-    /// The name of the Cluster
+    /// The name of the Cluster, or of an installation of the chart etcd-backup
     pub cluster: String,
 
     /// Keys and flags, such as --prefix /shop/ --at '10m ago' -o json
@@ -159,7 +162,7 @@ pub(crate) struct SidecarArgs {
 #[command(group = ArgGroup::new("source").required(true).multiple(true))]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct RestoreArgs {
-    /// The name of the Cluster
+    /// The name of the Cluster, or of an installation of the chart etcd-backup
     pub cluster: String,
 
     /// A revision, or a time such as 2026-11-24T03:00:00Z or '10m ago'
@@ -210,7 +213,7 @@ pub(crate) struct RestoreArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct UiArgs {
-    /// The name of the Cluster
+    /// The name of the Cluster, or of an installation of the chart etcd-backup
     pub cluster: String,
 
     /// The port on localhost. Default: a free one

@@ -1,5 +1,7 @@
 //! `backup`: creates a `Backup`, and follows it.
 
+mod external;
+
 use anyhow::{Result, bail};
 use api::v1beta1::{Backup, BackupPhase, BackupSpec};
 use kube::ResourceExt;
@@ -7,9 +9,16 @@ use kube::ResourceExt;
 use crate::args::BackupArgs;
 use crate::kubernetes::{Kubernetes, Progress};
 use crate::output;
+use crate::target::Target;
 
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &BackupArgs) -> Result<()> {
-    let cluster_name = kubernetes.backed_up(&args.cluster).await?.name_any();
+    let cluster = match Box::pin(Target::backed_up(kubernetes, &args.cluster)).await? {
+        Target::Cluster(cluster) => cluster,
+        Target::External(installation) => {
+            return Box::pin(external::run(kubernetes, &installation, args)).await;
+        }
+    };
+    let cluster_name = cluster.name_any();
     let spec =
         BackupSpec { cluster_name, keep: args.keep.then_some(true), ..BackupSpec::default() };
     let mut backup = Backup::new("", spec);

@@ -11,6 +11,7 @@ use kube::ResourceExt;
 use kube::api::ListParams;
 
 use crate::args::{Args, Connection};
+use crate::installation::{self, Installation};
 use crate::kubernetes::Kubernetes;
 use crate::output;
 
@@ -69,7 +70,8 @@ pub(crate) async fn run(mut words: Vec<String>) -> Result<()> {
         (None, 0) => root.get_subcommands().map(|it| it.get_name().to_owned()).collect(),
         (None, 1) => {
             let listed =
-                tokio::time::timeout(Duration::from_secs(3), Box::pin(clusters(&words))).await;
+                tokio::time::timeout(Duration::from_secs(3), Box::pin(targets(&words, &last)))
+                    .await;
             listed.ok().and_then(Result::ok).unwrap_or_default()
         }
         (None, _) => Vec::new(),
@@ -78,7 +80,8 @@ pub(crate) async fn run(mut words: Vec<String>) -> Result<()> {
     output::line(NO_FILES)
 }
 
-async fn clusters(words: &[String]) -> Result<Vec<String>> {
+/// The user may have the right to list only one of the two kinds.
+async fn targets(words: &[String], typed: &str) -> Result<Vec<String>> {
     let value = |flags: &[&str]| {
         let mut split = words.iter().flat_map(|word| word.splitn(2, '='));
         split.find(|word| flags.contains(word)).and_then(|_| split.next()).map(str::to_owned)
@@ -87,6 +90,17 @@ async fn clusters(words: &[String]) -> Result<Vec<String>> {
     let connection =
         Connection { namespace, context, kubeconfig: value(&["--kubeconfig"]).map(Into::into) };
     let kubernetes = Kubernetes::connect(&connection).await?;
+    let (clusters, installations) =
+        tokio::join!(Box::pin(clusters(&kubernetes)), Box::pin(Installation::all(&kubernetes)));
+    let mut names = clusters.unwrap_or_default();
+    for found in installations.unwrap_or_default() {
+        let needs_prefix = names.contains(&found.name) || typed.starts_with(installation::PREFIX);
+        names.push(if needs_prefix { found.full_name() } else { found.name });
+    }
+    Ok(names)
+}
+
+async fn clusters(kubernetes: &Kubernetes) -> Result<Vec<String>> {
     let (clusters, all) = (kubernetes.api::<Cluster>().await?, ListParams::default());
     let listed =
         kubernetes.call("list clusters.etcd.coreos.com", clusters.list_metadata(&all)).await?;

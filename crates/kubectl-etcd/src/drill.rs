@@ -1,33 +1,29 @@
 //! `drill`: requests a restore drill of each store, and follows them.
 
+mod external;
+
 use anyhow::{Result, bail};
 use api::annotations;
 use api::drill::{COPY, DrillResult, FIRST};
 use api::v1beta1::{Cluster, DrillStatus, Phase};
+use jiff::SignedDuration;
+use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
 use crate::args::DrillArgs;
 use crate::kubernetes::{Kubernetes, Progress};
 use crate::output;
+use crate::target::Target;
 
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &DrillArgs) -> Result<()> {
-    let (name, cluster) = (&args.cluster, kubernetes.backed_up(&args.cluster).await?);
-    if cluster.spec.backup.as_ref().is_some_and(|policy| policy.drill.is_none()) {
-        bail!("Cluster {name} has no drills; set spec.backup.drill: {{}}");
-    }
-    if cluster.spec.paused || cluster.spec.hibernated {
-        bail!("Cluster {name} is paused or hibernated, so no drill would run");
-    }
-    let request = output::now().to_string();
-    let change = Patch::Merge(json!({"metadata": {"annotations": {annotations::DRILL: request}}}));
-    let (clusters, params) = (kubernetes.api::<Cluster>().await?, PatchParams::default());
-    kubernetes
-        .call("patch clusters.etcd.coreos.com", clusters.patch(name, &params, &change))
-        .await?;
-    let cluster =
-        kubernetes.follow(&cluster, args.following.timeout, |it| progress(it, &request)).await?;
-    let rows = cluster.status.map(|status| status.drills).unwrap_or_default();
+    let limit = args.following.timeout;
+    let rows = match Box::pin(Target::backed_up(kubernetes, &args.cluster)).await? {
+        Target::Cluster(cluster) => Box::pin(of_cluster(kubernetes, &cluster, limit)).await?,
+        Target::External(installation) => {
+            Box::pin(external::run(kubernetes, &installation, limit)).await?
+        }
+    };
     match args.following.output {
         Some(format) => output::object(format, &rows)?,
         None => rows.iter().try_for_each(|row| {
@@ -41,6 +37,28 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &DrillArgs) -> Result<()>
         Some(row) => bail!("the drill of the {} store ended as {}", row.store, row.result),
         None => Ok(()),
     }
+}
+
+async fn of_cluster(
+    kubernetes: &Kubernetes,
+    cluster: &Cluster,
+    limit: SignedDuration,
+) -> Result<Vec<DrillStatus>> {
+    let name = cluster.name_any();
+    if cluster.spec.backup.as_ref().is_some_and(|policy| policy.drill.is_none()) {
+        bail!("Cluster {name} has no drills; set spec.backup.drill: {{}}");
+    }
+    if cluster.spec.paused || cluster.spec.hibernated {
+        bail!("Cluster {name} is paused or hibernated, so no drill would run");
+    }
+    let request = output::now().to_string();
+    let change = Patch::Merge(json!({"metadata": {"annotations": {annotations::DRILL: request}}}));
+    let (clusters, params) = (kubernetes.api::<Cluster>().await?, PatchParams::default());
+    kubernetes
+        .call("patch clusters.etcd.coreos.com", clusters.patch(&name, &params, &change))
+        .await?;
+    let cluster = kubernetes.follow(cluster, limit, |it| progress(it, &request)).await?;
+    Ok(cluster.status.map(|status| status.drills).unwrap_or_default())
 }
 
 fn progress(cluster: &Cluster, request: &str) -> Progress {

@@ -8,8 +8,9 @@ use anyhow::{Context, Result, bail};
 use crate::args::SidecarArgs;
 use crate::encryption_config::{self, Held};
 use crate::kubernetes::Kubernetes;
-use crate::sidecar::{self, Exited, Sidecar};
+use crate::sidecar::{self, Exited};
 use crate::streams::Input;
+use crate::target::Target;
 use crate::{deltas, output};
 
 /// Flags that name a file on the user's machine. It is sent as standard input.
@@ -36,13 +37,13 @@ pub(crate) async fn run(kubernetes: &Kubernetes, verb: &str, args: &SidecarArgs)
         output::error(&format!("{flag} is not supported; set it in a context, and pass --context"));
         return Err(Exited(2).into());
     }
-    let cluster = kubernetes.backed_up(&args.cluster).await?;
-    let Translated { mut command, file, encryption_configs } =
-        translated(verb, &words, &sidecar::scope(&cluster))?;
+    let target = Box::pin(Target::backed_up(kubernetes, &args.cluster)).await?;
+    let scope = Box::pin(target.scope(kubernetes)).await?;
+    let Translated { mut command, file, encryption_configs } = translated(verb, &words, &scope)?;
     if let Some(snapshot) = file.as_ref().filter(|_| has(&command, "--file")) {
         deltas::warn(Path::new(snapshot), 0);
     }
-    let sidecar = Sidecar::of(kubernetes, &cluster).await?;
+    let sidecar = Box::pin(target.sidecar(kubernetes)).await?;
     let held = Held::send(&sidecar, &encryption_configs).await?;
     command.splice(1..1, held.flags());
     // `put-back` asks on a terminal.

@@ -1,14 +1,13 @@
 //! The calls to Kubernetes. Every call has a time limit, and a missing right is named.
 
-use std::fmt::Debug;
+use std::fmt::{self, Debug};
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use api::v1beta1::Cluster;
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::{Api, PostParams};
+use kube::api::{Api, ListParams, PostParams};
 use kube::client::UpgradeConnectionError;
 use kube::core::{NamespaceResourceScope, Request, request};
 use kube::{Resource, ResourceExt};
@@ -47,6 +46,18 @@ pub(crate) enum Progress {
     Working(String),
     Ended,
 }
+
+/// An object or its kind does not exist, or the user may not see it.
+#[derive(Debug)]
+pub(crate) struct Unavailable(String);
+
+impl fmt::Display for Unavailable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Unavailable {}
 
 pub(crate) struct Kubernetes {
     connection: Connection,
@@ -127,13 +138,13 @@ impl Kubernetes {
                 "Kubernetes did not accept the credentials; run `{} auth whoami` to renew them, or log in again",
                 self.kubectl()
             ),
-            403 => bail!(
+            403 => bail!(Unavailable(format!(
                 "this needs the right to {right} in the namespace {}: {message}",
                 self.namespace
-            ),
-            404 => bail!(
+            ))),
+            404 => bail!(Unavailable(format!(
                 "cannot {right}: {message}; check that the operator's CRDs are installed and up to date"
-            ),
+            ))),
             _ => bail!("cannot {right}: {message}"),
         }
     }
@@ -141,27 +152,23 @@ impl Kubernetes {
     pub async fn get<K: Kind>(&self, name: &str) -> Result<K> {
         let right = format!("get {}", resource::<K>());
         let found = self.call(&right, self.api::<K>().await?.get_opt(name)).await?;
-        found.with_context(|| {
+        found.ok_or_else(|| {
             let (kind, namespace) = (K::kind(&()), &self.namespace);
-            format!(
+            anyhow::Error::new(Unavailable(format!(
                 "there is no {kind} {name} in the namespace {namespace}; see `kubectl get {} -A`",
                 resource::<K>()
-            )
+            )))
         })
+    }
+
+    pub async fn list<K: Kind>(&self, params: &ListParams) -> Result<Vec<K>> {
+        let right = format!("list {}", resource::<K>());
+        Ok(self.call(&right, self.api::<K>().await?.list(params)).await?.items)
     }
 
     pub async fn create<K: Kind>(&self, object: &K) -> Result<K> {
         let right = format!("create {}", resource::<K>());
         self.call(&right, self.api().await?.create(&PostParams::default(), object)).await
-    }
-
-    /// The cluster, if it has backups.
-    pub async fn backed_up(&self, name: &str) -> Result<Cluster> {
-        let cluster: Cluster = self.get(name).await?;
-        if cluster.spec.backup.is_none() {
-            bail!("Cluster {name} has no backups; set spec.backup");
-        }
-        Ok(cluster)
     }
 
     /// Prints each new message of an object until `progress` says that its work has ended, and returns it.
@@ -170,6 +177,16 @@ impl Kubernetes {
         object: &K,
         limit: SignedDuration,
         progress: impl Fn(&K) -> Progress,
+    ) -> Result<K> {
+        Box::pin(self.follow_async(object, limit, async |now| progress(now))).await
+    }
+
+    /// Like [`Self::follow`], if the progress also depends on other objects.
+    pub async fn follow_async<K: Kind>(
+        &self,
+        object: &K,
+        limit: SignedDuration,
+        progress: impl AsyncFn(&K) -> Progress,
     ) -> Result<K> {
         let (name, began, mut last) = (object.name_any(), output::now(), String::new());
         let goes_on = format!(
@@ -185,7 +202,7 @@ impl Kubernetes {
                 Ok(now) if now.uid() != object.uid() => {
                     bail!("{name} was deleted and created again")
                 }
-                Ok(now) => match progress(&now) {
+                Ok(now) => match progress(&now).await {
                     Progress::Ended => return Ok(now),
                     Progress::Working(message) => {
                         answered = output::now();
@@ -221,7 +238,7 @@ fn is_lasting(error: &anyhow::Error) -> bool {
 }
 
 fn resource<K: Kind>() -> String {
-    format!("{}.{}", K::plural(&()), K::group(&()))
+    format!("{}.{}", K::plural(&()), K::group(&())).trim_end_matches('.').to_owned()
 }
 
 fn written(kubeconfig: Option<&Path>, context: Option<&str>, namespace: Option<&str>) -> String {

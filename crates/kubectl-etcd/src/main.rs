@@ -1,7 +1,8 @@
 //! `kubectl etcd`: shows, backs up and restores clusters.
 //!
 //! It opens no store and no connection to etcd. It reads and creates our custom resources, and runs the commands about
-//! stored data in the cluster's backup sidecar, which has the credentials.
+//! stored data in the cluster's backup sidecar, which has the credentials. For an installation of the chart
+//! `etcd-backup`, its pod takes the sidecar's place, and no custom resource is needed.
 
 mod args;
 mod backup;
@@ -11,12 +12,14 @@ mod deltas;
 mod drill;
 mod encryption_config;
 mod in_sidecar;
+mod installation;
 mod kubernetes;
 mod output;
 mod restore;
 mod sidecar;
 mod status;
 mod streams;
+mod target;
 mod ui;
 
 use std::io::{self, ErrorKind};

@@ -1,6 +1,8 @@
 //! `restore`: finds the data, shows what will change, asks, creates the manifest, and follows it.
 
+mod external;
 mod manifest;
+mod moment;
 mod preview;
 mod source;
 mod users;
@@ -15,6 +17,7 @@ use crate::args::RestoreArgs;
 use crate::kubernetes::{Kubernetes, Progress};
 use crate::output;
 use crate::restore::source::{Data, Source};
+use crate::target::Target;
 
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &RestoreArgs) -> Result<()> {
     if let Some(name) = &args.as_name {
@@ -22,7 +25,12 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &RestoreArgs) -> Result<(
             "--as names the new cluster {name}, and does not impersonate a user as in kubectl; --into means the same"
         ));
     }
-    let cluster = kubernetes.backed_up(&args.cluster).await?;
+    let cluster = match Box::pin(Target::backed_up(kubernetes, &args.cluster)).await? {
+        Target::Cluster(cluster) => cluster,
+        Target::External(installation) => {
+            return Box::pin(external::run(kubernetes, &installation, args)).await;
+        }
+    };
     let source = Box::pin(Source::find(kubernetes, &cluster, args)).await?;
     match args.into.as_ref().or(args.as_name.as_ref()) {
         Some(name) => {

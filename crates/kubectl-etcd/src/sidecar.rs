@@ -1,4 +1,4 @@
-//! Runs `etcd-backup-sidecar` in the pod of a cluster's backup sidecar.
+//! Runs `etcd-backup-sidecar` in the pod of a cluster's backup sidecar, or in that of an installation.
 
 use std::fmt;
 use std::io::Seek;
@@ -43,6 +43,7 @@ impl std::error::Error for Exited {}
 pub(crate) struct Sidecar<'a> {
     kubernetes: &'a Kubernetes,
     pod: String,
+    container: &'static str,
 }
 
 /// A command that runs until this is dropped.
@@ -67,16 +68,24 @@ impl Drop for Running {
 }
 
 impl<'a> Sidecar<'a> {
-    /// Waits a moment for the pod, if none runs.
     pub async fn of(kubernetes: &'a Kubernetes, cluster: &Cluster) -> Result<Self> {
         let name = cluster.name_any();
         let selector = labels::sidecar_selector_text(&name, &cluster.uid().unwrap_or_default());
-        let (pods, own) = (kubernetes.api::<Pod>().await?, ListParams::default().labels(&selector));
+        Self::selected(kubernetes, &ListParams::default().labels(&selector), CONTAINER, &name).await
+    }
+
+    /// Waits a moment for the pod, if none runs. `name` is that of the target.
+    pub async fn selected(
+        kubernetes: &'a Kubernetes,
+        own: &ListParams,
+        container: &'static str,
+        name: &str,
+    ) -> Result<Self> {
         let deadline = tokio::time::Instant::now() + START_TIMEOUT;
         loop {
-            let all = kubernetes.call("list pods", pods.list(&own)).await?;
-            if let Some(pod) = all.iter().find(|pod| runs(pod)) {
-                return Ok(Self { kubernetes, pod: pod.name_any() });
+            let pods: Vec<Pod> = kubernetes.list(own).await?;
+            if let Some(sidecar) = Self::among(kubernetes, &pods, container) {
+                return Ok(sidecar);
             }
             if tokio::time::Instant::now() >= deadline {
                 bail!(
@@ -88,10 +97,20 @@ impl<'a> Sidecar<'a> {
         }
     }
 
+    /// The pod in which this container runs. It need not be ready.
+    pub fn among(
+        kubernetes: &'a Kubernetes,
+        pods: &[Pod],
+        container: &'static str,
+    ) -> Option<Self> {
+        let pod = pods.iter().find(|pod| runs(pod, container))?;
+        Some(Self { kubernetes, pod: pod.name_any(), container })
+    }
+
     async fn connect(&self, args: &[String], input: &Input) -> Result<Connection> {
         let tty = matches!(input, Input::Terminal);
         let params = AttachParams::default()
-            .container(CONTAINER)
+            .container(self.container)
             .stdin(!matches!(input, Input::None))
             .stderr(!tty)
             .tty(tty);
@@ -186,12 +205,12 @@ pub(crate) fn scope(cluster: &Cluster) -> [String; 3] {
     ]
 }
 
-fn runs(pod: &Pod) -> bool {
+fn runs(pod: &Pod, container: &str) -> bool {
     let mut containers =
         pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     pod.metadata.deletion_timestamp.is_none()
         && containers.any(|it| {
-            it.name == CONTAINER && it.state.as_ref().is_some_and(|it| it.running.is_some())
+            it.name == container && it.state.as_ref().is_some_and(|it| it.running.is_some())
         })
 }
 
@@ -205,7 +224,7 @@ fn outcome(status: Status) -> Result<()> {
         Some(code @ (1 | 2)) => Err(Exited(code).into()),
         Some(code) => bail!(
             "the command was killed in the sidecar (exit code {code}), so its output is incomplete; try again, and \
-             check the memory limit in spec.backup.resources"
+             check the memory limit in spec.backup.resources, or in the chart's value resources"
         ),
         None => {
             bail!("cannot run the command in the sidecar: {}", status.message.unwrap_or_default())

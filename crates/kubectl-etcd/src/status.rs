@@ -1,13 +1,13 @@
 //! `status`: the state of a cluster on one screen. It needs only the Cluster object.
 
+mod external;
 #[cfg(test)]
 mod tests;
+mod text;
 
 use anyhow::Result;
 use api::condition::{self, reason};
-use api::v1beta1::{
-    BackupServiceStatus, Cluster, ClusterStatus, DrillStatus, Health, MemberStatus, Phase,
-};
+use api::v1beta1::{BackupServiceStatus, Cluster, ClusterStatus, Health, MemberStatus, Phase};
 use console::style;
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -15,6 +15,7 @@ use kube::ResourceExt;
 use crate::args::StatusArgs;
 use crate::kubernetes::Kubernetes;
 use crate::output::{self, plain, span};
+use crate::target::Target;
 
 /// Conditions that report a problem when they are True.
 const BAD_IF_TRUE: [&str; 8] = [
@@ -39,7 +40,12 @@ const BAD_IF_FALSE: [&str; 6] = [
 ];
 
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()> {
-    let mut cluster: Cluster = kubernetes.get(&args.cluster).await?;
+    let mut cluster = match Box::pin(Target::find(kubernetes, &args.cluster)).await? {
+        Target::Cluster(cluster) => cluster,
+        Target::External(installation) => {
+            return Box::pin(external::run(kubernetes, &installation, args.output)).await;
+        }
+    };
     let Some(format) = args.output else { return output::line(&screen(&cluster, output::now())) };
     cluster.metadata.managed_fields = None;
     let mut object = serde_json::to_value(&cluster)?;
@@ -69,18 +75,7 @@ fn screen(cluster: &Cluster, now: Timestamp) -> String {
         lines.extend(table(&status.member_statuses));
         lines.push(String::new());
     }
-    lines.extend(
-        facts(cluster, &status, now)
-            .iter()
-            .map(|(name, fact)| format!("{name:<13}{}", plain(fact))),
-    );
-    lines.push(String::new());
-    let attention = attention(cluster, now);
-    lines.push(match attention.len() {
-        0 => style("Nothing needs attention.").green().to_string(),
-        _ => style("Needs attention:").red().bold().to_string(),
-    });
-    lines.extend(attention.iter().map(|problem| format!("- {}", plain(problem))));
+    lines.extend(text::summary(&facts(cluster, &status, now), &attention(cluster, now)));
     lines.join("\n")
 }
 
@@ -115,7 +110,7 @@ fn table(members: &[MemberStatus]) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
-fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<(&'static str, String)> {
+fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<text::Fact> {
     let Some(policy) = &cluster.spec.backup else { return vec![("Backups", "none".into())] };
     let service = status.backup_service_status.clone().unwrap_or_default();
     let restorable = match policy.change_log {
@@ -124,13 +119,10 @@ fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<(&'st
     };
     let mut facts = vec![("Backups", backups(&service, now)), ("Restorable", restorable)];
     facts.extend(service.copy.as_ref().map(|copy| {
-        let behind = copy
-            .behind_since
-            .as_ref()
-            .map(|since| format!("{} behind", span(now.duration_since(since.0))));
-        ("Copy", format!("{} stored, {}", copy.backups, behind.as_deref().unwrap_or("up to date")))
+        let lag = text::lag(copy.behind_since.as_ref().map(|since| since.0), now);
+        ("Copy", format!("{} stored, {lag}", copy.backups))
     }));
-    facts.extend(status.drills.iter().map(|row| ("Last drill", drill(row, now))));
+    facts.extend(status.drills.iter().map(|row| ("Last drill", text::drill(row, now))));
     if status.drills.is_empty() {
         facts.push((
             "Last drill",
@@ -146,8 +138,6 @@ fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<(&'st
 
 fn backups(service: &BackupServiceStatus, now: Timestamp) -> String {
     let Some(recent) = &service.recent_backup else { return "none yet".into() };
-    let age =
-        recent.creation_time.parse().map(|time| format!("{} ago", span(now.duration_since(time))));
     let next = match &service.next {
         _ if service.suspended => "; the schedule is suspended".to_owned(),
         Some(next) => format!("; the next in {}", span(next.0.duration_since(now))),
@@ -161,7 +151,7 @@ fn backups(service: &BackupServiceStatus, now: Timestamp) -> String {
         "{} stored ({} MB); the newest {} at revision {}{next}",
         service.backups,
         size,
-        age.unwrap_or_else(|_: jiff::Error| recent.creation_time.clone()),
+        text::age(&recent.creation_time, now),
         recent.revision
     )
 }
@@ -175,27 +165,10 @@ fn end_of_log(status: &ClusterStatus) -> &'static str {
 fn restorable(service: &BackupServiceStatus, end: &str, now: Timestamp) -> String {
     let log = service.change_log.as_ref();
     let Some((log, since)) = log.and_then(|log| Some((log, log.since.as_ref()?))) else {
-        return "only the backups, until the change log has started".into();
+        return text::LOG_NOT_STARTED.into();
     };
     let until = log.until.as_ref().map_or_else(|| end.into(), |until| until.0.to_string());
-    let holes = log.holes.iter().map(|hole| format!("; not from {} to {}", hole.from.0, hole.to.0));
-    format!(
-        "any moment from {} ({} ago) to {until}{}",
-        since.0,
-        span(now.duration_since(since.0)),
-        holes.collect::<String>()
-    )
-}
-
-fn drill(row: &DrillStatus, now: Timestamp) -> String {
-    let age = row.time.as_ref().map(|time| format!(" {} ago", span(now.duration_since(time.0))));
-    format!(
-        "{}{} from the {} store: {}",
-        row.result,
-        age.unwrap_or_default(),
-        row.store,
-        row.message
-    )
+    text::range(since.0, &until, log.holes.iter().map(|hole| (hole.from.0, hole.to.0)), now)
 }
 
 /// What the user should look at, each problem once.

@@ -12,7 +12,6 @@ use futures::{SinkExt, StreamExt};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::client::Connection;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 use tokio_tungstenite::tungstenite::{self, Bytes, Message};
@@ -77,9 +76,12 @@ pub(crate) async fn exec(
 }
 
 /// Relays a local connection to the one port of a port forwarding, until either side closes.
-pub(crate) async fn forward(connection: Connection, mut local: TcpStream) -> Result<()> {
+pub(crate) async fn forward(
+    connection: Connection,
+    local: impl AsyncRead + AsyncWrite,
+) -> Result<()> {
     let (sender, mut receiver) = open(connection);
-    let (mut from_local, mut to_local) = local.split();
+    let (mut from_local, mut to_local) = tokio::io::split(local);
     let answering = async {
         // Each channel begins with the number of the port.
         let mut header = 2;

@@ -10,21 +10,24 @@ use tokio::net::TcpListener;
 use crate::args::UiArgs;
 use crate::encryption_config::Held;
 use crate::kubernetes::Kubernetes;
-use crate::sidecar::{self, Sidecar};
+use crate::target::Target;
 use crate::{output, streams};
 
 const ADDRESS: &str = "http://127.0.0.1:";
 
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &UiArgs) -> Result<()> {
-    let cluster = kubernetes.backed_up(&args.cluster).await?;
+    let target = Box::pin(Target::backed_up(kubernetes, &args.cluster)).await?;
     let listening = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await;
     let listener = listening
         .with_context(|| format!("cannot listen on port {}; pass another --port", args.port))?;
-    let sidecar = Sidecar::of(kubernetes, &cluster).await?;
+    let sidecar = Box::pin(target.sidecar(kubernetes)).await?;
     let held = Held::send(&sidecar, &args.encryption_config).await?;
     let mut command =
         vec!["ui".to_owned(), format!("--plugin-command={}", kubernetes.pinned_command())];
-    command.extend(sidecar::scope(&cluster));
+    if let Target::External(installation) = &target {
+        command.push(format!("--plugin-installation={}", installation.full_name()));
+    }
+    command.extend(Box::pin(target.scope(kubernetes)).await?);
     command.extend(held.flags());
     command.extend(args.etcd_prefix.iter().map(|prefix| format!("--etcd-prefix={prefix}")));
     let mut server = sidecar.start(&command, Vec::new()).await?;

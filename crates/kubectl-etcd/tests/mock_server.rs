@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test stops where it fails")]
 
+#[path = "mock_server/installation.rs"]
+mod installation;
+
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -40,7 +43,7 @@ enum Quirk {
 #[tokio::test]
 async fn every_command_of_the_page_is_accepted() {
     let mock = Mock::start(Quirk::None).await;
-    for line in PAGE_COMMANDS.lines() {
+    for line in PAGE_COMMANDS.lines().filter(|line| line.contains(" kv ")) {
         let line = line.strip_prefix("kubectl etcd ").unwrap();
         let (code, output) = mock.run(line).await;
         if let Some((_, arguments)) = line.split_once("put-back kv ") {
@@ -177,13 +180,24 @@ struct Server {
     quirk: Quirk,
     /// Requests, commands and their input, one on each line.
     seen: Arc<Mutex<Vec<String>>>,
+    /// Answers that replace the usual ones. The last one that matches is used.
+    prepared: Arc<Mutex<Vec<Prepared>>>,
+}
+
+#[derive(Clone)]
+struct Prepared {
+    /// Words that a request's target must contain. A command begins with `exec`.
+    parts: String,
+    /// An HTTP status or an exit code.
+    code: u16,
+    body: String,
 }
 
 impl Mock {
     async fn start(quirk: Quirk) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let front = Front::before(&listener.local_addr().unwrap().to_string()).await;
-        let server = Server { quirk, seen: Arc::default() };
+        let server = Server { quirk, seen: Arc::default(), prepared: Arc::default() };
         let mock = Self { folder: tempfile::tempdir().unwrap(), front, server: server.clone() };
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -221,6 +235,11 @@ impl Mock {
         (output.status.code().unwrap(), text)
     }
 
+    fn prepare(&self, parts: &str, code: u16, body: &Value) {
+        let body = body.as_str().map_or_else(|| body.to_string(), str::to_owned);
+        self.server.prepared.lock().unwrap().push(Prepared { parts: parts.into(), code, body });
+    }
+
     fn seen(&self) -> String {
         self.server.seen.lock().unwrap().join("\n")
     }
@@ -229,6 +248,11 @@ impl Mock {
 impl Server {
     fn note(&self, line: String) {
         self.seen.lock().unwrap().push(line);
+    }
+
+    fn prepared(&self, request: &str) -> Option<Prepared> {
+        let matches = |it: &&Prepared| it.parts.split(' ').all(|part| request.contains(part));
+        self.prepared.lock().unwrap().iter().rfind(matches).cloned()
     }
 
     /// Returns `None` if the client leaves early.
@@ -260,11 +284,8 @@ impl Server {
                 (200, json!({"metadata": metadata, "spec": {"size": 1, "backup": {}}}).to_string())
             }
         };
-        let size = body.len();
-        let response = format!(
-            "HTTP/1.1 {code} -\r\nConnection: close\r\nContent-Length: {size}\r\n\r\n{body}"
-        );
-        stream.write_all(response.as_bytes()).await.ok()
+        let (code, body) = self.prepared(target).map_or((code, body), |it| (it.code, it.body));
+        stream.write_all(http(code, &body).as_bytes()).await.ok()
     }
 
     async fn upgrade(
@@ -285,7 +306,9 @@ impl Server {
             send(&mut socket, 0, [80, 0]).await?;
             send(&mut socket, 1, [80, 0]).await?;
             let request = receive(&mut socket).await?;
-            send(&mut socket, 0, &request[1..]).await?;
+            let request = String::from_utf8_lossy(&request[1..]).into_owned();
+            let prepared = self.prepared(&format!("{target} {request}"));
+            send(&mut socket, 0, prepared.map_or(request, |it| http(it.code, &it.body))).await?;
             socket.close(None).await.ok()?;
         } else {
             let query = url::form_urlencoded::parse(target.as_bytes());
@@ -304,6 +327,14 @@ impl Server {
             tokio::time::timeout(IDLE_LIMIT, socket.next()).await.ok()?;
         }
         let mut status = json!({"status": "Success"});
+        if let Some(Prepared { code, body, .. }) = self.prepared(&format!("exec {command}")) {
+            if code != 0 {
+                let cause = json!({"reason": "ExitCode", "message": code.to_string()});
+                status = json!({"status": "Failure", "details": {"causes": [cause]}});
+            }
+            send(socket, 1, format!("{body}\n")).await?;
+            return send(socket, 3, status.to_string()).await;
+        }
         let output = match command.split(' ').next()? {
             "ui" => return send(socket, 1, "http://127.0.0.1:80/token/\n").await,
             "hold" => {
@@ -330,6 +361,11 @@ impl Server {
         send(socket, 1, format!("{output}\n")).await?;
         send(socket, 3, status.to_string()).await
     }
+}
+
+fn http(code: u16, body: &str) -> String {
+    let size = body.len();
+    format!("HTTP/1.1 {code} -\r\nConnection: close\r\nContent-Length: {size}\r\n\r\n{body}")
 }
 
 async fn send(socket: &mut Socket, channel: u8, data: impl AsRef<[u8]>) -> Option<()> {

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use api::objects::CLUSTER_NAME_MAX;
 use api::v1beta1::{Backup, Cluster};
-use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use super::moment::Moment;
 use crate::args::RestoreArgs;
 use crate::kubernetes::Kubernetes;
 use crate::sidecar::{self, Exited, Sidecar};
@@ -43,14 +43,6 @@ pub(super) enum Data {
     Backup(String),
     /// A snapshot file in the cluster's store, under this cluster name and UID.
     Imported { name: String, uid: Option<String> },
-}
-
-/// What `show --around 0` prints.
-#[derive(Deserialize)]
-struct Moment {
-    revision: i64,
-    time: Option<Timestamp>,
-    inexact: Option<String>,
 }
 
 /// What `import` prints.
@@ -105,7 +97,6 @@ impl Source {
         }
     }
 
-    /// A time becomes a revision here, so that exactly the previewed data is restored.
     async fn moment(
         kubernetes: &Kubernetes,
         cluster: &Cluster,
@@ -113,19 +104,10 @@ impl Source {
         args: &RestoreArgs,
     ) -> Result<Self> {
         let scope = sidecar::scope(cluster);
-        let show = ["show", &format!("--at={at}"), "--around=0", "--allow-inexact", "--json"]
-            .map(str::to_owned);
         let sidecar = Sidecar::of(kubernetes, cluster).await?;
-        let mut show = [&show[..], &scope].concat();
-        show.extend(args.backup.iter().map(|id| format!("--backup={id}")));
-        let Moment { revision, time, inexact } = sidecar.json(&show, None).await?;
-        let time = time.map(|time| format!(", as of {time:.0}")).unwrap_or_default();
-        let description = format!("revision {revision}{time}");
-        match inexact {
-            Some(why) if args.allow_inexact => output::warn(&why),
-            Some(why) => bail!("{why}. To restore {description}, pass --allow-inexact"),
-            None => {}
-        }
+        let moment = Box::pin(Moment::find(&sidecar, &scope, at, args)).await?;
+        let revision = moment.revision;
+        let description = moment.to_string();
         let mut flags: Vec<_> = scope.into_iter().chain([format!("--at={revision}")]).collect();
         let plain = [&["show".to_owned(), "--around=0".to_owned()], &flags[..]].concat();
         let backup = match &args.backup {

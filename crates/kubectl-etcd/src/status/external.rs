@@ -1,0 +1,223 @@
+//! `status` for an installation. It needs the pod's own report, and Kubernetes' objects for what keeps a pod from running.
+//!
+//! Whatever cannot be read needs attention, because nobody can then say that the data is safe.
+
+use anyhow::Result;
+use api::drill::DrillResult;
+use api::sidecar::{ChangeLogReport, CopyReport};
+use api::standalone::StandaloneStatus;
+use api::v1beta1::DrillStatus;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use serde::Serialize;
+use serde_json::json;
+
+use super::text::{self, Fact};
+use crate::args::Format;
+use crate::installation::{self, Installation, drills, obstacle};
+use crate::kubernetes::Kubernetes;
+use crate::output::{self, plain, span};
+use crate::sidecar::Sidecar;
+
+const UNKNOWN: &str = "unknown";
+const SQLITE: &str = "k3s has no etcd unless it was started with --cluster-init; it uses SQLite";
+
+#[derive(Default, Serialize)]
+struct Status {
+    /// `None` if the pod does not answer.
+    #[serde(flatten)]
+    report: Option<StandaloneStatus>,
+    drills: Vec<DrillStatus>,
+    /// What to say if there is no result of a drill.
+    #[serde(skip)]
+    no_drill: Option<&'static str>,
+    #[serde(skip)]
+    attention: Vec<String>,
+}
+
+pub(super) async fn run(
+    kubernetes: &Kubernetes,
+    installation: &Installation,
+    format: Option<Format>,
+) -> Result<()> {
+    let mut status = Status::default();
+    if let Err(error) = Box::pin(status.add_pod(kubernetes, installation)).await {
+        status.attention.push(format!("the state of the backups is unknown: {error:#}"));
+    }
+    if let Err(error) = Box::pin(status.add_drills(kubernetes, installation)).await {
+        status.attention.push(format!("the result of the last drill is unknown: {error:#}"));
+    }
+    let (namespace, name) = (&kubernetes.namespace, &installation.name);
+    if let Some(format) = format {
+        let metadata = json!({"name": name, "namespace": namespace});
+        let object = json!({"metadata": metadata, "status": status, "attention": status.attention});
+        return output::object(format, &object);
+    }
+    let etcd = status.report.as_ref().and_then(|report| report.etcd.as_ref());
+    let version = etcd.map(|etcd| format!(" {}", plain(&etcd.version))).unwrap_or_default();
+    output::line(&format!("{namespace}/{name}: backups of an external etcd{version}\n"))?;
+    output::line(&text::summary(&status.facts(output::now()), &status.attention).join("\n"))
+}
+
+impl Status {
+    async fn add_pod(
+        &mut self,
+        kubernetes: &Kubernetes,
+        installation: &Installation,
+    ) -> Result<()> {
+        let pods = installation.pods(kubernetes).await?;
+        let Some(sidecar) = Sidecar::among(kubernetes, &pods, installation::BACKUP) else {
+            self.attention.extend(Box::pin(why_not_running(kubernetes, installation, &pods)).await);
+            return Ok(());
+        };
+        let report = installation.report(&sidecar).await?;
+        let problems = report.problems.iter();
+        self.attention.extend(problems.map(|it| format!("{}: {}", it.reason, it.message)));
+        if report.problems.is_empty() && !report.ready {
+            self.attention.push("the pod is not ready: the first backup has not finished".into());
+        }
+        let is_unreachable = report.problems.iter().any(|it| it.reason == "EtcdUnreachable");
+        if is_unreachable && report.etcd.is_none() && installation.preset() == Some("k3s") {
+            self.attention.push(SQLITE.into());
+        }
+        self.report = Some(report);
+        Ok(())
+    }
+
+    async fn add_drills(
+        &mut self,
+        kubernetes: &Kubernetes,
+        installation: &Installation,
+    ) -> Result<()> {
+        let schedules = installation.drill_schedules(kubernetes).await?;
+        let jobs = installation.drill_jobs(kubernetes).await?;
+        for store in schedules.iter().map(drills::store) {
+            let own = || jobs.iter().filter(|job| drills::store(*job) == store);
+            if let Some(job) = own().rfind(|job| drills::has_ended(job)) {
+                let row = Box::pin(drills::result(kubernetes, job)).await?;
+                if row.result != DrillResult::Proven.as_str() {
+                    self.attention.push(format!(
+                        "the last drill of the {store} store ended as {}: {}",
+                        row.result, row.message
+                    ));
+                }
+                self.drills.push(row);
+            }
+            if let Some(job) = own().rfind(|job| !drills::has_ended(job))
+                && let Some(why) = Box::pin(drills::delay(kubernetes, job)).await
+            {
+                self.attention.push(format!("the drill of the {store} store does not run: {why}"));
+            }
+        }
+        let disabled = "none; set the chart's value drill.enabled";
+        self.no_drill = Some(if schedules.is_empty() { disabled } else { "none yet" });
+        Ok(())
+    }
+
+    fn facts(&self, now: Timestamp) -> Vec<Fact> {
+        let listed = self.report.as_ref().filter(|it| it.uid.is_some() && !it.sidecar.unlisted);
+        let mut facts = match listed {
+            Some(report) => stored(report, now),
+            None => vec![("Backups", UNKNOWN.into())],
+        };
+        facts.extend(self.drills.iter().map(|row| ("Last drill", text::drill(row, now))));
+        if self.drills.is_empty() {
+            facts.push(("Last drill", self.no_drill.unwrap_or(UNKNOWN).into()));
+        }
+        facts
+    }
+}
+
+async fn why_not_running(
+    kubernetes: &Kubernetes,
+    installation: &Installation,
+    pods: &[Pod],
+) -> Vec<String> {
+    let wanted = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    let Some(pod) = wanted.max_by_key(|pod| pod.creation_timestamp().map(|time| time.0)) else {
+        return vec![why_no_pod(installation)];
+    };
+    let Some(why) = obstacle::of_pod(kubernetes, pod).await else {
+        return vec!["the pod has not started yet".into()];
+    };
+    let mut all = vec![format!("the pod {why}")];
+    // These are the scheduler's words.
+    let lacks_node = why.contains("Pod's node affinity") && !why.contains("Insufficient");
+    if why.contains("free ports") {
+        all.push("another pod uses its port on the node; set the chart's value healthPort".into());
+    } else if let Some(preset) = installation.preset().filter(|_| lacks_node) {
+        let elsewhere = match preset {
+            "k3s" => SQLITE,
+            _ => "a hosted control plane, as of EKS, GKE or AKS, gives no access to its etcd",
+        };
+        all.push(format!("the preset {preset} needs a node that runs etcd; {elsewhere}"));
+    }
+    all
+}
+
+fn why_no_pod(installation: &Installation) -> String {
+    let deployment = &installation.deployment;
+    if deployment.spec.as_ref().is_some_and(|spec| spec.replicas == Some(0)) {
+        return format!(
+            "no backups are taken: Deployment {} is scaled to 0",
+            deployment.name_any()
+        );
+    }
+    let mut conditions = deployment.status.iter().flat_map(|it| it.conditions.iter().flatten());
+    let refusal = conditions.find(|it| it.type_ == "ReplicaFailure" && it.status == "True");
+    match refusal.and_then(|it| it.message.as_ref()) {
+        Some(why) => format!("the pod cannot be created: {why}"),
+        None => "the pod has not been created yet".into(),
+    }
+}
+
+fn stored(report: &StandaloneStatus, now: Timestamp) -> Vec<Fact> {
+    let restorable = match &report.sidecar.log {
+        Some(log) => restorable(log, now),
+        None => "only the backups; set the chart's value changeLog.enabled".into(),
+    };
+    let mut facts = vec![("Backups", backups(report, now)), ("Restorable", restorable)];
+    let second = report.sidecar.protection.as_ref().and_then(|it| it.copy.as_ref());
+    facts.extend(second.map(|it| ("Copy", copy(it, now))));
+    if !report.attachments.is_empty() {
+        facts.push(("Attached", report.attachments.join(", ")));
+    }
+    facts
+}
+
+fn backups(report: &StandaloneStatus, now: Timestamp) -> String {
+    let sidecar = &report.sidecar;
+    let own = sidecar.recent_backup.as_ref().map(|recent| {
+        format!(
+            "{} stored, {}; the newest {} at revision {}",
+            sidecar.backups,
+            if report.encrypted { "encrypted" } else { "not encrypted" },
+            text::age(&recent.creation_time, now),
+            recent.revision
+        )
+    });
+    let mut parts = vec![own.unwrap_or_else(|| "none yet".into())];
+    parts
+        .extend(sidecar.next.map(|next| format!("the next in {}", span(next.duration_since(now)))));
+    if sidecar.earlier_backups > 0 {
+        parts.push(format!("{} of other histories", sidecar.earlier_backups));
+    }
+    parts.join("; ")
+}
+
+fn restorable(log: &ChangeLogReport, now: Timestamp) -> String {
+    let Some(since) = log.since else { return text::LOG_NOT_STARTED.into() };
+    let until = match log.problem {
+        Some(_) => format!("{:.0}", log.until.unwrap_or(since)),
+        None => "now".into(),
+    };
+    text::range(since, &until, log.holes.iter().map(|hole| (hole.from, hole.to)), now)
+}
+
+fn copy(report: &CopyReport, now: Timestamp) -> String {
+    let stored = |ids: &Vec<String>| {
+        format!("{} stored, {}", ids.len(), text::lag(report.behind_since, now))
+    };
+    report.backups.as_ref().map_or_else(|| UNKNOWN.into(), stored)
+}

@@ -1,0 +1,62 @@
+//! The parts of the screen that a Cluster and an installation share.
+
+use api::v1beta1::DrillStatus;
+use console::style;
+use jiff::Timestamp;
+
+use crate::output::{plain, span};
+
+pub(super) const LOG_NOT_STARTED: &str = "only the backups, until the change log has started";
+
+/// A name and a value.
+pub(super) type Fact = (&'static str, String);
+
+/// The last lines of the screen.
+pub(super) fn summary(facts: &[Fact], attention: &[String]) -> Vec<String> {
+    let mut lines: Vec<_> =
+        facts.iter().map(|(name, fact)| format!("{name:<13}{}", plain(fact))).collect();
+    lines.push(String::new());
+    lines.push(match attention.len() {
+        0 => style("Nothing needs attention.").green().to_string(),
+        _ => style("Needs attention:").red().bold().to_string(),
+    });
+    lines.extend(attention.iter().map(|problem| format!("- {}", plain(problem))));
+    lines
+}
+
+/// The age of the newest backup, from its time in RFC 3339.
+pub(super) fn age(time: &str, now: Timestamp) -> String {
+    let age = time.parse().map(|time| format!("{} ago", span(now.duration_since(time))));
+    age.unwrap_or_else(|_: jiff::Error| time.to_owned())
+}
+
+/// What a change log can restore.
+pub(super) fn range(
+    since: Timestamp,
+    until: &str,
+    holes: impl Iterator<Item = (Timestamp, Timestamp)>,
+    now: Timestamp,
+) -> String {
+    let holes = holes.map(|(from, to)| format!("; not from {from:.0} to {to:.0}"));
+    format!(
+        "any moment from {since:.0} ({} ago) to {until}{}",
+        span(now.duration_since(since)),
+        holes.collect::<String>()
+    )
+}
+
+pub(super) fn lag(behind_since: Option<Timestamp>, now: Timestamp) -> String {
+    let behind = |since| format!("{} behind", span(now.duration_since(since)));
+    behind_since.map_or_else(|| "up to date".into(), behind)
+}
+
+pub(super) fn drill(row: &DrillStatus, now: Timestamp) -> String {
+    let age = row.time.as_ref().map(|time| format!(" {} ago", span(now.duration_since(time.0))));
+    format!(
+        "{}{} from the {} store: {}",
+        row.result,
+        age.unwrap_or_default(),
+        row.store,
+        row.message
+    )
+}
