@@ -27,6 +27,8 @@ mod services;
 mod settle;
 mod surroundings;
 mod terminating;
+mod trail;
+mod unstored;
 mod writing;
 
 use std::io::IsTerminal;
@@ -71,8 +73,8 @@ pub(crate) struct PutBackArgs {
     pub at: Option<Target>,
 
     /// Undo the last deletion of the named Kubernetes objects, such as namespace/shop, and bring back all that was
-    /// deleted with them. Replaces --at, and implies --no-delete and --settle
-    #[arg(long, conflicts_with_all = ["at", "prefix", "key_from", "all_namespaces"])]
+    /// deleted with them. It finds the moment unless you pass --at, and implies --no-delete and --settle
+    #[arg(long, conflicts_with_all = ["prefix", "key_from", "all_namespaces"])]
     pub deleted: bool,
 
     /// Skip Kubernetes objects that cannot last, and check afterwards that the others stay. Exits with 1 if any are
@@ -80,7 +82,7 @@ pub(crate) struct PutBackArgs {
     #[arg(long)]
     pub settle: bool,
 
-    /// With --settle: the check ends when no object has been deleted for this long
+    /// With --settle: the check ends when no object has been deleted for this long, at most 50
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(..=50))]
     pub settle_seconds: u64,
 
@@ -136,7 +138,7 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     let (url, cluster) = (member.url.clone(), member.status.cluster_id.0);
     let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
     let mut target = args.at.unwrap_or_default();
-    if args.deleted {
+    if args.deleted && args.at.is_none() {
         let search =
             Box::pin(Search::new(&opened, args.choice, naming.clone(), &kubernetes)).await?;
         let client = reconnect(&members, cluster).await?;
@@ -166,7 +168,13 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     check_matches(&found, &plan)?;
     let layout = if found.has_match { layout } else { Layout::NoMatch };
     let mut reviewed = if found.has_objects {
-        let rules = Rules { selection, live, only_missing: args.no_delete, settles: args.settle };
+        let rules = Rules {
+            selection,
+            at: plan.revision,
+            live,
+            only_missing: args.no_delete,
+            settles: args.settle,
+        };
         Box::pin(review::review(keyspace.clone(), &client, found.differences, kubernetes, rules))
             .await?
     } else {
@@ -223,7 +231,8 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     blocking(move || report::result(reviewed, outcome, &plan, own_token, is_json)).await
 }
 
-/// Adds the named objects to `selected`. With `--deleted` it has them already, and their dependents are looked up.
+/// Adds the named objects to `selected`. With `--deleted` a search may have added them already, and their dependents
+/// are looked up.
 async fn select(
     args: &PutBackArgs,
     keyspace: &Arc<Keyspace>,
@@ -235,6 +244,9 @@ async fn select(
         naming.warn_of_other_prefixes(keyspace).await?;
         selected.named.extend(naming.learn(keyspace).await?.finish()?);
         return Ok((selected.selection(), Layout::Keys));
+    }
+    if selected.named.is_empty() {
+        selected.named = naming.learn(keyspace).await?.finish()?;
     }
     let (keyspace, kubernetes) = (keyspace.clone(), kubernetes.clone());
     let named = selected.named.clone();

@@ -13,12 +13,16 @@ use etcd::MemberClient;
 use super::kubernetes::Kubernetes;
 use super::live::unreadable;
 use super::terminating;
+use super::trail::{Deletion, State, Trail, Version};
+use super::unstored::Unstored;
 use crate::error::Usage;
 use crate::reading::moment::{ChoiceArgs, blocking};
 use crate::reading::opened::Opened;
 use crate::reading::selection::SelectionArgs;
 use crate::reading::selection::objects::{Named, Naming};
 use crate::terminal::output;
+
+const TRY_AGAIN: &str = "If it was just deleted, try again in a few seconds, or take a backup first if there is no change log";
 
 /// Reads the arguments as names of single objects. `-n` alone names the Namespace.
 pub(super) fn naming(args: &SelectionArgs) -> Result<Naming, Usage> {
@@ -65,15 +69,23 @@ impl<'a> Search<'a> {
         for named in &self.named {
             present.push(self.live_creation(named, client).await?);
         }
-        let mut earliest = u64::MAX;
+        let stored = self.latest.0.revision;
+        let unstored = Box::pin(Unstored::read(client, stored, &self.named)).await;
+        let mut found = Vec::new();
         for (named, created) in self.named.iter().zip(present) {
-            let began = self.beginning(named, created).await?;
+            let beginning = self.beginning(named, created, &unstored).await?;
+            let began = beginning.revision;
             let plan = self.opened.reader.plan(self.at(began)).await.ok();
             // The last revision of a backup is dated by the backup, which may be much later.
             let time = plan.filter(|it| it.manifest.revision != began).and_then(|it| it.time);
             let time = time.map(|time| format!(", {}", output::time(time))).unwrap_or_default();
             output::note(format!("the deletion of {} began at revision {began}{time}", named.text));
-            earliest = earliest.min(began);
+            found.push(beginning);
+        }
+        unstored.warn();
+        let earliest = found.iter().map(|it| it.revision).min().unwrap_or_default();
+        for (named, beginning) in self.named.iter().zip(found) {
+            check_unchanged(&named.text, beginning.before, earliest)?;
         }
         Ok((self.at(earliest.saturating_sub(1)), self.named))
     }
@@ -97,34 +109,62 @@ impl<'a> Search<'a> {
         Ok(None)
     }
 
-    /// The first revision of the last deletion.
-    async fn beginning(&self, named: &Named, created: Option<u64>) -> anyhow::Result<u64> {
+    /// The start of the last deletion.
+    async fn beginning(
+        &self,
+        named: &Named,
+        created: Option<u64>,
+        unstored: &Unstored,
+    ) -> anyhow::Result<Beginning> {
         let name = &named.text;
         let (mut plan, mut keyspace) = self.latest.clone();
         let mut later = Later { revision: u64::MAX, created };
         let mut has_begun = false;
+        // The revisions that were skipped on the way back, in which the object may have been deleted again.
+        let mut gap = None;
         loop {
-            let Trail { last, deletion } = self.trail(named, keyspace).await?;
+            let Trail { last, deletion, earlier } = self.trail(named, keyspace).await?;
+            let is_latest = later.revision == u64::MAX;
             let is_next = plan.revision + 1 == later.revision;
+            let is_marked = last.is_some_and(|it| it.state == State::Marked);
+            let alive = last.filter(|it| it.state == State::Alive);
             if has_begun && !is_next && last.is_none_or(|it| it.state == State::Gone) {
                 bail!(
                     "the state before the deletion of {name} is not stored. The nearest is {plan}, where the object \
                      does not exist"
                 );
             }
-            if last.is_some_and(|it| it.state == State::Alive && Some(it.created) != later.created)
-            {
+            if let Some(before) = alive.filter(|it| Some(it.created) != later.created) {
                 if is_next {
-                    return Ok(later.revision);
+                    self.warn_of_doubts(name, &plan, gap);
+                    return Ok(Beginning { revision: later.revision, before });
                 }
+                let wait = if is_latest { format!(". {TRY_AGAIN}") } else { String::new() };
                 bail!(
-                    "the deletion of {name} is not stored. The nearest state that has the object is {plan}; to use it, \
-                     pass --at {} --no-delete --settle in place of --deleted",
+                    "the deletion of {name} is not stored{wait}. The nearest state that has the object is {plan}; to \
+                     use it, add --at {}",
                     plan.revision
                 );
             }
+            if is_latest && unstored.deletions(named) > usize::from(is_marked) {
+                bail!(
+                    "the last deletion of {name} came after {plan}, and is not stored. {TRY_AGAIN}"
+                );
+            }
+            if !is_latest && !is_next && !has_begun && alive.is_none() {
+                gap = gap.or(Some((plan.revision, later.revision)));
+            }
             later = match deletion {
-                Some(Deletion { began, is_whole: true }) => return Ok(began),
+                Some(Deletion { began, before: Some(before) }) => {
+                    self.warn_of_doubts(name, &plan, gap);
+                    if let Some(earlier) = earlier {
+                        output::note(format!(
+                            "{name} had been deleted before; to undo that deletion instead, add --at {}",
+                            earlier.saturating_sub(1)
+                        ));
+                    }
+                    return Ok(Beginning { revision: began, before });
+                }
                 Some(Deletion { began, .. }) => Later { revision: began, created: None },
                 None => Later {
                     revision: plan.manifest.compact_revision.min(plan.revision),
@@ -156,6 +196,23 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Says why a deletion that was found in `plan` may not be the one that the user means.
+    fn warn_of_doubts(&self, name: &str, plan: &RestorePlan, gap: Option<(u64, u64)>) {
+        let history =
+            |plan: &RestorePlan| (plan.archive.clone(), plan.manifest.cluster.etcd_cluster_id);
+        if history(plan) != history(&self.latest.0) {
+            output::warn(format!(
+                "the last stored deletion of {name} is from before etcd was restored or replaced, so the objects \
+                 may be from a history that was undone"
+            ));
+        } else if let Some((from, to)) = gap {
+            output::warn(format!(
+                "the changes between revisions {from} and {to} are not stored; if {name} was deleted again then, \
+                 this is an older version"
+            ));
+        }
+    }
+
     /// The last stored state before this revision.
     async fn before(&self, revision: u64) -> anyhow::Result<Option<RestorePlan>> {
         if revision <= 1 {
@@ -181,7 +238,8 @@ impl<'a> Search<'a> {
                     Some(metadata) if metadata.is_terminating => State::Marked,
                     _ => State::Alive,
                 };
-                trail.see(record.mod_revision, Version { state, created: record.create_revision });
+                let created = record.create_revision;
+                trail.see(Version { state, created, modified: record.mod_revision });
                 Ok(())
             })?;
             Ok(trail)
@@ -197,41 +255,22 @@ struct Later {
     created: Option<u64>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
-    Alive,
-    /// It has a `deletionTimestamp`.
-    Marked,
-    Gone,
+struct Beginning {
+    revision: u64,
+    /// The object's last version before it.
+    before: Version,
 }
 
-#[derive(Clone, Copy)]
-struct Version {
-    state: State,
-    /// The revision that created the key. Unlike the UID, it is known for an encrypted object too.
-    created: u64,
-}
-
-#[derive(Clone, Copy)]
-struct Deletion {
-    began: u64,
-    /// Whether the version before it is known. Otherwise the deletion may have begun earlier.
-    is_whole: bool,
-}
-
-/// The stored versions of one key.
-#[derive(Default)]
-struct Trail {
-    last: Option<Version>,
-    deletion: Option<Deletion>,
-}
-
-impl Trail {
-    fn see(&mut self, revision: u64, version: Version) {
-        let before = self.last.replace(version).map(|it| it.state);
-        if version.state != State::Alive && before != Some(State::Marked) {
-            let is_whole = before == Some(State::Alive);
-            self.deletion = Some(Deletion { began: revision, is_whole });
-        }
+/// All objects return as they were before the earliest deletion, which may not be their last version.
+fn check_unchanged(name: &str, last: Version, earliest: u64) -> anyhow::Result<()> {
+    let advice = "put it back with a separate command";
+    if last.created >= earliest {
+        bail!("{name} was created after the first of these deletions; {advice}");
     }
+    if last.modified >= earliest {
+        output::warn(format!(
+            "{name} was changed after the first of these deletions; to keep that change, {advice}"
+        ));
+    }
+    Ok(())
 }

@@ -209,7 +209,7 @@ fn warn_of_unknown_owners(
     if count > 0 {
         output::warn(format!(
             "cannot read the owners of {}, so any dependents among them are left out; if they are encrypted at rest, \
-             pass --encryption-config, or name them too",
+             pass --encryption-config with their keys, or name them too",
             counted(count, "other object")
         ));
     }

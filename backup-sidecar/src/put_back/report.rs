@@ -52,6 +52,8 @@ pub(super) fn preview(
         let has_skipped = reviewed.skipped.as_ref().is_some_and(|it| it.count() > 0);
         let other = if has_skipped {
             "there is nothing else to put back from"
+        } else if matches!(layout, Layout::Kinds(_)) {
+            "no object is missing, compared with"
         } else {
             "all keys are as they were at"
         };

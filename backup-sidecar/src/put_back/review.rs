@@ -24,6 +24,8 @@ const GRANT_ACCESS: [&str; 3] = ["clusterrolebindings", "rolebindings", "service
 
 pub(super) struct Rules {
     pub selection: Selection,
+    /// The revision that is put back.
+    pub at: u64,
     /// The revision of the running etcd.
     pub live: u64,
     pub only_missing: bool,
@@ -174,7 +176,11 @@ impl Judge<'_> {
             let reason = "it is still being deleted; wait until it is gone, and run this again";
             self.name(object, reason, object.is(Metadata::is_replaceable))?;
         } else if object.edit.difference.is_kept && !is_same.unwrap_or(is_old_key) {
-            self.name(object, "it has been recreated, and is left alone", true)?;
+            let reason = format!(
+                "it has been recreated, and is left alone; to replace it, delete it and run this again with --at {}",
+                self.rules.at
+            );
+            self.name(object, &reason, true)?;
         } else if is_same == Some(false) && !object.is(Metadata::is_namespace_default) {
             let reason =
                 "it has been recreated with a new UID; delete it first, or use `get --for-apply`";

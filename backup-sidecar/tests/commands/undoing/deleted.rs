@@ -98,20 +98,81 @@ async fn earlier_backups_are_searched_and_a_file_needs_the_history() {
     compact().await;
     let late = save("late.db");
     shop.delete([&secret]).await;
-    let nearest = format!("not stored. The nearest state that has the object is revision {good} ");
+    let nearest = format!("The nearest state that has the object is revision {good} ");
     says(&shop.run(line).await, 1, &[&nearest]);
     shop.back_up().await;
     compact().await;
     shop.back_up().await;
 
-    says(&shop.run(&before).await, 1, &[&nearest, &format!("pass --at {good} --no-delete")]);
+    says(&shop.run(&before).await, 1, &[&nearest, &format!("add --at {good}")]);
     says(&shop.run(&late).await, 1, &["the state before the deletion of secret/db is not stored"]);
     says(&shop.run(&save("after.db")).await, 1, &["found no deletion", "etcd had compacted"]);
     says(&shop.run(line).await, 0, &[&began]);
     says(&shop.run(&format!("{whole} --yes")).await, 0, &[&began, "the object is still there"]);
     assert!(shop.written(&secret).await.is_some());
 
-    for line in ["--deleted", "--deleted secrets -n shop", "--deleted ns/shop --at 2"] {
+    for line in ["--deleted", "--deleted secrets -n shop", "--deleted ns/shop --prefix /"] {
         says(&shop.run(line).await, 2, &["--deleted"]);
     }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn an_older_deletion_is_never_taken_for_the_last_one() {
+    let shop = Shop::new(&[]).await;
+    let old = core("Secret", "db");
+    let new = old.recreated();
+    let line = "--deleted secret/db -n shop";
+    shop.put([&namespace(), &old]).await;
+    shop.delete([&old]).await;
+    shop.back_up().await;
+    shop.put([&new]).await;
+    shop.delete([&new]).await;
+    let refused = shop.run(&format!("{line} --yes")).await;
+    says(&refused, 1, &["the last deletion of secret/db came after", "try again"]);
+
+    let revision = shop.client.put(b"/fig", b"x").await.unwrap();
+    shop.etcdctl(&["compact", &revision.to_string(), "--physical"]);
+    says(&shop.run(line).await, 0, &["are not stored, and cannot be read from etcd"]);
+    shop.back_up().await;
+    says(&shop.run(line).await, 0, &["if secret/db was deleted again then"]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_original_returns_after_its_replacement_was_deleted() {
+    let shop = Shop::new(&[]).await;
+    let web = apps("Deployment", "web");
+    let password = core("Secret", "web").owned_by(&web);
+    let line = "--deleted deploy/web -n shop";
+    let good = shop.put([&namespace(), &web, &password]).await;
+    shop.delete([&web, &password]).await;
+    shop.put([&web.recreated()]).await;
+    shop.back_up().await;
+    says(&shop.run(line).await, 1, &[&format!("delete it and run this again with --at {good}")]);
+
+    shop.delete([&web]).await;
+    shop.back_up().await;
+    says(&shop.run(line).await, 0, &[&format!("undo that deletion instead, add --at {good}")]);
+    says(&shop.run(&format!("{line} --at {good}")).await, 0, &["2 keys to write"]);
+    says(&shop.run(&format!("{line} --at {good} --yes")).await, 0, &["all 2 objects"]);
+    assert!(shop.written(&web).await.is_some() && shop.written(&password).await.is_some());
+    says(&shop.run(&format!("{line} --at {good}")).await, 0, &["no object is missing"]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn changes_between_the_deletions_of_several_objects_are_named() {
+    let shop = Shop::new(&[]).await;
+    let [first, changed, late] = ["first", "changed", "late"].map(|name| core("Secret", name));
+    shop.put([&namespace(), &first, &changed]).await;
+    shop.delete([&first]).await;
+    shop.put([&changed, &late]).await;
+    shop.delete([&changed, &late]).await;
+    shop.back_up().await;
+
+    let run = shop.run("--deleted secret/first secret/changed -n shop").await;
+    says(&run, 0, &["secret/changed was changed after the first"]);
+    let run = shop.run("--deleted secret/first secret/late -n shop").await;
+    says(&run, 1, &["secret/late was created after the first"]);
 }
