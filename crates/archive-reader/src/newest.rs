@@ -146,7 +146,8 @@ impl Reader {
     }
 
     /// The newest backup of each archive. An archive has all its backups if the newest cannot be used, or if an unsigned
-    /// log goes further, because an older backup then matters.
+    /// log goes further, because an older backup then matters. Beside another archive of its name, it has all backups of
+    /// its last revision: if a clock went back, any of them may be the last one taken.
     async fn newest_of_each(
         &self,
         mut rows: Vec<Row>,
@@ -163,7 +164,14 @@ impl Reader {
                 enough.insert(&one.archive, one.id);
             }
         }
-        rows.retain(|row| enough.get(row.archive()).is_none_or(|id| *id == row.id()));
+        let has_namesake = |archive: &ArchivePath| {
+            archives.iter().any(|other| other != archive && is_namesake(other, archive))
+        };
+        rows.retain(|row| match enough.get(row.archive()) {
+            Some(id) if id.revision() != row.id().revision() => false,
+            Some(id) => *id == row.id() || has_namesake(row.archive()),
+            None => true,
+        });
         self.describe_all(rows).await
     }
 }

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use archive::{layout::ArchivePath, manifest::Follows};
+use archive::layout::{ArchivePath, BackupId};
+use archive::manifest::Follows;
 
 use crate::backup::Backup;
 
@@ -14,6 +15,28 @@ struct Item<'a> {
     place: usize,
     backup: &'a Backup,
     follows: Option<&'a Follows>,
+}
+
+impl Item<'_> {
+    /// The newest backup of an archive when this one began.
+    fn found_in(&self, archive: &ArchivePath) -> Option<BackupId> {
+        self.follows?.seen(archive.uid())?.backup
+    }
+
+    /// A writer has seen all lower IDs too, except those whose own writers found its backup.
+    fn is_after(&self, other: &Item<'_>) -> bool {
+        let Backup { archive, id, .. } = other.backup;
+        let has_seen = self.follows.is_some_and(|follows| follows.has_backup(archive, *id));
+        has_seen && other.found_in(&self.backup.archive) != Some(self.backup.id)
+    }
+
+    /// Sorts by ID. But after the clock went back, an unchanged etcd gets a lower ID than that of its last backup.
+    fn rank(&self) -> (BackupId, bool, BackupId) {
+        let id = self.backup.id;
+        let found = self.found_in(&self.backup.archive);
+        let higher = found.filter(|found| found.revision() == id.revision() && *found > id);
+        (higher.unwrap_or(id), higher.is_some(), id)
+    }
 }
 
 /// Corrects a list that is sorted by time, newest first. The backups of each name keep the places that they have.
@@ -51,8 +74,13 @@ fn oldest_first(items: Vec<Item<'_>>) -> BTreeMap<&ArchivePath, Vec<Item<'_>>> {
         let backup = item.backup;
         archives.entry(&backup.archive).or_default().push(item);
     }
+    let has_namesakes = archives.len() > 1;
     for items in archives.values_mut() {
-        items.sort_by_key(|item| item.backup.id);
+        if has_namesakes {
+            items.sort_by_key(Item::rank);
+        } else {
+            items.sort_by_key(|item| item.backup.id);
+        }
         // A backup whose manifest cannot be read is at least as late as the one before it.
         let mut before = None;
         for item in items {
@@ -69,9 +97,7 @@ fn with_newest<'a>(archives: &BTreeMap<&'a ArchivePath, Vec<Item<'a>>>) -> Optio
     let mut heads: Vec<_> = archives.values().filter_map(|items| items.last()).collect();
     heads.sort_by_key(|item| item.place);
     let is_followed = |item: &Item<'_>| {
-        let others = heads.iter().filter(|other| other.place != item.place);
-        let mut seen = others.filter_map(|other| other.follows);
-        seen.any(|follows| follows.has_backup(&item.backup.archive, item.backup.id))
+        heads.iter().any(|other| other.place != item.place && other.is_after(item))
     };
     // All are followed only if an archive was deleted and written again.
     let newest: &'a Backup = heads.iter().find(|item| !is_followed(item)).or(heads.first())?.backup;
