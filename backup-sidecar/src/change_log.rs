@@ -59,6 +59,8 @@ use users::Users;
 use watcher::{Memory, Watcher};
 
 pub(crate) use backups::Backups;
+pub(crate) use begin::Present;
+pub(crate) use destination::{Destination, is_superseded};
 pub(crate) use maintenance::locks::Locks;
 pub(crate) use merge::MERGED_SIZE;
 pub(crate) use queue::Limits;

@@ -132,6 +132,11 @@ impl ClusterArchive {
         with_timeout(LIST_TIMEOUT, "listing the archive", reader.inventory()).await
     }
 
+    /// Everything in the archives of all clusters with this name.
+    pub(crate) async fn inventory_of_name(&self) -> Result<Inventory> {
+        with_timeout(LIST_TIMEOUT, "listing the archives", self.reader.inventory()).await
+    }
+
     pub(crate) fn reader_of(&self, uid: &str) -> Reader {
         let scope = Scope::new(Some(self.path.namespace()), Some(self.path.cluster()), Some(uid));
         self.reader.narrowed(StoreSource::new(self.store.clone(), &self.url, scope))

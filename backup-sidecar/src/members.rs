@@ -3,6 +3,8 @@
 pub(crate) mod choice;
 pub(crate) mod cluster_info;
 mod connection;
+mod known;
 pub(crate) mod source;
 
 pub(crate) use connection::{EtcdConnection, TlsFiles};
+pub(crate) use known::KnownMembers;

@@ -19,6 +19,7 @@ pub(crate) mod listener;
 mod log_task;
 mod protection;
 mod settings;
+pub(crate) mod standalone;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -31,13 +32,12 @@ use std::time::Duration;
 
 use ::api::ports;
 use anyhow::{Context, bail};
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use crate::backup::attachments::Attachments;
 use crate::backup::{EtcdBackup, Owner, job::BackupRunner, pipeline::Rate};
 use crate::change_log::{self, ChangeLog};
-use crate::clock::Clock;
 use crate::error::Usage;
 use crate::members::{EtcdConnection, cluster_info::ClusterInfoSource};
 use crate::metrics::{self, Metrics};
@@ -46,7 +46,7 @@ use crate::scheduler::{Scheduler, SchedulerContext, SharedState, Spread};
 use crate::server::api::{Api, LiveEtcd};
 use crate::server::client_name::ClientName;
 use crate::server::health::Health;
-use crate::server::listener::{Clients, Limits, Server};
+use crate::server::listener::{Clients, Limits, Server, listen};
 use crate::server::protection::Protection;
 use crate::server::settings::Settings;
 use crate::server::tls::Certificates;
@@ -81,7 +81,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     let stop =
         telemetry::stop_on_signal().context("cannot install handlers for SIGTERM and SIGINT")?;
     let settings = Settings::load(&args.config, args.read_only);
-    let settings = settings.map_err(|sentences| Usage(sentences.join("\n")))?;
+    let mut settings = settings.map_err(|sentences| Usage(sentences.join("\n")))?;
     let protection =
         Protection::new(args.keys.clone(), args.copy_to.as_ref(), args.read_only, &settings)?;
     let initial = (&settings.config).into();
@@ -94,37 +94,21 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         rate: args.rate,
         // The spec is explicit about encryption.
         guards_encryption: false,
+        attachments: Attachments::default(),
         // Never cancelled: the scheduler drops the future of a backup that it aborts.
         stop: CancellationToken::new(),
     };
-    let log = settings.change_log.map(|policy| change_log::Settings {
-        members: backup.members.clone(),
-        cluster_info: backup.cluster_info.clone(),
-        archive: settings.archive.clone(),
-        max_loss: policy.max_loss,
-        keep: policy.keep,
-        lock: backup.lock,
-        limits: change_log::Limits::default(),
-    });
+    let log = settings.log(&backup);
     let live = (!args.read_only).then(|| LiveEtcd::from(&backup));
     let copy_runner = Arc::new(EtcdBackup { lock: protection.copy_lock(), ..backup.clone() });
     let runner: Option<Arc<dyn BackupRunner>> =
         if args.read_only { None } else { Some(Arc::new(backup)) };
     let mut registry = telemetry::Metrics::new(metrics::PREFIX, env!("CARGO_PKG_VERSION"));
-    let context = SchedulerContext {
-        schedule: settings.schedule,
-        spread: Spread::new(args.spread.unwrap_or_default(), &settings.config.cluster.uid),
-        is_suspended: settings.config.policy.suspend,
-        retention: settings.retention,
-        archive: settings.archive,
-        open: settings.open,
-        keys: protection.keys.clone(),
-        url: settings.config.store,
-        runner,
-        clock: Clock::system(),
-        metrics: Metrics::register(registry.registry()),
-    };
-    let parts = Parts { log, protection, copy_runner, live, client: settings.client };
+    let metrics = Metrics::register(registry.registry());
+    let spread = Spread::new(args.spread.unwrap_or_default(), &settings.config.cluster.uid);
+    let client = settings.client.take();
+    let context = settings.into_context(protection.keys.clone(), spread, runner, metrics);
+    let parts = Parts { log, protection, copy_runner, live, client };
     Box::pin(serve(&args, context, parts, registry, stop)).await
 }
 
@@ -195,7 +179,7 @@ async fn serve(
     let all = run_all(scheduler, log, protecting, server, health);
     tokio::select! {
         ended = all => ended,
-        () = work => bail!("the change log ended unexpectedly"),
+        _ = work => bail!("the change log ended unexpectedly"),
     }
 }
 
@@ -224,12 +208,4 @@ async fn run_all(
     end.cancel();
     server.await.context("the API server crashed")?;
     health.await.context("the health server crashed")
-}
-
-fn listen(flag: &str, chosen: Option<SocketAddr>, port: u16) -> anyhow::Result<TcpListener> {
-    let listener = telemetry::listen(chosen, port).and_then(TcpListener::from_std);
-    listener.with_context(|| {
-        let address = chosen.map_or_else(|| format!("port {port}"), |address| address.to_string());
-        format!("cannot listen on {address}; choose another {flag}")
-    })
 }

@@ -130,7 +130,7 @@ pub(super) fn why_other_cluster(newest: &Manifest, all: &[ReachableMember]) -> O
 }
 
 /// Why etcd is not the one that wrote the end of the change log. A restore would apply that log to its backup.
-pub(super) async fn why_behind_log(
+pub(crate) async fn why_behind_log(
     store: &dyn Store,
     archive: &ArchivePath,
     member: &ReachableMember,

@@ -2,7 +2,7 @@
 //!
 //! Within an archive the highest revision is the newest backup. So an etcd that was restored to an earlier revision and
 //! has kept its cluster ID needs another archive. A derived UID then gets a generation: `etcd-ID`, `etcd-ID-2`, and so
-//! on. Only the change log starts a generation, and all later backups go into the latest one.
+//! on. Only the change log and `serve --standalone` start a generation, and all later backups go into the latest one.
 
 use archive::{catalogue, layout::ArchivePath, store::Store};
 

@@ -26,6 +26,7 @@ use super::{
     snapshots::order_id,
     state::{Stage, State},
 };
+use crate::backup::attachments::Renewal;
 use crate::backup::job::{BackupJob, BackupRunner};
 use crate::backup::{EtcdBackup, compare};
 use crate::clock::now;
@@ -118,9 +119,13 @@ impl Backups {
             sleep(PAUSE).await;
         }
         let reader = Reader::of_archive(self.store.clone(), &self.archive);
+        let mut renewal = Renewal::default();
         loop {
             sleep(pause).await;
             let Ok(_turn) = turn.try_lock() else { continue };
+            if let Err(problem) = self.take_for_new_files(&reader, &mut renewal).await {
+                tracing::warn!("no backup has the current attachments yet: {problem}");
+            }
             if let Err(problem) = self.renew_once(&reader, now()).await {
                 tracing::warn!("cannot shorten the change log: {problem}");
             }
@@ -142,6 +147,25 @@ impl Backups {
             return Ok(());
         }
         self.take(order_id("keys")).await
+    }
+
+    /// The log does not hold attachments, so a changed file needs a backup.
+    async fn take_for_new_files(
+        &self,
+        reader: &Reader,
+        renewal: &mut Renewal,
+    ) -> Result<(), BackupError> {
+        let files = self.runner.attachments.read().await;
+        if files.is_empty() {
+            return Ok(());
+        }
+        let catalog = reader.catalog().await?;
+        // Without a readable backup, the log orders one.
+        let Some(newest) = catalog.backups.iter().find(|one| one.is_good()) else { return Ok(()) };
+        if !renewal.is_due(&files, newest.attachments.as_ref(), &self.store.keys()) {
+            return Ok(());
+        }
+        self.take(order_id("files")).await
     }
 
     async fn renew_once(&self, reader: &Reader, now: Timestamp) -> Result<(), BackupError> {

@@ -17,10 +17,10 @@ pub(super) struct Written {
 
 /// The answer to a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Present {
-    pub(super) revision: u64,
-    pub(super) cluster: u64,
-    pub(super) raft_index: u64,
+pub(crate) struct Present {
+    pub(crate) revision: u64,
+    pub(crate) cluster: u64,
+    pub(crate) raft_index: u64,
 }
 
 /// Why a run cannot continue the written log. The run starts at the current revision, and a backup closes the gap.

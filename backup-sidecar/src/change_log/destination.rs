@@ -1,8 +1,13 @@
-//! Chooses the archive for a new run when there is no operator. etcd may have been restored since the last run.
+//! Chooses the archive for a new run or session when there is no operator. etcd may have been restored since the last run.
 
 use std::sync::Arc;
 
-use archive::{layout::ArchivePath, manifest::Manifest, store::Store};
+use archive::{
+    catalogue,
+    layout::{ArchivePath, BackupId},
+    manifest::Manifest,
+    store::Store,
+};
 use etcd::ClusterId;
 
 use super::begin::Present;
@@ -10,27 +15,39 @@ use crate::backup::{Owner, compare};
 use crate::error::BackupError;
 
 /// The archive that this etcd cluster has used last.
-pub(super) struct Destination {
+pub(crate) struct Destination {
     cluster: ClusterId,
     archive: ArchivePath,
     newest: Option<Manifest>,
+    /// The backup that a restore would prefer.
+    latest: Option<BackupId>,
 }
 
 impl Destination {
     /// Call this before reading etcd's state, so that the newest backup is older than that state.
-    pub(super) async fn read(
+    pub(crate) async fn read(
         owner: &Owner,
         store: &dyn Store,
         cluster: ClusterId,
-        in_use: &ArchivePath,
+        in_use: Option<&ArchivePath>,
     ) -> Result<Self, BackupError> {
-        let archive = owner.current_archive(store, cluster, Some(in_use)).await?;
-        let newest = compare::newest(store, &archive).await?;
-        Ok(Self { cluster, archive, newest })
+        let archive = owner.current_archive(store, cluster, in_use).await?;
+        let backups = catalogue::list(store, &archive).await?;
+        let newest = catalogue::newest_whole(store, &backups).await;
+        let latest = match &newest {
+            Ok(newest) => newest.as_ref().map(|it| it.listed.id),
+            // A reader with other keys would still prefer it, and a new generation costs nothing.
+            Err(_) if matches!(owner, Owner::ByEtcd { .. }) => {
+                backups.iter().find(|it| it.flaw(None).is_none()).map(|it| it.id)
+            }
+            Err(_) => None,
+        };
+        let newest = newest.ok().flatten().map(|it| it.committed.manifest);
+        Ok(Self { cluster, archive, newest, latest })
     }
 
     /// The archive in which a backup of the present state is the newest one.
-    pub(super) fn archive(
+    pub(crate) fn archive(
         &self,
         owner: &Owner,
         present: &Present,
@@ -38,14 +55,14 @@ impl Destination {
         if present.cluster != self.cluster.0 {
             return Err(BackupError::new("OtherCluster", "etcd's cluster ID has just changed"));
         }
-        let Some(newest) = self.newest.as_ref().filter(|it| it.revision > present.revision) else {
+        let Some(latest) = self.latest.filter(|it| it.revision() > present.revision) else {
             return Ok(self.archive.clone());
         };
         owner.next_archive(self.cluster, &self.archive)?.ok_or_else(|| {
             let message = format!(
                 "etcd is at revision {}, but the backup {} of {} has revision {} and would remain the latest one; if \
                  etcd was restored, pass another --uid",
-                present.revision, newest.id, self.archive, newest.revision
+                present.revision, latest, self.archive, latest.revision()
             );
             BackupError::permanent("OtherCluster", message)
         })
@@ -62,7 +79,7 @@ impl Destination {
 
 /// Whether a restore would prefer a backup of another etcd cluster, as after a restore that was reverted. With a UID of
 /// the user's choice, the other archives belong to other clusters.
-pub(super) async fn is_superseded(
+pub(crate) async fn is_superseded(
     owner: Option<&Owner>,
     store: &Arc<dyn Store>,
     archive: &ArchivePath,

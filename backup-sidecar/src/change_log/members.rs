@@ -53,7 +53,7 @@ pub(super) async fn first_to_answer<'a>(
 }
 
 /// Reads the current state of etcd. The linearizable read comes first, so the member has applied all earlier commits.
-pub(super) async fn present(client: &MemberClient) -> Result<Present, Error> {
+pub(crate) async fn present(client: &MemberClient) -> Result<Present, Error> {
     let moment = client.moment(PRESENT_TIMEOUT).await?;
     let raft_index = client.status().await?.raft_index;
     Ok(Present { revision: moment.revision, cluster: moment.cluster_id.0, raft_index })

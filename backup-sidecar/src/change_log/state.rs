@@ -1,6 +1,7 @@
 //! The progress of the log, shared with the status, the metrics and the log's stages.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use archive::log::{Conflict, Hole, Reach, RunId};
@@ -88,6 +89,8 @@ pub(crate) struct State {
     deletion: Arc<Notify>,
     /// Signals that the log has become restorable, or no longer is.
     restorable: Arc<Notify>,
+    /// Whether a watch has ever caught up with etcd.
+    has_followed: Arc<AtomicBool>,
     metrics: LogMetrics,
 }
 
@@ -194,6 +197,12 @@ impl State {
         let mut problems = self.problems();
         problems.remove(&stage);
         self.metrics.set_failing(!problems.is_empty());
+        self.has_followed.fetch_or(stage == Stage::Watch, Ordering::Relaxed);
+    }
+
+    /// Whether the log receives the changes of etcd's present history.
+    pub(crate) fn is_following(&self) -> bool {
+        self.has_followed.load(Ordering::Relaxed) && !self.is_failing(Stage::Watch)
     }
 
     pub(super) fn is_failing(&self, stage: Stage) -> bool {

@@ -244,6 +244,7 @@ async fn when_too_much_waits_the_watch_is_closed_until_the_store_is_back() {
             user: None,
             user_folder: None,
             server_name: None,
+            known: None,
         },
         cluster_info: ClusterInfoSource::None,
         archive: archive.clone(),

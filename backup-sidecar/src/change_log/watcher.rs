@@ -349,7 +349,8 @@ impl Watcher {
         cluster: ClusterId,
     ) -> Result<(Present, bool), Interruption> {
         let Some(owner) = &self.owner else { return Ok((present(client).await?, false)) };
-        let destination = Destination::read(owner, &*self.store, cluster, &self.archive).await?;
+        let destination =
+            Destination::read(owner, &*self.store, cluster, Some(&self.archive)).await?;
         let present = present(client).await?;
         match destination.archive(owner, &present) {
             Ok(archive) if archive == self.archive => {

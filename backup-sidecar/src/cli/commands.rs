@@ -77,7 +77,7 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run the backup scheduler and the HTTP API
+    /// Run the backup scheduler and the HTTP API, or with --standalone protect any etcd
     Serve(serve::ServeArgs),
     /// Take one backup now and print its ID
     Once(once::OnceArgs),

@@ -68,7 +68,7 @@ impl EtcdConnection {
             return Err(Usage("--endpoints is empty; use the form http://HOST:2379".into()));
         }
         let user = args.user.try_into()?;
-        Ok(Self { endpoints, tls, user, user_folder: None, server_name: None })
+        Ok(Self { endpoints, tls, user, user_folder: None, server_name: None, known: None })
     }
 }
 

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use api::sidecar::{SidecarConfig, paths};
 use etcd::{ClusterId, Tls, TlsError, User, Window};
 
-use super::source::{self, ConnectOptions, ReachableMember};
+use super::known::{Known, KnownMembers};
+use super::source::{self, ConnectOptions, ReachableMember, SourceError};
 use crate::error::BackupError;
 
 /// How to connect to the members of etcd.
@@ -21,6 +22,8 @@ pub(crate) struct EtcdConnection {
     pub user_folder: Option<PathBuf>,
     /// The name that the members' certificates must be for. Default: the hosts in the URLs.
     pub server_name: Option<String>,
+    /// If set, the members that have answered before are tried when no endpoint answers.
+    pub known: Option<KnownMembers>,
 }
 
 impl EtcdConnection {
@@ -35,6 +38,7 @@ impl EtcdConnection {
             user,
             user_folder: Some(PathBuf::from(paths::ETCD_USER)),
             server_name: config.etcd_server_name.clone(),
+            known: None,
         }
     }
 
@@ -50,7 +54,27 @@ impl EtcdConnection {
         let (user, server_name) = (self.user()?, self.server_name.as_deref());
         let options =
             ConnectOptions { tls: tls.as_ref(), user: user.as_ref(), server_name, window };
-        Ok(source::find_members(&self.endpoints, &options, expected).await?)
+        let found = match source::find_members(&self.endpoints, &options, expected).await {
+            Err(error @ SourceError::Unreachable(_)) => {
+                Box::pin(self.find_known(&options, expected)).await.ok_or(error)?
+            }
+            found => found?,
+        };
+        if let Some(known) = &self.known {
+            known.remember(&found);
+        }
+        Ok(found)
+    }
+
+    /// The members that still answer at their last addresses, which may belong to another cluster by now.
+    async fn find_known(
+        &self,
+        options: &ConnectOptions<'_>,
+        expected: Option<ClusterId>,
+    ) -> Option<Vec<ReachableMember>> {
+        let Known { cluster, urls } = self.known.as_ref()?.last()?;
+        let urls: Vec<_> = urls.into_iter().filter(|url| !self.endpoints.contains(url)).collect();
+        source::find_members(&urls, options, expected.or(Some(cluster))).await.ok()
     }
 
     /// Reads the user from the folder if none is given.

@@ -25,6 +25,9 @@ impl Scheduler {
                 self.run_after(Work::List, Duration::ZERO);
             }
             Command::BackupDeleted { id } => self.backup_deleted(id),
+            Command::BackupDue => {
+                self.retry.get_or_insert_with(QueuedBackup::scheduled);
+            }
         }
     }
 

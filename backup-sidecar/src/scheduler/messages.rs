@@ -29,6 +29,8 @@ pub(crate) enum Command {
     BackupDeleted { id: BackupId },
     /// A backup was marked or repaired, so the store is listed again.
     BackupsChanged,
+    /// Bring the next scheduled backup forward to now.
+    BackupDue,
 }
 
 /// Why the scheduler refuses a command, or why the command failed.

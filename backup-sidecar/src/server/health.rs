@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use tokio_util::sync::CancellationToken;
 
@@ -30,6 +30,15 @@ impl Health {
             .route("/metrics", get(metrics))
             .with_state(self)
     }
+
+    /// The answer to `/metrics`.
+    pub(super) fn encode(&self) -> Response {
+        self.metrics.update_ages(self.clock.now());
+        match self.registry.encode() {
+            Ok(text) => ([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], text).into_response(),
+            Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+        }
+    }
 }
 
 async fn readyz(State(health): State<Health>) -> impl IntoResponse {
@@ -40,10 +49,6 @@ async fn readyz(State(health): State<Health>) -> impl IntoResponse {
     }
 }
 
-async fn metrics(State(health): State<Health>) -> impl IntoResponse {
-    health.metrics.update_ages(health.clock.now());
-    match health.registry.encode() {
-        Ok(text) => Ok(([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], text)),
-        Err(error) => Err((StatusCode::INTERNAL_SERVER_ERROR, error.to_string())),
-    }
+async fn metrics(State(health): State<Health>) -> Response {
+    health.encode()
 }

@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
+use anyhow::Context;
+use axum::{Extension, Router};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
@@ -61,6 +62,23 @@ pub(crate) struct Clients {
     pub(crate) name: ClientName,
     /// Answers all other clients.
     pub(crate) refusal: Router,
+}
+
+/// The client's address. Requests by plain HTTP have it as an extension.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Peer(pub(super) SocketAddr);
+
+/// `flag` is the one that chooses the address.
+pub(super) fn listen(
+    flag: &str,
+    chosen: Option<SocketAddr>,
+    port: u16,
+) -> anyhow::Result<TcpListener> {
+    let listener = telemetry::listen(chosen, port).and_then(TcpListener::from_std);
+    listener.with_context(|| {
+        let address = chosen.map_or_else(|| format!("port {port}"), |address| address.to_string());
+        format!("cannot listen on {address}; choose another {flag}")
+    })
 }
 
 pub(crate) struct Server {
@@ -121,7 +139,10 @@ impl Server {
         self.metrics.connected();
         let stream = WriteTimeout::new(stream, self.limits.idle);
         match &self.certificates {
-            None => self.http(stream, self.routes.clone(), stop).await,
+            None => {
+                let routes = self.routes.clone().layer(Extension(Peer(peer)));
+                self.http(stream, routes, stop).await;
+            }
             Some(certificates) => {
                 let accept = TlsAcceptor::from(certificates.config().await).accept(stream);
                 match timeout(self.limits.handshake, accept).await {

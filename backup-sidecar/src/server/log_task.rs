@@ -10,7 +10,7 @@ use api::sidecar::{BackupOrder, RequestState};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
-use crate::change_log::{BackupRequests, Settings, Stage, Work};
+use crate::change_log::{BackupRequests, Ending, Settings, Stage, Work};
 use crate::scheduler::{Command, SharedState};
 
 /// How often to check whether the scheduler has opened the store.
@@ -18,13 +18,13 @@ const STORE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// How often to check the backup that the log has ordered.
 const ORDER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Waits until the store is open, then writes the log. Returns only if the log crashes.
+/// Waits until the store is open, then writes the log. Returns only if the log ends by itself.
 pub(super) async fn run(
     work: Work,
     settings: Settings,
     shared: SharedState,
     commands: mpsc::Sender<Command>,
-) {
+) -> Ending {
     let (stop, ended) = (shared.log.stop.clone(), shared.log.ended.clone());
     let writing = async {
         let store = loop {
@@ -43,16 +43,17 @@ pub(super) async fn run(
         }
         let (snapshots, orders) = BackupRequests::new();
         let writing = work.run(settings, store, snapshots, stop.clone());
-        tokio::join!(writing, order(orders, commands, &shared));
+        tokio::join!(writing, order(orders, commands, &shared)).0
     };
-    tokio::select! {
-        () = writing => {}
-        () = announce(&shared) => {}
-    }
+    let ending = tokio::select! {
+        ending = writing => ending,
+        () = announce(&shared) => Ending::Crashed,
+    };
+    ended.cancel();
     if stop.is_cancelled() {
-        ended.cancel();
         pending::<()>().await;
     }
+    ending
 }
 
 /// Tells a waiting operator when the log becomes restorable, or no longer is. Never returns.

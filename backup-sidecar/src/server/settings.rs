@@ -1,19 +1,25 @@
 //! Reads and checks the configuration file. Each problem gets its own sentence.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::sidecar::SidecarConfig;
 use api::v1beta1::{BackupPolicy, ChangeLog};
 use archive::{Error, layout::ArchivePath, location::StoreUrl, retention};
+use encryption::Keys;
 use jiff::SignedDuration;
 use schedule::Schedule;
 use tokio::time::timeout;
 use url::Url;
 
 use super::client_name::ClientName;
+use crate::backup::{EtcdBackup, job::BackupRunner};
+use crate::change_log;
+use crate::clock::Clock;
 use crate::members::cluster_info;
-use crate::scheduler::Open;
+use crate::metrics::Metrics;
+use crate::scheduler::{Open, SchedulerContext, Spread};
 
 /// The search for credentials may take a few calls.
 const OPEN_TIMEOUT: Duration = Duration::from_mins(1);
@@ -62,7 +68,42 @@ impl Settings {
             .map_err(|all| all.into_iter().map(|one| format!("{name}: {one}")).collect())
     }
 
-    fn check(config: SidecarConfig, is_read_only: bool) -> Result<Self, Vec<String>> {
+    /// The settings of the change log, if one is written. It follows the etcd of `backup`.
+    pub(super) fn log(&self, backup: &EtcdBackup) -> Option<change_log::Settings> {
+        self.change_log.map(|policy| change_log::Settings {
+            members: backup.members.clone(),
+            cluster_info: backup.cluster_info.clone(),
+            archive: self.archive.clone(),
+            max_loss: policy.max_loss,
+            keep: policy.keep,
+            lock: backup.lock,
+            limits: change_log::Limits::default(),
+        })
+    }
+
+    pub(super) fn into_context(
+        self,
+        keys: Keys,
+        spread: Spread,
+        runner: Option<Arc<dyn BackupRunner>>,
+        metrics: Metrics,
+    ) -> SchedulerContext {
+        SchedulerContext {
+            schedule: self.schedule,
+            spread,
+            is_suspended: self.config.policy.suspend,
+            retention: self.retention,
+            archive: self.archive,
+            open: self.open,
+            keys,
+            url: self.config.store,
+            runner,
+            clock: Clock::system(),
+            metrics,
+        }
+    }
+
+    pub(super) fn check(config: SidecarConfig, is_read_only: bool) -> Result<Self, Vec<String>> {
         let mut problems = Vec::new();
         let cluster = &config.cluster;
         let archive = ArchivePath::new(&cluster.namespace, &cluster.name, &cluster.uid);

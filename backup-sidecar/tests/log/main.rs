@@ -19,6 +19,7 @@ mod reading;
 mod restores;
 mod scene;
 mod served;
+mod standalone;
 mod store;
 mod suspects;
 mod users;

@@ -7,15 +7,24 @@ use crate::{
     scene::{Follow, Scene},
 };
 
-const OTHER_ID: &str = "--initial-cluster-token=other";
+pub const OTHER_ID: &str = "--initial-cluster-token=other";
 
-fn save(scene: &Scene) {
+pub fn save(scene: &Scene) {
     scene.etcdctl(&format!("snapshot save {}", scene.archive.scratch("saved.db").display()));
 }
 
 /// Restores the saved snapshot in place, and writes `puts` revisions before `follow` sees the new etcd.
 async fn restore(scene: &mut Scene, follow: &Follow, flags: &[&str], puts: usize) {
     follow.signal("STOP");
+    restore_saved(scene, flags).await;
+    for _ in 0..puts {
+        scene.put("restored").await;
+    }
+    follow.signal("CONT");
+}
+
+/// Restores the saved snapshot in place.
+pub async fn restore_saved(scene: &mut Scene, flags: &[&str]) {
     let member = &mut scene.cluster.members[0];
     member.kill();
     let replaced = member.data_dir().with_extension("replaced");
@@ -31,13 +40,9 @@ async fn restore(scene: &mut Scene, follow: &Follow, flags: &[&str], puts: usize
     let words: Vec<_> = line.split(' ').chain(flags.iter().copied()).collect();
     output(scene.version.program("etcdutl"), &words);
     start(scene).await;
-    for _ in 0..puts {
-        scene.put("restored").await;
-    }
-    follow.signal("CONT");
 }
 
-async fn start(scene: &mut Scene) {
+pub async fn start(scene: &mut Scene) {
     scene.cluster.members[0].restart();
     scene.client = scene.cluster.client(0).await;
     until("etcd serves", async || scene.client.get(b"/fig").await.ok()).await;

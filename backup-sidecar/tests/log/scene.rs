@@ -42,8 +42,13 @@ impl Scene {
     pub fn spawn(&self, more: &[&str]) -> Follow {
         let url = &self.cluster.members[0].place.client_url;
         let words = ["follow", "--cluster=kv", "--max-loss=200ms", "--endpoints", url];
-        let stderr = self.archive.scratch("follow.log");
-        let mut command = self.archive.command(&[&words, more].concat());
+        self.launch(&[&words, more].concat(), "follow.log")
+    }
+
+    /// Starts any command, with its standard error in a file of this name.
+    pub fn launch(&self, words: &[&str], output: &str) -> Follow {
+        let stderr = self.archive.scratch(output);
+        let mut command = self.archive.command(words);
         command.env("TMPDIR", self.archive.scratch(".")).stderr(File::create(&stderr).unwrap());
         Follow { child: command.spawn().unwrap(), stderr }
     }

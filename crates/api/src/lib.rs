@@ -24,6 +24,7 @@ pub mod quantity;
 pub mod restore;
 pub mod selection;
 pub mod sidecar;
+pub mod standalone;
 pub mod users;
 pub mod v1beta1;
 

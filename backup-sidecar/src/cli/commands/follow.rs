@@ -14,12 +14,14 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::backup::attachments::Attachments;
 use crate::backup::pipeline::Rate;
 use crate::backup::{EtcdBackup, Owner, compare};
 use crate::change_log::members::find;
 use crate::change_log::{BackupRequests, Backups, ChangeLog, Ending, Limits, Settings};
 use crate::error::BackupError;
 use crate::flags::args::{EncryptionArgs, EtcdArgs, OwnerArgs, StoreArgs};
+use crate::flags::attach::AttachArgs;
 use crate::flags::config;
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
@@ -44,6 +46,8 @@ pub(crate) struct FollowArgs {
     pub owner: OwnerArgs,
     #[command(flatten)]
     pub encryption: EncryptionArgs,
+    #[command(flatten)]
+    pub attach: AttachArgs,
 
     /// The longest span of changes that may be lost if only the store survives
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = input::duration)]
@@ -64,6 +68,7 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
     let members = EtcdConnection::try_from(args.etcd)?;
     let location = config::location(&args.store.store)?;
     let keys = config::keys(&args.store.key, &args.encryption.escrow)?;
+    let attachments = args.attach.checked(&keys)?;
     let mut signals = telemetry::StopSignals::new()?;
     let stop = CancellationToken::new();
     let signalled = stop.clone();
@@ -100,7 +105,8 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
             "writing the changes of {archive} to {}; press Ctrl-C to stop",
             store.name()
         ));
-        match Box::pin(write(&owner, cluster, &settings, rate, &store, &stop)).await? {
+        let writing = write(&owner, cluster, &settings, rate, &attachments, &store, &stop);
+        match Box::pin(writing).await? {
             Ending::Stopped => match guard.join_next().await {
                 Some(Ok(Some(refusal))) => bail!(refusal),
                 _ => return Ok(()),
@@ -164,6 +170,7 @@ async fn write(
     cluster: Option<ClusterId>,
     settings: &Settings,
     rate: Option<Rate>,
+    attachments: &Attachments,
     store: &Arc<dyn Store>,
     stop: &CancellationToken,
 ) -> anyhow::Result<Ending> {
@@ -178,6 +185,7 @@ async fn write(
             lock: settings.lock,
             rate,
             guards_encryption: false,
+            attachments: attachments.clone(),
             stop: CancellationToken::new(),
         },
         cluster,

@@ -1,4 +1,6 @@
-//! `serve`: runs the sidecar of a cluster.
+//! `serve`: runs the sidecar of a cluster, or protects an etcd without the operator.
+
+mod standalone;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -6,12 +8,16 @@ use std::path::PathBuf;
 use crate::backup::pipeline::Rate;
 use crate::flags::args::KeyArgs;
 use crate::flags::config::keys;
-use crate::flags::user::UserArgs;
 use crate::server::{self, Options};
+use standalone::StandaloneArgs;
 
 /// Run the backup scheduler and the HTTP API.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ServeArgs {
+    /// Protect any etcd, without the operator, a configuration file or the API. Needs --store and --cluster
+    #[arg(long, conflicts_with_all = ["config", "listen", "tls_dir", "read_only", "spread"])]
+    pub standalone: bool,
+
     /// The JSON configuration file.
     #[arg(long, value_name = "FILE", default_value = api::sidecar::paths::CONFIG)]
     pub config: PathBuf,
@@ -42,7 +48,8 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "TIME", value_parser = archive_reader::input::duration)]
     pub spread: Option<jiff::SignedDuration>,
 
-    /// A second store, to which backups and the change log are copied. Reads use both stores.
+    /// A second store, to which backups and the change log are copied. Reads use both stores. With
+    /// --standalone, the default is `ETCD_BACKUP_COPY`.
     #[arg(long, value_name = "URL", value_parser = credentials::argument)]
     pub copy_to: Option<String>,
 
@@ -50,11 +57,12 @@ pub(crate) struct ServeArgs {
     pub key: KeyArgs,
 
     #[command(flatten)]
-    pub user: UserArgs,
+    pub alone: StandaloneArgs,
 }
 
 pub(super) async fn run(args: ServeArgs) -> anyhow::Result<()> {
     let ServeArgs {
+        standalone,
         config,
         listen,
         health_listen,
@@ -64,10 +72,16 @@ pub(super) async fn run(args: ServeArgs) -> anyhow::Result<()> {
         spread,
         copy_to,
         key,
-        user,
+        alone,
     } = args;
+    let rate = Rate::from_megabytes(rate);
+    if standalone {
+        let options = alone.into_options(&key, copy_to, rate, health_listen)?;
+        return Box::pin(server::standalone::run(options)).await;
+    }
+    alone.refuse_flags()?;
     let keys = keys(&key, &[])?;
-    let (rate, user) = (Rate::from_megabytes(rate), user.try_into()?);
+    let user = alone.etcd.user.try_into()?;
     server::run(Options {
         config,
         listen,

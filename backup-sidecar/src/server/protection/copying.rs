@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::change_log::Locks;
 use crate::clock::Clock;
 use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
-use crate::copy::{Copier, Side, Summary};
+use crate::copy::{CheckedAttachments, Copier, Side, Summary};
 use crate::retention::delete_discontinued_logs;
 use crate::scheduler::{Command, Open, SharedState};
 
@@ -170,6 +170,7 @@ impl Copying {
             retention: Some(retention),
             keep_log,
             locks: Locks::default(),
+            attachments: CheckedAttachments::default(),
         });
         let outcome = Box::pin(copier.round(&mut done)).await;
         let Summary { backups, pieces, repaired, deleted, skipped, warnings, lacking, .. } = done;

@@ -1,0 +1,66 @@
+//! The checked flags of `serve --standalone`.
+
+use std::net::SocketAddr;
+
+use api::sidecar::{ClusterIdentity, SidecarConfig};
+use api::v1beta1::BackupPolicy;
+use archive::layout::OUTSIDE_KUBERNETES;
+use encryption::Keys;
+
+use crate::backup::{Owner, attachments::Attachments, pipeline::Rate};
+use crate::error::Usage;
+use crate::members::EtcdConnection;
+use crate::server::protection::Protection;
+use crate::server::settings::Settings;
+
+#[derive(Debug)]
+pub(crate) struct Options {
+    /// The name of the cluster in the store.
+    pub name: String,
+    /// The URL of the first store.
+    pub store: String,
+    /// The URL of the second store.
+    pub copy_to: Option<String>,
+    pub policy: BackupPolicy,
+    pub members: EtcdConnection,
+    pub keys: Keys,
+    /// Whether to refuse unencrypted data after an encrypted backup.
+    pub guards_encryption: bool,
+    pub attachments: Attachments,
+    pub rate: Option<Rate>,
+    pub health_listen: Option<SocketAddr>,
+    pub health_port: u16,
+}
+
+impl Options {
+    pub(super) fn owner(&self) -> Owner {
+        Owner::ByEtcd { cluster: self.name.clone() }
+    }
+
+    /// Fails for settings that no session could run with.
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        self.settings("etcd").map(drop)
+    }
+
+    /// The settings that the operator's sidecar would have for the archive with this UID.
+    pub(super) fn settings(&self, uid: &str) -> anyhow::Result<(Settings, Protection)> {
+        let config = SidecarConfig {
+            cluster: ClusterIdentity {
+                namespace: OUTSIDE_KUBERNETES.to_owned(),
+                name: self.name.clone(),
+                uid: uid.to_owned(),
+            },
+            policy: self.policy.clone(),
+            store: self.store.clone(),
+            endpoints: self.members.endpoints.clone(),
+            etcd_server_name: None,
+            client_name: None,
+            etcd_cluster_id: None,
+            spec: serde_json::Value::Null,
+        };
+        let settings = Settings::check(config, false).map_err(|all| Usage(all.join("\n")))?;
+        let protection =
+            Protection::new(self.keys.clone(), self.copy_to.as_ref(), false, &settings)?;
+        Ok((settings, protection))
+    }
+}

@@ -1,0 +1,84 @@
+//! Waits for etcd and the store, and chooses the archive.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::{
+    layout::ArchivePath,
+    store::{Keyed, Store},
+};
+use tokio::time::{sleep, timeout};
+
+use super::board::{Board, Topic};
+use super::options::Options;
+use super::witness;
+use crate::backup::compare;
+use crate::change_log::{Destination, Present};
+use crate::error::BackupError;
+use crate::members::source::ReachableMember;
+use crate::server::settings::opener;
+
+/// The pauses between attempts.
+const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+/// The choice takes a few listings.
+const TIMEOUT: Duration = Duration::from_mins(5);
+
+/// Where the backups of the etcd that answers belong.
+pub(super) struct Place {
+    pub(super) store: Keyed,
+    pub(super) archive: ArchivePath,
+    /// The state of etcd that the choice is based on.
+    pub(super) present: Present,
+}
+
+/// Retries until it succeeds. `in_use` is the archive of the last session, or the one that the log has chosen after it.
+pub(super) async fn find(options: &Options, board: &Board, in_use: Option<&ArchivePath>) -> Place {
+    let mut pause = FIRST_PAUSE;
+    loop {
+        match Box::pin(attempt(options, board, in_use)).await {
+            Ok(place) => return place,
+            Err(problem) => board.count_failure(problem.reason),
+        }
+        sleep(pause).await;
+        pause = LONGEST_PAUSE.min(pause * 2);
+    }
+}
+
+async fn attempt(
+    options: &Options,
+    board: &Board,
+    in_use: Option<&ArchivePath>,
+) -> Result<Place, BackupError> {
+    let member = witness::connect(&options.members, board).await?;
+    let chosen = timeout(TIMEOUT, Box::pin(choose(options, &member, in_use))).await;
+    let late = |_| Err(archive::Error::Timeout("listing the backups".into()).into());
+    let chosen = chosen.unwrap_or_else(late);
+    board.report(Topic::Store, chosen.as_ref().err().cloned());
+    chosen
+}
+
+async fn choose(
+    options: &Options,
+    member: &ReachableMember,
+    in_use: Option<&ArchivePath>,
+) -> Result<Place, BackupError> {
+    let open = opener(&options.store).map_err(|error| BackupError::new("BadInput", error))?;
+    let keyed = Keyed::new(open().await?, options.keys.clone());
+    let store: Arc<dyn Store> = Arc::new(keyed.clone());
+    let owner = options.owner();
+    let cluster = member.status.cluster_id;
+    let destination = Destination::read(&owner, &*store, cluster, in_use).await?;
+    let present = witness::read(member).await?;
+    let mut archive = destination.archive(&owner, &present)?;
+    // Only a new run could show that the stored log belongs to another history. A restore would apply it to new backups.
+    if options.policy.change_log.is_none()
+        && Box::pin(compare::why_behind_log(&*store, &archive, member)).await.is_some()
+    {
+        archive = owner.next_archive(cluster, &archive)?.unwrap_or(archive);
+    }
+    if options.guards_encryption && options.keys.is_empty() {
+        Box::pin(compare::refuse_unencrypted(&store, &archive)).await?;
+    }
+    Ok(Place { store: keyed, archive, present })
+}

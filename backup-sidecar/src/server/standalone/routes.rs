@@ -1,0 +1,83 @@
+//! The health port: plain HTTP, no secrets, read only.
+
+use std::net::SocketAddr;
+
+use api::standalone::STATUS_PATH;
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Extension, Router};
+use serde_json::Value;
+
+use super::board::Board;
+use crate::server::listener::Peer;
+
+pub(super) fn all(board: Board) -> Router {
+    Router::new()
+        .route("/healthz", get(async || "ok\n"))
+        .route("/readyz", get(readyz))
+        .route("/metrics", get(metrics))
+        .route(STATUS_PATH, get(status))
+        .with_state(board)
+}
+
+/// Everybody may ask, so the answer has only the reason.
+async fn readyz(State(board): State<Board>) -> (StatusCode, String) {
+    let (status, _) = board.status();
+    if status.ready {
+        return (StatusCode::OK, "ok\n".to_owned());
+    }
+    let reason = status.problems.first().map_or("Starting", |problem| problem.reason.as_str());
+    (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"))
+}
+
+async fn metrics(State(board): State<Board>) -> Response {
+    board.metrics()
+}
+
+/// The status names buckets and the addresses of members, which the rest of the network need not learn.
+async fn status(State(board): State<Board>, Extension(Peer(peer)): Extension<Peer>) -> Response {
+    if !is_loopback(peer) {
+        let refusal = "only clients on this machine get the status\n";
+        return (StatusCode::FORBIDDEN, refusal).into_response();
+    }
+    match json(&board) {
+        Ok(text) => ([(header::CONTENT_TYPE, "application/json")], text).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+/// The log reports more fields than the public type has.
+fn json(board: &Board) -> serde_json::Result<String> {
+    let (status, log) = board.status();
+    let mut status = serde_json::to_value(status)?;
+    if let (Some(Value::Object(sidecar)), Some(log)) = (status.get_mut("sidecar"), log) {
+        sidecar.insert("log".to_owned(), serde_json::to_value(log)?);
+    }
+    Ok(format!("{status}\n"))
+}
+
+/// On a socket for both families, IPv4 clients have addresses such as `::ffff:127.0.0.1`.
+fn is_loopback(peer: SocketAddr) -> bool {
+    peer.ip().to_canonical().is_loopback()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn loopback_addresses_of_both_families_count() {
+        for (peer, expected) in [
+            ("127.0.0.1:1", true),
+            ("[::1]:1", true),
+            ("[::ffff:127.0.0.1]:1", true),
+            ("192.0.2.7:1", false),
+            ("[::ffff:192.0.2.7]:1", false),
+            ("[2001:db8::1]:1", false),
+        ] {
+            assert_eq!(is_loopback(peer.parse().unwrap()), expected, "{peer}");
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Takes the scheduler's backups, with the precautions that an etcd without an operator needs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::{layout::ArchivePath, manifest::Reason, store::Store};
+use async_trait::async_trait;
+use etcd::ClusterId;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::board::{Board, Topic};
+use super::earlier;
+use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
+use crate::backup::{EtcdBackup, Owner, compare};
+use crate::change_log::{State, is_superseded};
+use crate::error::BackupError;
+
+/// A change log that fails delays a backup by this much at most.
+const LOG_TIMEOUT: Duration = Duration::from_secs(30);
+const LOG_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) struct Runner {
+    /// Writes into `archive`.
+    pub(super) backup: EtcdBackup,
+    pub(super) owner: Owner,
+    pub(super) archive: ArchivePath,
+    /// The only etcd cluster that belongs into the archive.
+    pub(super) cluster: ClusterId,
+    pub(super) log: Option<State>,
+    pub(super) board: Board,
+    /// Cancelled after the first success.
+    pub(super) checked: CancellationToken,
+    pub(super) stop: CancellationToken,
+}
+
+#[async_trait]
+impl BackupRunner for Runner {
+    async fn run(
+        &self,
+        store: Arc<dyn Store>,
+        job: BackupJob,
+        progress: Arc<Progress>,
+    ) -> Result<BackupOutcome, BackupError> {
+        if !job.is_for_log() && self.wait_for_log().await.is_none() {
+            return Err(BackupError::new("Stopping", "the backup was not started"));
+        }
+        // Without the marker the archive is only kept longer. The backup reports a store that fails.
+        if let Err(error) = earlier::mark(&*store, &self.archive).await {
+            tracing::info!("cannot mark the archive: {error}");
+        }
+        let job = BackupJob { cluster: Some(self.cluster), ..job };
+        let mut outcome = self.backup.run(store.clone(), job.clone(), progress.clone()).await?;
+        // After a restore was reverted, this etcd must become the latest again.
+        if outcome == BackupOutcome::Unchanged
+            && Box::pin(is_superseded(Some(&self.owner), &store, &self.archive)).await?
+        {
+            let job = BackupJob { reason: Reason::OnDemand, ..job };
+            outcome = self.backup.run(store.clone(), job, progress).await?;
+        }
+        self.board.set_attached(match &outcome {
+            BackupOutcome::Stored { manifest, .. } => manifest.attachments(),
+            BackupOutcome::Unchanged => {
+                compare::newest(&*store, &self.archive).await?.and_then(|it| it.attachments())
+            }
+        });
+        self.board.report(Topic::Login, None);
+        self.checked.cancel();
+        Ok(outcome)
+    }
+}
+
+impl Runner {
+    /// Lets the change log compare its end with etcd. Before that, a backup of a restored etcd would count as a part of
+    /// the undone history. `None` after a stop signal.
+    pub(super) async fn wait_for_log(&self) -> Option<()> {
+        let following = async {
+            while self.log.as_ref().is_some_and(|log| !log.is_following()) {
+                sleep(LOG_CHECK_INTERVAL).await;
+            }
+        };
+        self.stop.run_until_cancelled(timeout(LOG_TIMEOUT, following)).await.map(drop)
+    }
+}

@@ -1,0 +1,165 @@
+//! Runs the scheduler, the change log and the copy of one archive.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use archive::location::StoreUrl;
+use etcd::ClusterId;
+use futures::FutureExt;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::board::{Board, new_metrics};
+use super::options::Options;
+use super::place::Place;
+use super::runner::Runner;
+use super::survey::Survey;
+use super::{files, witness};
+use crate::backup::{EtcdBackup, Owner};
+use crate::change_log::{ChangeLog, Ending};
+use crate::clock::{Clock, now};
+use crate::cluster_archive::ClusterArchive;
+use crate::members::cluster_info::ClusterInfoSource;
+use crate::scheduler::{Command, Scheduler, SharedLog, SharedState, Spread};
+use crate::server::log_task;
+use crate::server::protection::Protection;
+use crate::server::settings::Settings;
+
+/// Commands that may wait for the scheduler.
+const MAX_COMMANDS: usize = 16;
+/// How long the restored etcd waits for the last undone changes to be stored.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
+/// The scheduler learns of a backup from `once` only by listing the store.
+const LIST_INTERVAL: Duration = Duration::from_secs(45);
+
+/// Returns after the last write to the archive.
+pub(super) async fn run(
+    options: &Options,
+    board: &Board,
+    Place { store, archive, present }: Place,
+    stop: &CancellationToken,
+) -> anyhow::Result<Ending> {
+    let (settings, protection) = options.settings(archive.uid())?;
+    let backup = backup(options, &settings, &protection)?;
+    let first = ClusterArchive::new(store, archive.clone(), &options.store, Clock::system());
+    let mut shared = SharedState::new(now());
+    shared.copy = protection.copy_archive();
+    let mut survey = Survey {
+        options,
+        board,
+        // The log starts before the scheduler, which would open the store.
+        first: shared.archive.get_or_init(|| Arc::new(first)).clone(),
+        copy: shared.copy.clone(),
+        retention: [settings.retention, settings.copy_retention],
+        locks: [backup.lock, protection.copy_lock()],
+        keep_log: settings.change_log.map(|log| log.keep),
+        began: None,
+    };
+    let (mut registry, metrics) = new_metrics();
+    let (send, commands) = mpsc::channel(MAX_COMMANDS);
+    let mut protecting = protection.start(&shared, send.clone(), registry.registry());
+    let writing = settings.log(&backup).map(|settings| {
+        metrics.log.register(registry.registry());
+        let (log, work) = ChangeLog::new(metrics.log.clone());
+        shared.log = SharedLog::new(log, settings.keep);
+        log_task::run(work.alone(options.owner()), settings, shared.clone(), send.clone())
+    });
+    let mut writing = Box::pin(or_never(writing)).fuse();
+    board.begin_session(archive.uid(), shared.clone(), registry, metrics.clone());
+
+    let checked = CancellationToken::new();
+    let runner = Arc::new(Runner {
+        backup,
+        owner: options.owner(),
+        archive: archive.clone(),
+        cluster: ClusterId(present.cluster),
+        log: shared.log.writer().map(|log| log.state.clone()),
+        board: board.clone(),
+        checked: checked.clone(),
+        stop: stop.clone(),
+    });
+    let keys = options.keys.clone();
+    let context = settings.into_context(keys, Spread::default(), Some(runner.clone()), metrics);
+    let scheduler = Scheduler::new(context, shared.clone(), commands, stop.clone());
+    // Only a backup check shows that the settings work. A backup that the log has ordered by then replaces it.
+    drop(send.try_send(Command::BackupDue));
+    let mut scheduling = JoinSet::new();
+    scheduling.spawn(async move {
+        runner.wait_for_log().await;
+        scheduler.run().await;
+    });
+
+    let surveying = async {
+        checked.cancelled().await;
+        survey.run().await
+    };
+    let watching = witness::until_replaced(&options.members, board, &shared, present);
+    let ending = tokio::select! {
+        ending = &mut writing => ending,
+        cluster = Box::pin(watching) => Ending::Moved(archive, cluster),
+        Some(ended) = scheduling.join_next() => {
+            ended.context("the scheduler crashed")?;
+            Ending::Stopped
+        }
+        () = protecting.crashed() => bail!("the task for keys and the copy ended unexpectedly"),
+        never = list_regularly(send.clone()) => match never {},
+        never = Box::pin(surveying) => match never {},
+        never = Box::pin(files::watch(options, board, &checked, send)) => match never {},
+    };
+    scheduling.shutdown().await;
+    tokio::select! {
+        () = end_log(&shared.log, &ending) => {}
+        _ = &mut writing => {}
+    }
+    protecting.finish().await;
+    Ok(ending)
+}
+
+fn backup(
+    options: &Options,
+    settings: &Settings,
+    protection: &Protection,
+) -> anyhow::Result<EtcdBackup> {
+    Ok(EtcdBackup {
+        members: options.members.clone(),
+        owner: Owner::Known(settings.archive.clone()),
+        cluster_info: ClusterInfoSource::None,
+        copy: protection.copy_archive(),
+        lock: options.store.parse::<StoreUrl>()?.lock(),
+        rate: options.rate,
+        guards_encryption: options.guards_encryption,
+        attachments: options.attachments.clone(),
+        // Never cancelled: the scheduler drops the future of a backup that it aborts.
+        stop: CancellationToken::new(),
+    })
+}
+
+async fn list_regularly(commands: mpsc::Sender<Command>) -> Infallible {
+    loop {
+        sleep(LIST_INTERVAL).await;
+        drop(commands.try_send(Command::BackupsChanged));
+    }
+}
+
+async fn or_never<T>(future: Option<impl Future<Output = T>>) -> T {
+    match future {
+        Some(future) => future.await,
+        None => pending().await,
+    }
+}
+
+/// Stores the changes received so far, and stops the log.
+async fn end_log(log: &SharedLog, ending: &Ending) {
+    if let Some(writer) = log.writer() {
+        if matches!(ending, Ending::Moved(..)) {
+            writer.flush(FLUSH_TIMEOUT).await;
+        }
+        writer.stop().await;
+    }
+    log.end().await;
+}

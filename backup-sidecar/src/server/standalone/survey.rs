@@ -1,0 +1,140 @@
+//! Looks after the other archives with the cluster's name: those from before a restore, and those of other clusters.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::condition::reason::KEY_MISSING;
+use archive::{
+    Error, Result,
+    inventory::{Obstacle, Usability},
+    layout::ArchivePath,
+    retention::Policy,
+};
+use archive_reader::{Inventory, LockRule, Rules};
+use jiff::{SignedDuration, Timestamp};
+use tokio::time::{sleep, timeout};
+
+use super::board::{Board, Topic};
+use super::earlier::{Left, last_write};
+use super::files;
+use super::options::Options;
+use crate::change_log::Locks;
+use crate::clock::{Clock, now};
+use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
+use crate::copy::{CheckedAttachments, Copier, Side, Summary};
+use crate::error::BackupError;
+
+/// The pauses between rounds. Mistakes show at the start, so the first ones are short.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_mins(5);
+/// A round may copy a backup.
+const TIMEOUT: Duration = Duration::from_hours(1);
+/// How long another cluster is reported after its last write.
+const SHARED_FOR: SignedDuration = SignedDuration::from_hours(25);
+
+pub(super) struct Survey<'a> {
+    pub(super) options: &'a Options,
+    pub(super) board: &'a Board,
+    pub(super) first: Arc<ClusterArchive>,
+    pub(super) copy: Option<Arc<CopyArchive>>,
+    /// Of the first store and the copy.
+    pub(super) retention: [Policy; 2],
+    /// For how long the first store and the copy lock objects.
+    pub(super) locks: [Option<SignedDuration>; 2],
+    pub(super) keep_log: Option<SignedDuration>,
+    /// The last write under the name when it was first listed.
+    pub(super) began: Option<Timestamp>,
+}
+
+impl Survey<'_> {
+    pub(super) async fn run(&mut self) -> Infallible {
+        let mut pause = FIRST_PAUSE;
+        loop {
+            let done = timeout(TIMEOUT, Box::pin(self.round())).await;
+            let done = done.unwrap_or_else(|_| Err(Error::Timeout("the round".into())));
+            let problem = done.err().map(|error| {
+                let message =
+                    format!("cannot maintain the archives from before a restore: {error}");
+                BackupError::new(error.reason(), message)
+            });
+            self.board.report(Topic::Earlier, problem);
+            files::check_encryption_at_rest(self.options, self.board).await;
+            sleep(pause).await;
+            pause = LONGEST_PAUSE.min(pause * 2);
+        }
+    }
+
+    async fn round(&mut self) -> Result<()> {
+        let inventory = self.first.inventory_of_name().await?;
+        self.began = self.began.or(inventory.last_write());
+        self.board.report(Topic::SharedName, self.other_cluster(&inventory));
+        let left = Left::find(&self.first, &inventory, self.keep_log, now()).await?;
+        let recent = left.recent(now());
+        self.board.report(Topic::EarlierKey, missing_key(&inventory, &recent));
+        self.board.set_surveyed();
+        if left.is_empty() {
+            return Ok(());
+        }
+        let [retention, copy_retention] = self.retention;
+        let expired = left.expire(&self.first, &inventory, Rules::new(retention, now())).await;
+        // The session reports a copy that cannot be opened.
+        let Some(copy) = self.copy.as_ref().and_then(|copy| copy.archive.get()) else {
+            return expired;
+        };
+        for archive in recent {
+            Box::pin(self.complete_copy(copy, archive)).await?;
+        }
+        let [_, lock] = self.locks;
+        let mut rules = Rules::new(copy_retention, now());
+        rules.locks = LockRule::After(lock);
+        expired.and(left.expire(copy, &copy.inventory_of_name().await?, rules).await)
+    }
+
+    /// The copy may have been behind when the archive was left.
+    async fn complete_copy(&self, copy: &ClusterArchive, archive: &ArchivePath) -> Result<()> {
+        let side = |of: &ClusterArchive, lock| Side {
+            store: of.keyed().clone(),
+            reader: of.reader_of(archive.uid()),
+            lock,
+            clock: Clock::system(),
+        };
+        let [own_lock, lock] = self.locks;
+        let [_, retention] = self.retention;
+        let mut copier = Copier {
+            from: side(&self.first, own_lock),
+            to: side(copy, lock),
+            archive: archive.clone(),
+            retention: Some(retention),
+            keep_log: None,
+            locks: Locks::default(),
+            attachments: CheckedAttachments::default(),
+        };
+        Box::pin(copier.round(&mut Summary::default())).await
+    }
+
+    /// Reports an archive that something else has written to since this session began.
+    fn other_cluster(&self, inventory: &Inventory) -> Option<BackupError> {
+        let recently = inventory.last_write()?.checked_sub(SHARED_FOR).ok();
+        let since = self.began.max(recently);
+        let mut others = inventory.archives.keys().filter(|it| *it != self.first.path());
+        let other = others.find(|archive| last_write(inventory, archive) > since)?;
+        let message = format!(
+            "another cluster also writes backups under the name {}, with the UID {}, so `latest` may mean either; \
+             give each cluster its own name",
+            other.cluster(),
+            other.uid()
+        );
+        Some(BackupError::new("SharedName", message))
+    }
+}
+
+/// A restore of Kubernetes also brings back the Secret with the key file, which may lack the newest key.
+fn missing_key(inventory: &Inventory, archives: &[&ArchivePath]) -> Option<BackupError> {
+    let mut backups = archives.iter().flat_map(|archive| inventory.backups_of(archive));
+    let backup =
+        backups.find(|it| it.usability() == Usability::Unreadable(Obstacle::KeyMissing))?;
+    let why = backup.stored.damaged.as_deref().unwrap_or_default();
+    let message = format!("the backups from before the restore cannot be read: {why}");
+    Some(BackupError::new(KEY_MISSING, message))
+}

@@ -1,0 +1,75 @@
+//! Reports etcd's state, and notices a restore that no change log reacts to.
+
+use std::time::Duration;
+
+use etcd::{ClusterId, Window};
+use tokio::time::sleep;
+
+use super::board::{Board, Topic};
+use crate::change_log::{Present, members::present};
+use crate::error::BackupError;
+use crate::members::EtcdConnection;
+use crate::members::choice::{self, Purpose};
+use crate::members::source::ReachableMember;
+use crate::scheduler::SharedState;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+/// After this many reads the members are discovered again.
+const READS: u32 = 20;
+
+/// A member that is in contact with a majority.
+pub(super) async fn connect(
+    members: &EtcdConnection,
+    board: &Board,
+) -> Result<ReachableMember, BackupError> {
+    let connecting = async {
+        let found = members.find(None, Window::default()).await?;
+        let chosen = choice::choose(&found, Purpose::Regular, None)?;
+        board.update_etcd(|etcd| {
+            etcd.version.clone_from(&chosen.status.version);
+            etcd.cluster_id = chosen.status.cluster_id.to_string();
+            etcd.revision = chosen.status.revision;
+            etcd.members = u32::try_from(found.len()).unwrap_or(u32::MAX);
+        });
+        read(chosen).await?;
+        Ok::<_, BackupError>(chosen.clone())
+    };
+    let connected = Box::pin(connecting).await;
+    board.report(Topic::Etcd, connected.as_ref().err().cloned());
+    connected
+}
+
+pub(super) async fn read(member: &ReachableMember) -> Result<Present, BackupError> {
+    present(&member.client).await.map_err(|error| {
+        BackupError::new(error.reason(), format!("cannot read from {}: {error}", member.url))
+    })
+}
+
+/// Returns etcd's cluster ID as soon as the archive must be chosen again. `last` is the state at the last choice.
+pub(super) async fn until_replaced(
+    members: &EtcdConnection,
+    board: &Board,
+    shared: &SharedState,
+    mut last: Present,
+) -> ClusterId {
+    // The log starts another history in the same archive by itself.
+    let has_log = shared.log.writer().is_some();
+    loop {
+        sleep(INTERVAL).await;
+        let Ok(member) = connect(members, board).await else { continue };
+        for _ in 0..READS {
+            // Read before etcd's state, so that the backup is older than that state.
+            let stored = shared.status.current().recent_backup.map_or(0, |it| it.revision);
+            let Ok(present) = read(&member).await else { break };
+            let revision = present.revision.cast_signed();
+            let has_gone_back =
+                present.revision < last.revision || present.raft_index < last.raft_index;
+            if present.cluster != last.cluster || revision < stored || has_gone_back && !has_log {
+                return ClusterId(present.cluster);
+            }
+            board.update_etcd(|etcd| etcd.revision = revision);
+            last = present;
+            sleep(INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! `serve --standalone`.
+
+mod failures;
+mod process;
+mod restores;
