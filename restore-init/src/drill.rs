@@ -236,6 +236,12 @@ impl Trial<'_> {
         output::set_quiet(false);
         let (waits, restored) = (restored.waits.of_total(start.elapsed()), restored.known());
         report.revision = restored.revision;
+        if let Err(RestoreError::Incompatible(why)) = &ended
+            && let Some(setting) = &self.args.version_setting
+        {
+            let version = &self.plan.manifest.source.etcd_version;
+            return Err(Failure::Undecided(format!("{why}; set {setting} to {version}")));
+        }
         ended?;
         if let Some(why) = &restored.log_refused {
             return Err(Failure::Disproven(Blame::Log, why.clone()));

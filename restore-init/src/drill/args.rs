@@ -36,6 +36,10 @@ pub(crate) struct DrillArgs {
     #[arg(long, value_name = "FILE")]
     pub etcd: Option<PathBuf>,
 
+    /// The setting that selects this etcd, such as a Helm value. The result names it if etcd cannot read the backup
+    #[arg(long, value_name = "NAME")]
+    pub version_setting: Option<String>,
+
     #[command(flatten)]
     pub live: LiveArgs,
 
@@ -55,6 +59,10 @@ pub(crate) struct LiveArgs {
     /// pass all members. Default: the etcd of a sidecar; with a store, nothing is compared
     #[arg(long, value_name = "URLS", value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
     pub endpoints: Vec<String>,
+
+    /// Also compare with the other members, at the client URLs that they advertise
+    #[arg(long, requires = "endpoints")]
+    pub all_members: bool,
 
     /// CA certificates of the members (PEM)
     #[arg(long, value_name = "FILE", env = "ETCDCTL_CACERT")]

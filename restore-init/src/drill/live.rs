@@ -1,7 +1,7 @@
 //! The running etcd, with which the restored one is compared.
 
 use api::corruption::NamedMember;
-use etcd::{Endpoint, Fingerprints, MemberClient, Tls, User, Window};
+use etcd::{ClusterId, Endpoint, Fingerprints, Member, MemberClient, Tls, User, Window};
 use sidecar_client::{SidecarClient, SidecarError};
 
 use super::args::LiveArgs;
@@ -37,7 +37,7 @@ impl Witness {
 
 pub(super) enum Live {
     Sidecar(SidecarClient),
-    Members { urls: Vec<String>, tls: Option<Tls>, user: Option<User> },
+    Members { urls: Vec<String>, discovers: bool, tls: Option<Tls>, user: Option<User> },
 }
 
 impl Live {
@@ -58,16 +58,20 @@ impl Live {
         let urls: Vec<_> = urls
             .map(|url| if url.contains("://") { url.into() } else { format!("{scheme}://{url}") })
             .collect();
-        Ok((!urls.is_empty()).then_some(Self::Members { urls, tls, user }))
+        let discovers = args.all_members;
+        Ok((!urls.is_empty()).then_some(Self::Members { urls, discovers, tls, user }))
     }
 
     /// The voters that answer, each once.
     pub(super) async fn witnesses(&self) -> Result<Vec<Witness>, Failure> {
-        let urls = match self {
+        let (urls, mut found) = match self {
             Self::Sidecar(client) => return Box::pin(of_sidecar(client)).await,
-            Self::Members { urls, .. } => urls,
+            // Before the endpoints, which may be a Service that leads to another member each time.
+            Self::Members { urls, discovers: true, .. } => {
+                (urls, Box::pin(self.advertised(urls)).await)
+            }
+            Self::Members { urls, .. } => (urls, Vec::new()),
         };
-        let mut found: Vec<Witness> = Vec::new();
         let mut failure = Failure::Undecided(format!("{DOING}: only learners answer"));
         for url in urls {
             match Box::pin(async { self.connect(url).await?.status().await }).await {
@@ -84,6 +88,41 @@ impl Live {
             }
         }
         if found.is_empty() { Err(failure) } else { Ok(found) }
+    }
+
+    /// The voters that answer at a URL that they advertise.
+    async fn advertised(&self, endpoints: &[String]) -> Vec<Witness> {
+        for endpoint in endpoints {
+            let listing = async { self.connect(endpoint).await?.member_list_serializable().await };
+            let list = match Box::pin(listing).await {
+                Ok(list) => list,
+                Err(error) => {
+                    eprintln!("warning: {endpoint} does not list the members: {error}");
+                    continue;
+                }
+            };
+            let mut found = Vec::new();
+            for member in list.members.iter().filter(|member| !member.is_learner) {
+                found.extend(Box::pin(self.reach(member, list.cluster_id)).await);
+            }
+            return found;
+        }
+        Vec::new()
+    }
+
+    /// A URL such as that of localhost may lead to another member from here, or to another etcd.
+    async fn reach(&self, member: &Member, cluster: ClusterId) -> Option<Witness> {
+        for url in &member.client_urls {
+            match Box::pin(async { self.connect(url).await?.status().await }).await {
+                Ok(status) if status.member_id == member.id && status.cluster_id == cluster => {
+                    let member = NamedMember::new(member.id.0, url);
+                    return Some(Witness { member, address: Address::Url(url.clone()) });
+                }
+                Ok(_) => eprintln!("warning: {url} does not lead to the member {}", member.name),
+                Err(error) => eprintln!("warning: {url} is not compared: {error}"),
+            }
+        }
+        None
     }
 
     /// The keys from `from` on.

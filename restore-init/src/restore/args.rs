@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use super::jump::Jump;
 use crate::data_dir::member::MemberArgs;
 
 // The compatibility check reads the default of `--bump-revision` from the source, so it is a literal there.
@@ -68,9 +69,10 @@ pub(crate) struct RunArgs {
     pub member: MemberArgs,
 
     /// Add this to the backup's last revision, and mark all older revisions as compacted. A client that saw later
-    /// revisions then gets an error and reads again, instead of missing changes
-    #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
-    pub bump_revision: u64,
+    /// revisions then gets an error and reads again, instead of missing changes. `auto` adds the default to the
+    /// highest stored revision of the cluster's name, which an earlier restore may have raised
+    #[arg(long, value_name = "N", default_value = "1_000_000_000")]
+    pub bump_revision: Jump,
 
     /// Continue with the revision after the backup's last. Only safe if no client remembers a revision
     #[arg(long, conflicts_with = "bump_revision")]

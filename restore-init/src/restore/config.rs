@@ -16,6 +16,7 @@ use archive_reader::{Target, input};
 use url::Url;
 
 use super::args::{CommonArgs, RunArgs};
+use super::jump::Jump;
 use crate::data_dir::alarms::Quota;
 use crate::data_dir::marker::RestoreId;
 use crate::data_dir::member::MemberFlags;
@@ -36,8 +37,8 @@ pub(crate) struct Config {
     /// An absolute path without a slash at the end.
     pub data_dir: PathBuf,
     pub member: MemberFlags,
-    /// The number that is added to the last revision. `None`: the revisions stay the same.
-    pub bump: Option<u64>,
+    /// `None`: the revisions stay the same.
+    pub bump: Option<Jump>,
     pub without_passwords: bool,
     pub quota: Quota,
     /// The etcd that will run. `None`: searched on `PATH`.
@@ -106,7 +107,8 @@ impl TryFrom<RunArgs> for Config {
             data_dir: data_dir(&args.data_dir)?,
             member: MemberFlags::try_from(&args.member)?,
             quota: Quota::of(args.common.quota_backend_bytes),
-            bump: (!args.keep_revisions && args.bump_revision > 0).then_some(args.bump_revision),
+            bump: Some(args.bump_revision)
+                .filter(|jump| !args.keep_revisions && *jump != Jump::NONE),
             without_passwords: args.without_passwords,
             etcd: None,
             etcdutl: args.common.etcdutl,
@@ -134,7 +136,7 @@ fn named_backup(args: &CommonArgs) -> Result<(Option<BackupId>, Option<Digest>),
 /// The flags, apart from the source and the moment, that make another data directory.
 fn shaping_flags(args: &RunArgs) -> String {
     let (common, member) = (&args.common, &args.member);
-    let bump = if args.keep_revisions { 0 } else { args.bump_revision };
+    let bump = if args.keep_revisions { Jump::NONE } else { args.bump_revision };
     let flags = [
         ("namespace", &Some(common.namespace.clone())),
         ("cluster", &common.cluster),
@@ -257,7 +259,7 @@ mod tests {
         let member = config.member.member(&[], "plum");
         assert_eq!(member.cluster, "fig=http://localhost:2380");
         assert_eq!(member.token.len(), "restored-".len() + 16);
-        assert_eq!(config.bump, Some(1_000_000_000));
+        assert_eq!(config.bump, Some(Jump::by(1_000_000_000)));
         assert_eq!(config.data_dir.to_str(), Some("/var/etcd/data"));
         assert_eq!(config.restore_id.id, "latest of https://kv.shop.svc:19999");
     }

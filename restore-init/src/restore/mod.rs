@@ -25,6 +25,7 @@ pub(crate) mod args;
 mod compatibility;
 pub(crate) mod config;
 mod earlier;
+mod jump;
 mod other_members;
 mod refused;
 mod report;
@@ -184,7 +185,11 @@ async fn prepare(
     }
     let method = method.map_or_else(|| Method::of_backup(&plan.manifest), Ok)?;
     plan.warnings.extend(source::left_out(config, &reader).await);
-    report.planned(&plan, method.bump(config.bump))?;
+    let by = match config.bump {
+        Some(jump) => Some(jump.distance(&reader, &plan).await?),
+        None => None,
+    };
+    report.planned(&plan, method.bump(by))?;
     compatibility::check(&plan.manifest, method.version())?;
     print(format_args!("for the member {} with the peer URLs {}", member.name, member.peer_urls));
     let raft_index = raft_index::choose(&member, &plan.manifest, config.bump.is_some());

@@ -35,6 +35,7 @@ mod s3;
 mod selection;
 mod sidecar;
 mod space;
+mod standalone;
 mod tokens;
 mod versions;
 mod whole;

@@ -71,6 +71,8 @@ async fn a_corrupt_member_is_named_and_does_not_prove_its_own_backup() {
     assert!(of_good.members_differ && of_good.outvoted == report.outvoted, "{of_good:?}");
     let alone = run(&mut command(&bad, &original), DrillResult::Proven).await;
     assert!(alone.message.contains("no member other than the backup's source"), "{alone:?}");
+    let all = run(command(&bad, &original).arg("--all-members"), DrillResult::Disproven).await;
+    assert_eq!(all.outvoted, report.outvoted);
 }
 
 async fn a_backup_of_a_full_database_is_proven(version: Version) {

@@ -5,7 +5,7 @@ use std::path::Path;
 use archive::timeline::Moment;
 use archive_reader::{RestorePlan, Target};
 
-use super::{CommonArgs, Config, MemberFlags, Quota, RestoreError, RestoreId};
+use super::{CommonArgs, Config, Jump, MemberFlags, Quota, RestoreError, RestoreId};
 use crate::data_dir::member::MemberArgs;
 
 impl Config {
@@ -27,7 +27,7 @@ impl Config {
             uid: common.uid.clone(),
             data_dir: super::data_dir(data_dir)?,
             member: MemberFlags::try_from(member)?,
-            bump: Some(api::restore::REVISION_JUMP),
+            bump: Some(Jump::by(api::restore::REVISION_JUMP)),
             without_passwords: false,
             quota: Quota::of(common.quota_backend_bytes),
             etcd: None,
