@@ -23,7 +23,9 @@
 - area: Helm charts
   code: []
   features:
-    the values of both charts: installation::charts_with_any_values_make_what_kubernetes_accepts
+    the values of the charts etcd-operator and etcd: installation::charts_with_any_values_make_what_kubernetes_accepts
+    the values of the chart etcd-backup: installation::backup_chart::kubernetes_accepts_each_form_and_that_without_a_preset_is_restricted
+    the alerts of the chart etcd-backup: installation::backup_chart::alerts::each_alert_fires_for_its_fault_alone_and_is_in_the_manual
     helm upgrade --wait: installation::cluster_chart::an_upgrade_that_waits_hibernates_the_cluster
     a subchart of APISIX: installation::parents::a_chart_like_apisix_writes_through_the_address_and_password_that_it_computes
     a subchart of Milvus: installation::parents::a_chart_like_milvus_writes_to_its_subchart_as_to_an_external_etcd

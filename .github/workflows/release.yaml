@@ -98,12 +98,12 @@ jobs:
       - name: Write install.yaml and push the charts
         run: |
           name=registry.example.com/etcd-operator
-          for file in deploy/install.yaml deploy/charts/etcd-operator/values.yaml; do
+          for file in deploy/install.yaml deploy/charts/{etcd-operator,etcd-backup}/values.yaml; do
             grep --quiet "$name" "$file"
             sed --in-place "s|$name|$IMAGE|" "$file"
           done
           cp deploy/install.yaml dist/
-          for chart in etcd-operator etcd; do
+          for chart in etcd-operator etcd etcd-backup; do
             helm package "deploy/charts/$chart" --destination dist
             helm push "dist/$chart-$VERSION.tgz" "oci://$CHARTS"
             cosign sign --yes "$CHARTS/$chart:$VERSION"

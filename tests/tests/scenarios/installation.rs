@@ -1,10 +1,11 @@
 //! Ways to install the operator besides `kubectl apply -k`: Helm charts, and an overlay of an earlier release.
 //!
 //! The scenarios in this file install an operator for their own namespace. The definitions belong to all scenarios: a
-//! chart takes ownership of them and must leave them. The modules test the chart `etcd`.
+//! chart takes ownership of them and must leave them. The modules test the charts `etcd` and `etcd-backup`.
 
+mod backup_chart;
 mod cluster_chart;
-mod helm;
+pub(crate) mod helm;
 mod parents;
 mod values;
 

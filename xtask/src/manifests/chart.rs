@@ -48,6 +48,7 @@ pub(super) fn files(deploy: &Path) -> Result<Vec<File>> {
         ("charts/etcd/Chart.yaml", versions(deploy, "charts/etcd", etcd)?),
         ("charts/etcd/templates/podmonitors.yaml", monitors_of_one(deploy)?),
         ("charts/etcd/known-keys.json", known_keys(deploy)?),
+        ("charts/etcd-backup/Chart.yaml", versions(deploy, "charts/etcd-backup", VERSION)?),
     ])
 }
 
@@ -270,7 +271,8 @@ mod tests {
     #[test]
     fn the_schema_of_each_chart_knows_the_values_that_there_are_and_no_others() {
         // Parent charts keep keys of their own among the values of `etcd`.
-        for (chart, is_closed) in [("etcd-operator", true), ("etcd", false)] {
+        for (chart, is_closed) in [("etcd-operator", true), ("etcd", false), ("etcd-backup", true)]
+        {
             let file = deploy().join("charts").join(chart).join("values.schema.json");
             let schema: Value = serde_json::from_str(&read(&file).unwrap()).unwrap();
             let mut differences = Vec::new();

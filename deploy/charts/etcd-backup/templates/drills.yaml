@@ -1,0 +1,73 @@
+{{- $s := include "etcd-backup.settings" . | fromJson }}
+{{- $drills := list (dict "store" "first" "suffix" "" "url" $s.store "prefix" "") }}
+{{- if $s.copy.store }}
+{{- $drills = append $drills (dict "store" "copy" "suffix" "-copy" "url" (include "etcd-backup.copyUrl" $s) "prefix" "COPY_") }}
+{{- end }}
+{{- range ternary $drills list $s.drill.enabled }}
+{{- $labels := include "etcd-backup.labels" (list $s "drill" (dict "etcd.coreos.com/store" .store)) }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ $s.name }}-etcd-drill{{ .suffix }}
+  namespace: {{ toJson $s.namespace }}
+  labels: {{ $labels }}
+spec:
+  schedule: {{ toJson $s.drill.schedule }}
+  timeZone: {{ toJson $s.timeZone }}
+  concurrencyPolicy: Forbid
+  {{- /* `kubectl etcd status` reads the result from the pod of the last Job. */}}
+  successfulJobsHistoryLimit: 1
+  failedJobsHistoryLimit: 1
+  jobTemplate:
+    metadata:
+      labels: {{ $labels }}
+    spec:
+      backoffLimit: 0
+      activeDeadlineSeconds: 3600
+      template:
+        metadata:
+          labels: {{ include "etcd-backup.labels" (list $s "drill" (set ($s.podLabels | default dict | deepCopy) "etcd.coreos.com/store" .store)) }}
+          {{- with $s.podAnnotations }}
+          annotations: {{ toJson . }}
+          {{- end }}
+        spec:
+          {{- include "etcd-backup.podSpec" $s | nindent 10 }}
+          restartPolicy: Never
+          initContainers:
+            - name: install
+              image: {{ toJson $s.image }}
+              command: [/usr/local/bin/etcd-restore-init, install, --to=/tools]
+              {{- include "etcd-backup.container" nil | nindent 14 }}
+              resources: {{ $s.drill.resources | default dict | toJson }}
+              volumeMounts:
+                - {name: tools, mountPath: /tools}
+          containers:
+            - name: drill
+              image: {{ printf "%s:v%s" $s.drill.repository (trimPrefix "v" $s.drill.etcdVersion) | toJson }}
+              command: [/tools/etcd-restore-init, drill]
+              args:
+                - {{ print "--from=" .url | include "etcd-backup.literal" }}
+                - --cluster={{ $s.name }}
+                - --all-members
+                - --version-setting=drill.etcdVersion
+                {{- with $s.drill.rto }}
+                - --rto={{ . }}
+                {{- end }}
+              {{- include "etcd-backup.container" nil | nindent 14 }}
+              resources: {{ $s.drill.resources | default dict | toJson }}
+              env:
+                {{- $own := list }}
+                {{- range $s.extraEnvVars }}{{ $own = append $own .name }}{{ end }}
+                {{- if not (has "SSL_CERT_FILE" $own) }}
+                - {name: SSL_CERT_FILE, value: /tools/ca-certificates.crt}
+                {{- end }}
+                {{- include "etcd-backup.credentials" (list $s .url .prefix) | indent 16 }}
+                {{- include "etcd-backup.env" $s | nindent 16 }}
+              volumeMounts:
+                - {name: tools, mountPath: /tools, readOnly: true}
+                {{- include "etcd-backup.volumeMounts" $s | nindent 16 }}
+          volumes:
+            - {name: tools, emptyDir: {}}
+            {{- include "etcd-backup.volumes" $s | nindent 12 }}
+{{- end }}
