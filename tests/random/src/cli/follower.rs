@@ -144,7 +144,7 @@ impl World {
         }
     }
 
-    fn is_caught_up(&self) -> bool {
+    pub fn is_caught_up(&self) -> bool {
         let follower = self.follower.as_ref().filter(|_| self.config.has_log());
         let Some(follower) = follower else { return true };
         let contents = &self.store(Which::First).contents;

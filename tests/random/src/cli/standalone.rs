@@ -85,7 +85,9 @@ impl World {
             if !can_notice && !has_moved {
                 break (status, Vec::new());
             }
-            let is_stale = stores.iter().any(|it| !self.ends_in_present_history(*it));
+            // Until the program has noticed a restore, its status is about the etcd before.
+            let is_stale =
+                stores.iter().any(|it| !self.ends_in_present_history(*it) || !self.is_caught_up());
             let is_firm = has_moved && status["ready"] == true;
             if says_so && (!is_stale || is_firm) {
                 break (status, stores);
