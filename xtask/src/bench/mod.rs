@@ -18,6 +18,7 @@ mod moving;
 mod operator;
 mod protection;
 mod restore;
+mod standalone;
 mod undo;
 mod upgrade;
 
@@ -45,6 +46,8 @@ pub(crate) enum Bench {
     Backup(backup::Options),
     /// How soon changes are stored, and what the change log costs etcd's writers
     Log(log::Options),
+    /// How soon `serve --standalone` protects an etcd, also after a restore, and its memory, beside `follow`
+    Standalone(standalone::Options),
     /// The time and memory of keys, usage, diff, history and put-back with a million keys
     Keys(keys::Options),
     /// The time and memory of putting back a deleted Kubernetes namespace
@@ -84,6 +87,9 @@ impl Bench {
             }
             Self::Log(options) => {
                 return Box::pin(log::run(&options)).await.map(|()| ExitCode::SUCCESS);
+            }
+            Self::Standalone(options) => {
+                return Box::pin(standalone::run(&options)).await.map(|()| ExitCode::SUCCESS);
             }
             Self::Keys(options) => {
                 return Box::pin(keys::run(&options)).await.map(|()| ExitCode::SUCCESS);
