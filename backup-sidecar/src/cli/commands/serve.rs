@@ -26,7 +26,8 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "ADDRESS")]
     pub listen: Option<SocketAddr>,
 
-    /// Address of /healthz, /readyz and /metrics (plain HTTP). Default: port 8080 on all IPv4 and IPv6 addresses.
+    /// Address of /healthz, /readyz and /metrics (plain HTTP). Default: port 8080 on all IPv4 and IPv6 addresses, or
+    /// --health-port with --standalone.
     #[arg(long, value_name = "ADDRESS")]
     pub health_listen: Option<SocketAddr>,
 

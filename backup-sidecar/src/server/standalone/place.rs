@@ -30,6 +30,7 @@ pub(super) struct Place {
     pub(super) archive: ArchivePath,
     /// The state of etcd that the choice is based on.
     pub(super) present: Present,
+    pub(super) term: u64,
 }
 
 /// Retries until it succeeds. `in_use` is the archive of the last session, or the one that the log has chosen after it.
@@ -80,5 +81,5 @@ async fn choose(
     if options.guards_encryption && options.keys.is_empty() {
         Box::pin(compare::refuse_unencrypted(&store, &archive)).await?;
     }
-    Ok(Place { store: keyed, archive, present })
+    Ok(Place { store: keyed, archive, present, term: member.status.raft_term })
 }

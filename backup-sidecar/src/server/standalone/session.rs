@@ -41,7 +41,7 @@ const LIST_INTERVAL: Duration = Duration::from_secs(45);
 pub(super) async fn run(
     options: &Options,
     board: &Board,
-    Place { store, archive, present }: Place,
+    Place { store, archive, present, term }: Place,
     stop: &CancellationToken,
 ) -> anyhow::Result<Ending> {
     let (settings, protection) = options.settings(archive.uid())?;
@@ -98,7 +98,8 @@ pub(super) async fn run(
         checked.cancelled().await;
         survey.run().await
     };
-    let watching = witness::until_replaced(&options.members, board, &shared, present);
+    let watching =
+        witness::until_replaced(&options.members, board, &shared, send.clone(), present, term);
     let ending = tokio::select! {
         ending = &mut writing => ending,
         cluster = Box::pin(watching) => Ending::Moved(archive, cluster),

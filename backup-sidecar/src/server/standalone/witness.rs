@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use etcd::{ClusterId, Window};
-use tokio::time::sleep;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
 
 use super::board::{Board, Topic};
 use crate::change_log::{Present, members::present};
@@ -11,11 +12,34 @@ use crate::error::BackupError;
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
 use crate::members::source::ReachableMember;
-use crate::scheduler::SharedState;
+use crate::scheduler::{Command, SharedState};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// After this many reads the members are discovered again.
 const READS: u32 = 20;
+/// Between two backups after outages, so that an unstable etcd gets no more load.
+const BACKUP_PAUSE: Duration = Duration::from_mins(5);
+
+/// A restore can keep the cluster ID and raise the revision, but it always interrupts etcd. Without a change log,
+/// nothing else would show it, so each interruption is followed by a backup.
+struct Outages {
+    term: u64,
+    is_backup_due: bool,
+    ordered: Option<Instant>,
+}
+
+impl Outages {
+    /// Call this when a member has answered. An election shows a restart that happened between two reads.
+    fn see(&mut self, term: u64, commands: &mpsc::Sender<Command>) {
+        self.is_backup_due |= self.term != term;
+        self.term = term;
+        let may_order = self.ordered.is_none_or(|time| time.elapsed() > BACKUP_PAUSE);
+        if self.is_backup_due && may_order && commands.try_send(Command::BackupDue).is_ok() {
+            self.is_backup_due = false;
+            self.ordered = Some(Instant::now());
+        }
+    }
+}
 
 /// A member that is in contact with a majority.
 pub(super) async fn connect(
@@ -45,27 +69,39 @@ pub(super) async fn read(member: &ReachableMember) -> Result<Present, BackupErro
     })
 }
 
-/// Returns etcd's cluster ID as soon as the archive must be chosen again. `last` is the state at the last choice.
+/// Returns etcd's cluster ID as soon as the archive must be chosen again. `last` and `term` are from the last choice.
 pub(super) async fn until_replaced(
     members: &EtcdConnection,
     board: &Board,
     shared: &SharedState,
+    commands: mpsc::Sender<Command>,
     mut last: Present,
+    term: u64,
 ) -> ClusterId {
     // The log starts another history in the same archive by itself.
     let has_log = shared.log.writer().is_some();
+    let mut outages = Outages { term, is_backup_due: false, ordered: None };
     loop {
         sleep(INTERVAL).await;
-        let Ok(member) = connect(members, board).await else { continue };
+        let Ok(member) = connect(members, board).await else {
+            outages.is_backup_due = true;
+            continue;
+        };
         for _ in 0..READS {
             // Read before etcd's state, so that the backup is older than that state.
             let stored = shared.status.current().recent_backup.map_or(0, |it| it.revision);
-            let Ok(present) = read(&member).await else { break };
+            let Ok(present) = read(&member).await else {
+                outages.is_backup_due = true;
+                break;
+            };
             let revision = present.revision.cast_signed();
             let has_gone_back =
                 present.revision < last.revision || present.raft_index < last.raft_index;
             if present.cluster != last.cluster || revision < stored || has_gone_back && !has_log {
                 return ClusterId(present.cluster);
+            }
+            if !has_log && let Ok(status) = member.client.status().await {
+                outages.see(status.raft_term, &commands);
             }
             board.update_etcd(|etcd| etcd.revision = revision);
             last = present;

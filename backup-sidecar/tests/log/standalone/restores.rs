@@ -97,9 +97,20 @@ async fn without_a_log_a_restore_with_the_same_id_starts_a_new_archive() {
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn without_a_log_the_latest_follows_another_id_and_its_reversal() {
+    latest_follows_a_restore_and_its_reversal(&[OTHER_ID]).await;
+}
+
+/// The original returns with a higher revision, as if clients had written.
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn without_a_log_the_latest_follows_a_reversal_with_the_same_id() {
+    latest_follows_a_restore_and_its_reversal(&[]).await;
+}
+
+async fn latest_follows_a_restore_and_its_reversal(flags: &[&str]) {
     let mut scene = with_undone_writes().await;
     let running = Standalone::start(&scene, WITHOUT_LOG, &[]).await;
-    restore(&mut scene, &running, &[OTHER_ID]).await;
+    restore(&mut scene, &running, flags).await;
     has_latest(&scene.archive, "restored", &[]).await;
 
     let data = scene.cluster.members[0].data_dir();
