@@ -33,6 +33,8 @@ struct Reader<'a> {
 impl<'a> Reader<'a> {
     fn item(&mut self, command: &str, module: &str, item: &Item) -> Result<()> {
         match item {
+            // clap derives no flags from a tuple struct.
+            Item::Struct(arguments) if matches!(arguments.fields, Fields::Unnamed(_)) => Ok(()),
             Item::Struct(arguments) => {
                 let group = Options::of(&arguments.attrs, "group").0;
                 if !group.is_empty() {
