@@ -20,6 +20,7 @@ pub async fn print(kube: &LocalKube, namespace: &str, age: Duration) {
         ["-n", namespace, "logs", "-l", "app=etcd", "--prefix", "--all-containers", "--tail=15"];
     show(kube, "members", &member_logs).await;
     pod_logs(kube, namespace, "sidecar", "app=etcd_backup_tool").await;
+    pod_logs(kube, namespace, "chart etcd-backup", "app.kubernetes.io/name=etcd-backup").await;
     pod_logs(kube, namespace, "operator of this namespace", "app.kubernetes.io/name=etcd-operator")
         .await;
     operator_logs(kube, namespace, age).await;

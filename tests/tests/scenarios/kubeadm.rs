@@ -1,49 +1,51 @@
 //! The etcd of control-plane nodes, with kubeadm's flags and certificates. The example `CronJob` backs it up,
 //! and the commands of `docs/kubeadm.md` restore it so that another control-plane node can join.
+//!
+//! The scenarios in the modules protect such an etcd with the chart `etcd-backup`. The local Kubernetes runs the chart,
+//! and its own etcd is never used.
+
+#![allow(clippy::indexing_slicing, reason = "a missing field of JSON reads as null")]
+
+mod console;
+mod install;
+mod member;
+mod mistakes;
+mod node_loss;
+mod nodes;
+mod plane;
+mod presets;
+mod releases;
+mod total_loss;
 
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use etcd::{Endpoint, MemberClient, Timeouts, Tls};
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{Node as KubeNode, Pod};
 use kube::Api;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
-use serde_json::{Value, json};
-use tempfile::TempDir;
-use testbed::kubeadm::{Authority, PKI, flags};
-use testbed::programs::Version;
+use testbed::kubeadm::{Authority, PKI};
 use tests::command::{command, run};
-use tests::localkube::images;
-use tests::localkube::layout::{ETCD_REPOSITORY, Node};
-use tests::scenario::{Poll, Sandbox, TIMEOUT, is_ready, request, until};
+use tests::localkube::{Node, images};
+use tests::scenario::{Poll, Sandbox, TIMEOUT, request, until};
+
+use self::member::{DATA, Member};
+use self::nodes::on_control_plane;
 
 const EXAMPLE: &str = include_str!("../../../deploy/examples/kubeadm-backups.yaml");
 const MANUAL: &str = include_str!("../../../docs/kubeadm.md");
-const LABEL: &str = "node-role.kubernetes.io/control-plane";
 const LIMIT: Duration = Duration::from_mins(1);
-const VERSION: &str = "v3.6.16";
-const DATA: &str = "/var/lib/etcd";
+const BACKUPS: &str = "/var/backups/etcd";
 
 #[tokio::test]
 async fn the_etcd_of_kubeadm_is_backed_up_by_the_example_cron_job_restored_and_joined_by_a_node()
 -> Result<()> {
-    Sandbox::run_without_operator("kubeadm", async |sandbox| {
-        label(sandbox, json!("")).await?;
-        let outcome = Box::pin(backed_up_and_restored(sandbox)).await;
-        label(sandbox, Value::Null).await?;
-        outcome
-    })
-    .await
+    on_control_plane("cron", Node::FIRST, backed_up_and_restored).await
 }
 
 async fn backed_up_and_restored(sandbox: &Sandbox) -> Result<()> {
-    let [first, second] = ["n1", "n2"].map(str::parse::<Node>);
-    let (authority, folder) = (Authority::new(), tempfile::tempdir()?);
-    let [first, second] =
-        [first?, second?].map(|node| Member::new(sandbox, &folder, &authority, node));
+    let authority = Authority::new();
+    let first = Member::new(sandbox, &authority, Node::FIRST)?;
+    let second = Member::new(sandbox, &authority, "n2".parse()?)?;
     first.start(&[]).await?;
     let client = first.client().await?;
     client.put(b"/registry/plum", b"ripe").await?;
@@ -52,7 +54,7 @@ async fn backed_up_and_restored(sandbox: &Sandbox) -> Result<()> {
     sandbox.say("backed up");
     client.put(b"/registry/plum", b"rotten").await?;
     first.stop().await?;
-    fs::rename(first.data(), first.folder.join("etcd.old"))?;
+    fs::rename(first.path(DATA), first.path("/var/lib/etcd.old"))?;
     first.restore().await?;
     first.start(&[]).await?;
 
@@ -65,8 +67,7 @@ async fn backed_up_and_restored(sandbox: &Sandbox) -> Result<()> {
     sandbox.say("restored");
 
     let joiner = client.add_learner(&second.url(2380)).await?;
-    let [one, other] = [&first, &second].map(|it| format!("{}={}", it.node, it.url(2380)));
-    let cluster = format!("--initial-cluster={one},{other}");
+    let cluster = format!("--initial-cluster={},{}", first.peer(), second.peer());
     second.start(&[&cluster, "--initial-cluster-state=existing"]).await?;
     until("the second node's member has a vote", TIMEOUT, async || {
         client.promote(joiner.id).await?;
@@ -75,93 +76,15 @@ async fn backed_up_and_restored(sandbox: &Sandbox) -> Result<()> {
     .await
 }
 
-/// The etcd of one node. Its folder is on this machine, which runs all nodes.
-struct Member<'a> {
-    sandbox: &'a Sandbox,
-    node: Node,
-    folder: PathBuf,
-}
-
-impl<'a> Member<'a> {
-    fn new(sandbox: &'a Sandbox, folder: &TempDir, authority: &Authority, node: Node) -> Self {
-        let folder = folder.path().join(node.to_string());
-        authority.write(&folder.join("pki"), &node.to_string(), node.address());
-        Self { sandbox, node, folder }
-    }
-
-    fn data(&self) -> PathBuf {
-        self.folder.join("etcd")
-    }
-
-    fn url(&self, port: u16) -> String {
-        format!("https://{}:{port}", self.node.address())
-    }
-
-    fn pod(&self) -> String {
-        format!("etcd-{}", self.node)
-    }
-
-    /// Runs the pod as the kubelet runs kubeadm's static pod.
-    async fn start(&self, more: &[&str]) -> Result<()> {
-        let node = self.node.to_string();
-        let mut args = flags(Version::V3_6, &node, self.node.address(), DATA);
-        // etcd uses the last of several equal flags.
-        args.extend(more.iter().map(ToString::to_string));
-        let mount = |name: &str, path: &str| json!({"name": name, "mountPath": path});
-        let volume = |name: &str, path: &Path| json!({"name": name, "hostPath": {"path": path, "type": "DirectoryOrCreate"}});
-        let pod = json!({"metadata": {"name": self.pod()}, "spec": {
-            "nodeName": node, "hostNetwork": true, "terminationGracePeriodSeconds": 5,
-            "containers": [{
-                "name": "etcd", "image": format!("{ETCD_REPOSITORY}:{VERSION}"),
-                "command": ["etcd"], "args": args,
-                "volumeMounts": [mount("pki", PKI), mount("data", DATA)],
-                "startupProbe": {"failureThreshold": 60, "periodSeconds": 1, "httpGet": {
-                    "host": "127.0.0.1", "port": 2381, "path": "/livez"
-                }},
-            }],
-            "volumes": [volume("pki", &self.folder.join("pki")), volume("data", &self.data())],
-        }});
-        let pods: Api<Pod> = self.sandbox.api();
-        request(pods.create(&PostParams::default(), &serde_json::from_value(pod)?)).await?;
-        until("the node's etcd is ready", TIMEOUT, async || {
-            let pod = request(pods.get(&self.pod())).await?;
-            Ok(Poll::ready_if(is_ready(&pod), || format!("{:?}", pod.status)))
-        })
-        .await
-    }
-
-    async fn stop(&self) -> Result<()> {
-        let pods: Api<Pod> = self.sandbox.api();
-        request(pods.delete(&self.pod(), &DeleteParams::default())).await?;
-        until("the node's etcd has ended", TIMEOUT, async || {
-            let is_gone = request(pods.get_opt(&self.pod())).await?.is_none();
-            Ok(Poll::ready_if(is_gone, || "it is there".into()))
-        })
-        .await
-    }
-
-    async fn client(&self) -> Result<MemberClient> {
-        let file = |name: &str| self.folder.join("pki").join(name);
-        let own = [file("healthcheck-client.crt"), file("healthcheck-client.key")];
-        let tls = Tls::from_files(&file("ca.crt"), Some((&own[0], &own[1])))?;
-        let endpoint = Endpoint { url: self.url(2379), server_name: None };
-        let timeouts = Timeouts::default();
-        until("the node's etcd answers", TIMEOUT, async || {
-            let client = MemberClient::connect_tls(&endpoint, &tls, &timeouts).await?;
-            client.member_list().await?;
-            Ok(Poll::Ready(client))
-        })
-        .await
-    }
-
+impl Member<'_> {
     /// Runs the example `CronJob` at once, with other paths on the node and the local image.
     async fn back_up(&self) -> Result<()> {
-        let folder = |name: &str| self.folder.join(name).display().to_string();
+        let folder = |path: &str| self.path(path).display().to_string();
         let example = EXAMPLE
             .replace("namespace: kube-system", &format!("namespace: {}", self.sandbox.namespace()))
             .replace("image: etcd-operator", "image: localhost/etcd-operator:dev")
-            .replace(&format!(" path: {PKI}"), &format!(" path: {}", folder("pki")))
-            .replace(" path: /var/backups/etcd", &format!(" path: {}", folder("backups")));
+            .replace(&format!(" path: {PKI}"), &format!(" path: {}", folder(PKI)))
+            .replace(" path: /var/backups/etcd", &format!(" path: {}", folder(BACKUPS)));
         ensure!(!example.contains(" path: /etc") && !example.contains(" path: /var"), "{example}");
         self.sandbox.kubectl(&["create", "-f", "-"], &example).await?;
         self.sandbox.kubectl(&["create", "job", "--from=cronjob/etcd-backup", "now"], "").await?;
@@ -183,9 +106,9 @@ impl<'a> Member<'a> {
         let mut restore = command(program);
         for word in words.filter(|word| *word != "\\") {
             match word {
-                DATA => restore.arg(self.data()),
+                DATA => restore.arg(self.path(DATA)),
                 "file:///var/backups/etcd" => {
-                    restore.arg(format!("file://{}", self.folder.join("backups").display()))
+                    restore.arg(format!("file://{}", self.path(BACKUPS).display()))
                 }
                 _ if word.contains('/') => bail!("the manual has a new path: {word}"),
                 _ => restore.arg(word),
@@ -195,12 +118,4 @@ impl<'a> Member<'a> {
         run(&mut restore, LIMIT).await?;
         Ok(())
     }
-}
-
-/// Sets or removes the label of control-plane nodes on the first node.
-async fn label(sandbox: &Sandbox, value: Value) -> Result<()> {
-    let nodes: Api<KubeNode> = Api::all(sandbox.client.clone());
-    let labels = Patch::Merge(json!({"metadata": {"labels": {LABEL: value}}}));
-    request(nodes.patch(&Node::FIRST.to_string(), &PatchParams::default(), &labels)).await?;
-    Ok(())
 }

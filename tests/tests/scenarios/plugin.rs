@@ -64,7 +64,7 @@ async fn the_documented_rights_are_enough_and_a_missing_one_is_named() -> Result
         ensure!(unasked.to_string().contains("pass --yes"), "{unasked}");
         let usage = limited.run("kubectl etcd get kv --no-such-flag || echo exit $?").await?;
         ensure!(usage.contains("exit 2"), "{usage}");
-        Box::pin(page_is_served(sandbox, &limited)).await?;
+        Box::pin(page_is_served(sandbox, &limited, "kv")).await?;
 
         let revoke =
             r#"[{"op": "replace", "path": "/rules/3/resources", "value": ["pods/portforward"]}]"#;
@@ -77,8 +77,8 @@ async fn the_documented_rights_are_enough_and_a_missing_one_is_named() -> Result
     .await
 }
 
-async fn page_is_served(sandbox: &Sandbox, shell: &Shell) -> Result<()> {
-    let mut ui = tests::plugin::command(sandbox.namespace(), &["ui", "kv"])?;
+pub(crate) async fn page_is_served(sandbox: &Sandbox, shell: &Shell, name: &str) -> Result<()> {
+    let mut ui = tests::plugin::command(sandbox.namespace(), &["ui", name])?;
     let mut ui = ui.env("KUBECONFIG", shell.config()).stdout(Stdio::piped()).spawn()?;
     let fetching = async {
         let mut lines = BufReader::new(ui.stdout.take().context("no output")?).lines();

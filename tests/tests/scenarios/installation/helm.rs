@@ -11,23 +11,23 @@ use tests::localkube::{programs, workspace};
 use tests::progress::Progress;
 
 /// Helm's own limit is five minutes.
-pub(super) const LIMIT: Duration = Duration::from_mins(6);
+pub(crate) const LIMIT: Duration = Duration::from_mins(6);
 
 /// Helm in one namespace.
-pub(super) struct Helm {
+pub(crate) struct Helm {
     program: PathBuf,
     home: TempDir,
     namespace: String,
 }
 
 impl Helm {
-    pub(super) async fn new(namespace: &str) -> Result<Self> {
+    pub(crate) async fn new(namespace: &str) -> Result<Self> {
         let program = programs::helm(&Progress::Silent).await?;
         Ok(Self { program, home: tempfile::tempdir()?, namespace: namespace.to_owned() })
     }
 
     /// Runs Helm with these values for the chart.
-    pub(super) async fn run(&self, args: &[&str], values: &Value) -> Result<String> {
+    pub(crate) async fn run(&self, args: &[&str], values: &Value) -> Result<String> {
         let mut helm = command(&self.program);
         for folder in ["HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"] {
             helm.env(folder, self.home.path());
@@ -41,7 +41,7 @@ impl Helm {
     }
 
     /// The objects of the release `kv`, sorted by kind. Needs no Kubernetes.
-    pub(super) async fn render(&self, chart: &str, values: &Value) -> Result<Vec<Value>> {
+    pub(crate) async fn render(&self, chart: &str, values: &Value) -> Result<Vec<Value>> {
         let yaml = self.run(&["template", "kv", chart, "--kube-version=1.32.0"], values).await?;
         let mut objects: Vec<Value> = serde_saphyr::from_multiple(&yaml)?;
         objects.sort_by_key(|object| object["kind"].to_string());
@@ -49,7 +49,7 @@ impl Helm {
     }
 
     /// A copy of a chart in `tests/charts`, with the packaged chart `etcd` as its subchart.
-    pub(super) async fn parent(&self, name: &str) -> Result<String> {
+    pub(crate) async fn parent(&self, name: &str) -> Result<String> {
         let original = workspace().join("tests/charts").join(name);
         run(command("cp").arg("-R").arg(original).arg(self.home.path()), LIMIT).await?;
         let copy = text(&self.home.path().join(name))?;
@@ -60,16 +60,16 @@ impl Helm {
 }
 
 /// The path of a chart in `deploy/charts`.
-pub(super) fn chart(name: &str) -> Result<String> {
+pub(crate) fn chart(name: &str) -> Result<String> {
     text(&workspace().join("deploy/charts").join(name))
 }
 
-pub(super) fn text(path: &Path) -> Result<String> {
+pub(crate) fn text(path: &Path) -> Result<String> {
     path.to_str().map(str::to_owned).context("a path is not text")
 }
 
 /// Succeeds if `outcome` is an error that contains `sentence`.
-pub(super) fn refused<T>(outcome: Result<T>, sentence: &str) -> Result<()> {
+pub(crate) fn refused<T>(outcome: Result<T>, sentence: &str) -> Result<()> {
     let error = outcome.err().with_context(|| format!("no error that says: {sentence}"))?;
     anyhow::ensure!(format!("{error:#}").contains(sentence), "{error:#}\ndoes not say: {sentence}");
     Ok(())
