@@ -58,7 +58,7 @@ pub(crate) fn contradiction(
     let runs = timeline.logs.iter().flat_map(|log| &log.runs);
     let in_logs = runs.filter_map(latest_time_undone);
     let in_backups = catalog.backups.iter().filter_map(|one| time_undone_by(one));
-    let undone = in_logs.chain(in_backups).filter(|time| *time > wanted).min()?;
+    let undone = in_logs.chain(in_backups).filter(|time| *time >= wanted).min()?;
     Some(format!(
         "a clock was wrong, so the state at {wanted} is unknown: no change log covers that time, and the clock later \
          went back from {}",
