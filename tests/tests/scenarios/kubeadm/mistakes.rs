@@ -28,15 +28,17 @@ async fn an_install_with_a_mistake_fails_and_status_names_the_cause() -> Result<
         releases.uninstall("key").await?;
         let revision = client.put(b"plum", b"sweet").await?;
 
-        let cases = mistakes(&releases, &member).await?;
+        let other_key = age("age-keygen", &[]).await?;
+        let cases = mistakes(&releases, &member, &other_key).await?;
         let failing = cases.iter().zip(19_980..).map(|((name, mistake, cause), port)| {
             let values = with(with(right.clone(), mistake), &json!({"healthPort": port}));
             Box::pin(fails(&releases, name, values, cause))
         });
         try_join_all(failing).await?;
 
-        // The wrong key has left nothing behind that the right one cannot read.
-        releases.install("key", &right).await?;
+        // Backups have continued with the wrong key, so the remedy is a file with both keys.
+        releases.create_secret("both-keys", &(other_key + &releases.key), SECRET_KEY).await?;
+        releases.install("key", &with(right, &json!({"secret": "both-keys"}))).await?;
         releases.stored("key", revision).await?;
         releases.prove("key").await
     })
@@ -47,8 +49,9 @@ async fn an_install_with_a_mistake_fails_and_status_names_the_cause() -> Result<
 async fn mistakes(
     releases: &Releases<'_>,
     member: &Member<'_>,
+    other_key: &str,
 ) -> Result<Vec<(&'static str, Value, &'static str)>> {
-    releases.create_secret("other-key", &age("age-keygen", &[]).await?, SECRET_KEY).await?;
+    releases.create_secret("other-key", other_key, SECRET_KEY).await?;
     releases.create_secret("no-key", "plum", SECRET_KEY).await?;
     releases.create_secret("other-password", &releases.key, "plum").await?;
     let [other_ca, other_client] = ["/other-ca", "/other-client"].map(|path| member.path(path));
