@@ -282,6 +282,11 @@ impl Watcher {
         present: &Present,
     ) -> Result<Follower, Interruption> {
         let written = Written { raft_index: present.raft_index, ..follower.written };
+        // A run without a change has nothing to compare, so etcd may have been replaced while the watch was closed.
+        let is_unchecked = written.before == written.end && present.revision > written.end.revision;
+        if is_unchecked && self.owner.is_some() && self.memory.run.is_some() {
+            self.snapshots.order_now("unchecked");
+        }
         let earlier = self.memory.end.as_ref().map(|(run, _)| *run);
         if let (None, Some(earlier)) = (self.memory.run, earlier) {
             let needs_backup =
