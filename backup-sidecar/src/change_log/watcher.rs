@@ -71,6 +71,8 @@ pub(super) struct Memory {
     run: Option<RunId>,
     /// Why the last watch has ended, if another watch from the same position would end likewise.
     broken: Option<RestartReason>,
+    /// Whether no member could be watched for a moment since the last watch was opened.
+    was_interrupted: bool,
     overloads: Overloads,
     late: Late,
 }
@@ -150,7 +152,10 @@ impl Watcher {
                     tracing::debug!("logging in again: {interruption}");
                     pause = FIRST_PAUSE;
                 }
-                other => self.fails(other.to_string()),
+                other => {
+                    self.memory.was_interrupted = true;
+                    self.fails(other.to_string());
+                }
             }
             if since.elapsed() > LONGEST_PAUSE {
                 pause = FIRST_PAUSE;
@@ -283,7 +288,9 @@ impl Watcher {
     ) -> Result<Follower, Interruption> {
         let written = Written { raft_index: present.raft_index, ..follower.written };
         // A run without a change has nothing to compare, so etcd may have been replaced while the watch was closed.
-        let is_unchecked = written.before == written.end && present.revision > written.end.revision;
+        let was_interrupted = std::mem::take(&mut self.memory.was_interrupted);
+        let may_differ = was_interrupted || present.revision > written.end.revision;
+        let is_unchecked = may_differ && written.before == written.end;
         if is_unchecked && self.owner.is_some() && self.memory.run.is_some() {
             self.snapshots.order_now("unchecked");
         }
@@ -330,6 +337,7 @@ impl Watcher {
         }
         self.begin_run(info, at).await?;
         (self.memory.end, self.memory.broken) = (Some((run, written)), None);
+        self.memory.was_interrupted = false;
         if why.is_overload() {
             self.memory.overloads.record();
         }

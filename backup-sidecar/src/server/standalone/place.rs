@@ -23,6 +23,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 /// The choice takes a few listings.
 const TIMEOUT: Duration = Duration::from_mins(5);
+/// A copy that does not answer must not delay the backups for long.
+const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where the backups of the etcd that answers belong.
 pub(super) struct Place {
@@ -64,12 +66,14 @@ async fn choose(
     member: &ReachableMember,
     in_use: Option<&ArchivePath>,
 ) -> Result<Place, BackupError> {
-    let open = opener(&options.store).map_err(|error| BackupError::new("BadInput", error))?;
-    let keyed = Keyed::new(open().await?, options.keys.clone());
+    let keyed = open(options, &options.store).await?;
     let store: Arc<dyn Store> = Arc::new(keyed.clone());
     let owner = options.owner();
     let cluster = member.status.cluster_id;
-    let destination = Destination::read(&owner, &*store, cluster, in_use).await?;
+    let of_copy = timeout(COPY_TIMEOUT, Box::pin(choose_in_copy(options, member, in_use))).await;
+    let of_copy = of_copy.ok().flatten();
+    let begun = of_copy.as_ref().or(in_use);
+    let destination = Destination::read(&owner, &*store, cluster, begun).await?;
     let present = witness::read(member).await?;
     let mut archive = destination.archive(&owner, &present)?;
     // Only a new run could show that the stored log belongs to another history. A restore would apply it to new backups.
@@ -82,4 +86,23 @@ async fn choose(
         Box::pin(compare::refuse_unencrypted(&store, &archive)).await?;
     }
     Ok(Place { store: keyed, archive, present, term: member.status.raft_term })
+}
+
+/// After the loss of the first store, only the copy shows which archives are taken. The session reports its failures.
+async fn choose_in_copy(
+    options: &Options,
+    member: &ReachableMember,
+    in_use: Option<&ArchivePath>,
+) -> Option<ArchivePath> {
+    let copy = open(options, options.copy_to.as_ref()?).await.ok()?;
+    let owner = options.owner();
+    let destination =
+        Destination::read(&owner, &copy, member.status.cluster_id, in_use).await.ok()?;
+    let present = witness::read(member).await.ok()?;
+    destination.archive(&owner, &present).ok()
+}
+
+async fn open(options: &Options, url: &str) -> Result<Keyed, BackupError> {
+    let open = opener(url).map_err(|error| BackupError::new("BadInput", error))?;
+    Ok(Keyed::new(open().await?, options.keys.clone()))
 }

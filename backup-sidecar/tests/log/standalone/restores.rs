@@ -225,3 +225,19 @@ async fn an_older_key_file_is_reported_and_nothing_counts_as_damaged() {
     let all = scene.archive.files();
     assert!(all.iter().all(|file| !file.to_str().unwrap().contains("damaged")), "{all:?}");
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn after_the_first_store_is_lost_a_restore_is_still_the_latest_in_the_copy() {
+    let mut scene = with_undone_writes().await;
+    let copy = Archive::in_a_folder();
+    let flags = ["--copy-to", copy.url()];
+    Standalone::start(&scene, WITHOUT_LOG, &flags).await.stop().await;
+
+    restore_saved(&mut scene, &[]).await;
+    scene.archive = Archive::in_a_folder();
+    scene.put("restored").await;
+    let running = Standalone::start(&scene, WITHOUT_LOG, &flags).await;
+    has_latest(&copy, "restored", &[]).await;
+    running.stop().await;
+}
