@@ -270,7 +270,7 @@ impl Machine {
     async fn check_with(&self, common: &str, cases: &[Case<'_>]) -> Result<()> {
         let mut failures = Vec::new();
         for (variables, flags, expected) in cases {
-            // Both make a single request, without discovery.
+            // Neither begins with discovery.
             for line in ["kubectl create token kv", "kubectl etcd status kv"] {
                 let output =
                     self.run(&format!("{common} {variables}"), &format!("{line} {flags}")).await?;
@@ -337,7 +337,7 @@ async fn answer(stream: TcpStream, name: &str, tunnel: Option<SocketAddr>) -> Re
     let status = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 403, "message": message});
     let body = status.to_string();
     let response = format!(
-        "HTTP/1.1 403 Forbidden\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+        "HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
     stream.write_all(response.as_bytes()).await?;
