@@ -169,6 +169,13 @@ impl World {
         for store in &mut self.stores {
             store.contents = self.catalog.scan(&store.cluster(), &self.ledger, self.clock.now())?;
         }
+        // As with `copy`, what is damaged before the program has copied it is missing from the second store.
+        let is_copying = self.follower.is_some()
+            && self.config.has(Feature::Standalone)
+            && self.config.has(Feature::Copy);
+        if is_copying && self.store(Which::First).is_tampered {
+            self.store_mut(Which::Second).is_tampered = true;
+        }
         Ok(())
     }
 
