@@ -70,6 +70,7 @@ impl World {
         let can_notice =
             self.config.has_log() || !last.as_ref().is_some_and(|it| self.fits(it, id));
         let start = Instant::now();
+        let mut moved_at = None;
         let (status, stores) = loop {
             // The status comes first, so that the stores have at least what it says.
             let status = self.status().await.unwrap_or_default();
@@ -88,7 +89,11 @@ impl World {
             // Until the program has noticed a restore, its status is about the etcd before.
             let is_stale =
                 stores.iter().any(|it| !self.ends_in_present_history(*it) || !self.is_caught_up());
-            let is_firm = has_moved && status["ready"] == true;
+            // In an archive that it has used before, the status names old backups until the first new one begins.
+            if has_moved && status["ready"] == true {
+                moved_at.get_or_insert_with(Instant::now);
+            }
+            let is_firm = moved_at.is_some_and(|time| time.elapsed() > GRACE);
             if says_so && (!is_stale || is_firm) {
                 break (status, stores);
             }
