@@ -66,7 +66,7 @@ pub async fn of_cluster(
     let stored = read(&secret).map_err(|_| lost("a key of Secret", name))?;
     let Some(rotated) = stored.rotated(options, now)? else { return Ok(stored) };
     tracing::info!(secret = name, "rotating the CA");
-    store.write(name, OPAQUE, data(&rotated), Some(&secret)).await?;
+    store.write_exactly(name, data(&rotated), &[NEXT.0, NEXT.1], Some(&secret)).await?;
     Ok(rotated)
 }
 

@@ -10,9 +10,7 @@ use k8s_openapi::api::core::v1::Secret;
 use planner::names::UrlScheme;
 
 use crate::certificates::problem::CertificateProblem;
-use crate::certificates::secrets::{
-    CURRENT, GATEWAY, OPAQUE, SecretStore, TRUSTED, new_password, text,
-};
+use crate::certificates::secrets::{CURRENT, GATEWAY, SecretStore, TRUSTED, new_password, text};
 use crate::error::Error;
 use crate::k8s::is_refused;
 use crate::spec::ValidatedCluster;
@@ -99,7 +97,9 @@ impl<'a> ConnectionSecret<'a> {
         if there.as_ref().is_some_and(|there| is_written(there, &wanted)) {
             return Ok((there.as_ref().and_then(self::user), None));
         }
-        let written = self.store.write(&name(self.cluster), OPAQUE, wanted, there.as_ref()).await;
+        let own = [&KEYS[..], &USER[..]].concat();
+        let written =
+            self.store.write_exactly(&name(self.cluster), wanted, &own, there.as_ref()).await;
         Ok(match written {
             Ok(written) => (self::user(&written), None),
             Err(error) => (user, Some(problem(&error))),
@@ -120,7 +120,7 @@ pub async fn forget_user(store: &SecretStore<'_>, cluster: &ValidatedCluster) ->
     };
     let mut data = there.data.clone().unwrap_or_default();
     data.retain(|key, _| KEYS.contains(&key.as_str()));
-    store.write(&name, OPAQUE, data, Some(&there)).await.map(drop)
+    store.write_exactly(&name, data, &USER, Some(&there)).await.map(drop)
 }
 
 /// The user in a Secret, if name and password are there.

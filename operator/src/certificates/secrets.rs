@@ -2,6 +2,8 @@
 //!
 //! Secrets are read one by one, and neither listed nor watched: a role that may list Secrets may read all of them.
 
+use std::collections::BTreeMap;
+
 use api::{labels, objects};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -165,6 +167,27 @@ impl<'a> SecretStore<'a> {
         let mut wanted = if self.outlives(name) { without_owner(wanted) } else { wanted };
         expect_version(wanted.meta_mut(), there.map(Resource::meta));
         self.objects().apply(&wanted, "applying a Secret").await
+    }
+
+    /// Like [`Self::write`] for an opaque Secret, and removes the `optional` keys that `data` lacks. Applying does not
+    /// remove a key that another field manager has written, as kubectl has in a Secret that was exported from a backup.
+    pub async fn write_exactly(
+        &self,
+        name: &str,
+        data: Data,
+        optional: &[&str],
+        there: Option<&Secret>,
+    ) -> Result<Secret, Error> {
+        let keys = there.and_then(|there| there.data.as_ref()).into_iter().flat_map(Data::keys);
+        let unwanted: Vec<_> = keys
+            .filter(|key| optional.contains(&key.as_str()) && !data.contains_key(*key))
+            .collect();
+        let Some(there) = there.filter(|_| !unwanted.is_empty()) else {
+            return self.write(name, OPAQUE, data, there).await;
+        };
+        let mut change: BTreeMap<_, _> = data.iter().map(|(key, it)| (key, Some(it))).collect();
+        change.extend(unwanted.into_iter().map(|key| (key, None)));
+        self.objects().patch_unchanged(there, json!({"data": change}), "changing a Secret").await
     }
 
     /// Creates a Secret that stays when the cluster is deleted.

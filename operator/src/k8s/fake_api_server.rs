@@ -189,7 +189,7 @@ impl StoredObjects {
         (StatusCode::OK, json!({"kind": "Status", "status": "Success"}))
     }
 
-    /// Both patches and replacements merge: the tested code never removes a field by leaving it out.
+    /// Both patches and replacements merge: only null removes a field, as if another field manager had written it.
     fn write(&mut self, path: &str, body: Value) -> (StatusCode, Value) {
         let path = path.strip_suffix("/status").unwrap_or(path);
         let there = self.objects.get(path).cloned();
@@ -231,7 +231,11 @@ fn merge(object: &mut Value, patch: Value) {
     match (object, patch) {
         (Value::Object(object), Value::Object(patch)) => {
             for (key, value) in patch {
-                merge(object.entry(key).or_insert(Value::Null), value);
+                if value.is_null() {
+                    object.remove(&key);
+                } else {
+                    merge(object.entry(key).or_insert(Value::Null), value);
+                }
             }
         }
         (object, patch) => *object = patch,

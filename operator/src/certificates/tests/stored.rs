@@ -70,3 +70,19 @@ async fn an_authority_without_a_successor_gets_one_and_no_certificate_is_issued_
     assert_eq!(others(), before);
     assert!(issued.next_authorities.is_empty(), "members trust it long before it signs");
 }
+
+#[tokio::test]
+async fn a_key_that_another_field_manager_has_written_is_removed() {
+    let (server, ..) = stored("rotating");
+    let (client, _serving) = server.serve();
+    let (_, cluster) = cluster(&json!({"auto": {}}));
+    let store = SecretStore::new(&client, &cluster);
+    let name = "orders-client-ca";
+    let there = store.get(name).await.unwrap().unwrap();
+    let mut data = there.data.clone().unwrap();
+    data.retain(|key, _| key.starts_with("tls."));
+    let optional = ["next.crt", "next.key"];
+    let written = store.write_exactly(name, data, &optional, Some(&there)).await.unwrap();
+    let keys: Vec<_> = written.data.unwrap().into_keys().collect();
+    assert_eq!(keys, ["ca.crt", "tls.crt", "tls.key"]);
+}
