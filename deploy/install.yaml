@@ -595,6 +595,9 @@ spec:
                         x-kubernetes-validations:
                         - message: "escrow must list public keys as age-keygen prints them: age1 and 58 more characters. Never put a secret key here; post-quantum keys are not supported"
                           rule: self.all(key, key.size() == 62 && key.startsWith('age1'))
+                      includeSecrets:
+                        description: "Also store the client CA, the connection Secret, root's password and the JWT key in each backup, so that clients keep their credentials if the cluster is rebuilt in another Kubernetes. Whoever has the backup key can then issue certificates for the running cluster. Default: false."
+                        type: boolean
                       keySecret:
                         description: "A Secret in the cluster's namespace with an age identity file under key.txt. Its last key encrypts, and all of its keys decrypt. Default: the operator creates CLUSTER-backup-key, which outlives the cluster."
                         maxLength: 253

@@ -19,6 +19,7 @@ mod owner;
 pub(crate) mod pipeline;
 mod read_back;
 mod runner;
+mod secrets;
 mod upload;
 pub(crate) mod verification;
 

@@ -18,6 +18,7 @@ mod health;
 pub(crate) mod listener;
 mod log_task;
 mod protection;
+mod saved_secrets;
 mod settings;
 pub(crate) mod standalone;
 #[cfg(test)]
@@ -32,6 +33,7 @@ use std::time::Duration;
 
 use ::api::ports;
 use anyhow::{Context, bail};
+use futures::future::OptionFuture;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -48,6 +50,7 @@ use crate::server::client_name::ClientName;
 use crate::server::health::Health;
 use crate::server::listener::{Clients, Limits, Server, listen};
 use crate::server::protection::Protection;
+use crate::server::saved_secrets::SecretWatch;
 use crate::server::settings::Settings;
 use crate::server::tls::Certificates;
 
@@ -66,6 +69,8 @@ pub(crate) struct Options {
     pub tls_dir: PathBuf,
     pub read_only: bool,
     pub keys: encryption::Keys,
+    /// The folder with the Secrets that backups include.
+    pub secrets_dir: Option<PathBuf>,
     /// The URL of the second store.
     pub copy_to: Option<String>,
     pub rate: Option<Rate>,
@@ -84,6 +89,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     let mut settings = settings.map_err(|sentences| Usage(sentences.join("\n")))?;
     let protection =
         Protection::new(args.keys.clone(), args.copy_to.as_ref(), args.read_only, &settings)?;
+    let secrets = secret_watch(&args, &settings)?;
     let initial = (&settings.config).into();
     let backup = EtcdBackup {
         members: EtcdConnection::of_sidecar(&settings.config, args.user.clone()),
@@ -94,7 +100,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         rate: args.rate,
         // The spec is explicit about encryption.
         guards_encryption: false,
-        attachments: Attachments::default(),
+        attachments: secrets.as_ref().map(|watch| watch.secrets.clone()).unwrap_or_default(),
         // Never cancelled: the scheduler drops the future of a backup that it aborts.
         stop: CancellationToken::new(),
     };
@@ -108,14 +114,34 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     let spread = Spread::new(args.spread.unwrap_or_default(), &settings.config.cluster.uid);
     let client = settings.client.take();
     let context = settings.into_context(protection.keys.clone(), spread, runner, metrics);
-    let parts = Parts { log, protection, copy_runner, live, client };
+    let parts = Parts { log, protection, secrets, copy_runner, live, client };
     Box::pin(serve(&args, context, parts, registry, stop)).await
+}
+
+/// `None` if backups include no Secrets.
+fn secret_watch(args: &Options, settings: &Settings) -> Result<Option<SecretWatch>, Usage> {
+    let policy = &settings.config.policy;
+    let is_wanted = policy.encryption.as_ref().is_some_and(|it| it.include_secrets);
+    match &args.secrets_dir {
+        None if is_wanted && !args.read_only => {
+            Err(Usage("the policy has includeSecrets; pass --secrets-dir".into()))
+        }
+        None => Ok(None),
+        Some(_) if args.keys.is_empty() => {
+            Err(Usage("--secrets-dir: Secrets are always encrypted; pass --key-file".into()))
+        }
+        Some(folder) => {
+            let secrets = Attachments::of_secrets(folder.clone());
+            Ok(Some(SecretWatch { secrets, is_suspended: policy.suspend }))
+        }
+    }
 }
 
 /// What runs beside the scheduler, or is served.
 struct Parts {
     log: Option<change_log::Settings>,
     protection: Protection,
+    secrets: Option<SecretWatch>,
     copy_runner: Arc<dyn BackupRunner>,
     live: Option<LiveEtcd>,
     client: Option<ClientName>,
@@ -124,7 +150,7 @@ struct Parts {
 async fn serve(
     args: &Options,
     context: SchedulerContext,
-    Parts { log, protection, copy_runner, live, client }: Parts,
+    Parts { log, protection, secrets, copy_runner, live, client }: Parts,
     mut registry: telemetry::Metrics,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -139,6 +165,7 @@ async fn serve(
     let (send, commands) = mpsc::channel(MAX_COMMANDS);
     shared.copy = protection.copy_archive();
     let protecting = protection.start(&shared, send.clone(), registry.registry());
+    let watching = secrets.map(|watch| Box::pin(watch.run(shared.clone(), send.clone())));
     let writing = log.map(|settings| {
         metrics.log.register(registry.registry());
         let (log, work) = ChangeLog::new(metrics.log.clone());
@@ -180,6 +207,7 @@ async fn serve(
     tokio::select! {
         ended = all => ended,
         _ = work => bail!("the change log ended unexpectedly"),
+        Some(()) = OptionFuture::from(watching) => bail!("the watch of the Secrets ended unexpectedly"),
     }
 }
 

@@ -29,6 +29,8 @@ spec:
     encryption:
       # Not a valid key: no backup is taken until you replace it.
       escrow: [age1REPLACE-WITH-THE-PUBLIC-KEY-THAT-AGE-KEYGEN-HAS-PRINTED---]
+      # Clients keep their certificates and passwords if the cluster is rebuilt from the bucket.
+      includeSecrets: true
     copy:
       s3: {bucket: etcd-backups, credentialsSecret: far-credentials}
       retention: {keepLast: 10, keepDaily: 30}

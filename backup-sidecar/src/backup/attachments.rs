@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::saved::{SECRETS, SPEC};
 use archive::{
     Error,
     attachments::{self, Attached, Files, MAX_SIZE, Name},
@@ -14,9 +15,12 @@ use archive::{
 };
 use encryption::Keys;
 use futures::future::join_all;
+use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
+
+use super::secrets;
 
 /// The files are small and local, but their mount may hang.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -30,22 +34,34 @@ pub(crate) struct Attachment {
     path: PathBuf,
     /// Whether the file need not exist.
     is_optional: bool,
-    /// Held by the thread that reads, so that a mount that hangs blocks only one thread for each file.
-    turn: Arc<Mutex<()>>,
+    turn: Turn,
 }
 
 impl Attachment {
     pub(crate) fn new(name: Name, path: PathBuf, is_optional: bool) -> Self {
-        Self { name, path, is_optional, turn: Arc::default() }
+        Self { name, path, is_optional, turn: Turn::default() }
     }
 
     async fn read(&self) -> io::Result<Vec<u8>> {
+        let path = self.path.clone();
+        self.turn.take(move || read_file(&path)).await
+    }
+}
+
+/// Held by the thread that reads, so that a mount that hangs blocks only one thread for each file.
+#[derive(Clone, Debug, Default)]
+struct Turn(Arc<Mutex<()>>);
+
+impl Turn {
+    async fn take<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
         let reading = async {
-            let turn = self.turn.clone().lock_owned().await;
-            let path = self.path.clone();
+            let turn = self.0.clone().lock_owned().await;
             spawn_blocking(move || {
                 let _turn = turn;
-                read_file(&path)
+                read()
             })
             .await?
         };
@@ -66,22 +82,30 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
 
 /// The files that every backup gets. The default has none.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Attachments(Arc<[Attachment]>);
+pub(crate) struct Attachments {
+    files: Arc<[Attachment]>,
+    /// The folder with the cluster's Secrets.
+    secrets: Option<(PathBuf, Turn)>,
+}
 
 impl Attachments {
     pub(crate) fn new(all: Vec<Attachment>) -> Self {
-        Self(all.into())
+        Self { files: all.into(), secrets: None }
+    }
+
+    pub(crate) fn of_secrets(folder: PathBuf) -> Self {
+        Self { secrets: Some((folder, Turn::default())), ..Self::default() }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.files.is_empty() && self.secrets.is_none()
     }
 
     /// The files as they are now. Those that cannot be read are left out, with the reason.
     pub(crate) async fn read(&self) -> Files {
-        let reads: Vec<_> = self.0.iter().map(Attachment::read).collect();
-        let mut files = Files::default();
-        for (one, read) in self.0.iter().zip(join_all(reads).await) {
+        let reads: Vec<_> = self.files.iter().map(Attachment::read).collect();
+        let mut files = self.read_secrets().await;
+        for (one, read) in self.files.iter().zip(join_all(reads).await) {
             match read {
                 Ok(content) => files.insert(one.name.clone(), content.into()),
                 Err(error) if one.is_optional && error.kind() == io::ErrorKind::NotFound => {}
@@ -91,14 +115,43 @@ impl Attachments {
         }
         files
     }
+
+    async fn read_secrets(&self) -> Files {
+        let Some((folder, turn)) = self.secrets.clone() else { return Files::default() };
+        turn.take(move || secrets::read(&folder, read_file)).await.unwrap_or_else(|error| {
+            let mut files = Files::default();
+            if let Ok(name) = SECRETS.parse() {
+                files.leave_out(&name, &error.to_string());
+            }
+            files
+        })
+    }
 }
 
-/// Whether the backup has these files intact, so that they need no new one.
-pub(super) async fn are_stored(store: &dyn Store, backup: &Manifest, files: &Files) -> bool {
-    if files.names().next().is_none() {
+/// The files, and the spec of the Cluster if there is one.
+pub(super) fn with_spec(files: &Files, spec: Option<&Value>) -> Files {
+    let mut files = files.clone();
+    if let (Ok(name), Some(spec)) = (SPEC.parse(), spec) {
+        files.insert(name, spec.to_string().into());
+    }
+    files
+}
+
+/// Whether the backup has these files intact, so that they need no new one. Any spec will do: a change of it does not
+/// make an idle cluster write.
+pub(super) async fn are_stored(
+    store: &dyn Store,
+    backup: &Manifest,
+    files: &Files,
+    needs_spec: bool,
+) -> bool {
+    if files.names().next().is_none() && !needs_spec {
         return true;
     }
-    if files.differ_from(backup.attachments().as_ref(), &store.keys()) {
+    let attached = backup.attachments();
+    let has_spec = |it: &Attached| it.files.contains_key(SPEC) || it.missing.contains_key(SPEC);
+    let lacks_spec = needs_spec && !attached.as_ref().is_some_and(has_spec);
+    if lacks_spec || files.differ_from(attached.as_ref(), &store.keys()) {
         return false;
     }
     let read = attachments::read(store, backup).await;

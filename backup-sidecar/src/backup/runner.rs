@@ -132,7 +132,8 @@ impl EtcdBackup {
             return Ok(false);
         }
         let Some(newest) = compare::newest(store, archive).await? else { return Ok(false) };
-        if self.attachments.is_empty() && newest.attachments().is_some() {
+        let needs_spec = self.attached_spec(store).await.is_some();
+        if has_no_operator && self.attachments.is_empty() && newest.attachments().is_some() {
             tracing::warn!(
                 "the newest backup has attachments, but new ones will have none; pass --attach"
             );
@@ -165,9 +166,16 @@ impl EtcdBackup {
                 Ok(false)
             }
             None if !is_scheduled || !compare::is_unchanged(&newest, all) => Ok(false),
-            None if !Box::pin(attachments::are_stored(store, &newest, files)).await => Ok(false),
+            None if !Box::pin(attachments::are_stored(store, &newest, files, needs_spec)).await => {
+                Ok(false)
+            }
             None => Ok(!is_by_etcd || compare::has_same_keys(&newest, all).await),
         }
+    }
+
+    /// The manifest of an encrypted backup omits the spec, so it is attached.
+    async fn attached_spec(&self, store: &dyn Store) -> Option<serde_json::Value> {
+        self.cluster_info.read().await.spec.filter(|_| !store.keys().is_empty())
     }
 
     /// The ID of the etcd cluster that the snapshot must be from, if it is known. The ID in the order comes first.
@@ -276,7 +284,8 @@ impl EtcdBackup {
         if let Some(before) = &before {
             manifest.set_follows(&self.follows(archive, before));
         }
-        attempt.attach(&mut manifest, files).await?;
+        let files = attachments::with_spec(files, self.attached_spec(&*store).await.as_ref());
+        attempt.attach(&mut manifest, &files).await?;
         attempt.seal(&mut manifest).await?;
         // Write the hold before the manifest, so that an earlier release never lists the log's first backup without its
         // hold.

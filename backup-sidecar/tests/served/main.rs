@@ -18,6 +18,7 @@ mod families;
 mod golden;
 mod lost;
 mod rivals;
+mod saved;
 mod sidecar;
 mod sources;
 mod times;

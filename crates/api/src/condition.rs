@@ -166,6 +166,8 @@ pub mod reason {
     pub const KEY_MISSING: &str = "KeyMissing";
     /// The store holds a backup that was not written with the cluster's key.
     pub const NOT_AUTHENTIC: &str = "NotAuthentic";
+    /// Backups are stored without a Secret that they should include.
+    pub const SECRETS_NOT_SAVED: &str = "SecretsNotSaved";
     /// The second store has not been up to date for too long.
     pub const COPY_BEHIND: &str = "CopyBehind";
     /// The last drills have restored the data.

@@ -106,6 +106,9 @@ pub struct ProtectionReport {
     /// The last time that the newest backup disappeared from the first store. A restart of the sidecar forgets it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost: Option<LostBackups>,
+    /// Which of the Secrets that backups should include cannot be attached, and why.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unsaved: Option<String>,
 }
 
 /// Backups that something other than the sidecar has deleted from the first store.
@@ -401,6 +404,8 @@ pub mod paths {
     pub const ETCD_TLS: &str = "/etc/etcd-backup-sidecar/etcd-tls";
     /// etcd's user and its password (`username`, `password`), with `spec.auth.rootSecret`.
     pub const ETCD_USER: &str = "/etc/etcd-backup-sidecar/etcd-user";
+    /// The Secrets that backups include, with `includeSecrets`. See [`crate::saved`].
+    pub const SECRETS: &str = "/etc/etcd-backup-sidecar/secrets";
     /// The backup volume, with storageType `PersistentVolume`.
     pub const VOLUME: &str = "/var/lib/etcd-backups";
 }

@@ -65,7 +65,8 @@ persistence:
 # These fields are off unless you set them:
 #   changeLog: {}                                          store every change
 #   drill: {rto: 2m}                                       restore the newest backup on trial every day
-#   encryption: {escrow: [age1…]}                          or {keySecret: NAME}
+#   encryption: {escrow: [age1…]}                          or {keySecret: NAME}. Add includeSecrets: true to save the
+#                                                          client CA and the passwords, too
 #   copy: {s3: {bucket: far, credentialsSecret: far-keys}} a second store
 backup: {}
 

@@ -54,6 +54,10 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "URL", value_parser = credentials::argument)]
     pub copy_to: Option<String>,
 
+    /// Folder with the cluster's Secrets, as the operator mounts them. Every backup includes them.
+    #[arg(long, value_name = "FOLDER", conflicts_with_all = ["standalone", "read_only"])]
+    pub secrets_dir: Option<PathBuf>,
+
     #[command(flatten)]
     pub key: KeyArgs,
 
@@ -72,6 +76,7 @@ pub(super) async fn run(args: ServeArgs) -> anyhow::Result<()> {
         rate,
         spread,
         copy_to,
+        secrets_dir,
         key,
         alone,
     } = args;
@@ -90,6 +95,7 @@ pub(super) async fn run(args: ServeArgs) -> anyhow::Result<()> {
         tls_dir,
         read_only,
         keys,
+        secrets_dir,
         copy_to,
         rate,
         spread,

@@ -32,6 +32,12 @@ pub struct EncryptionPolicy {
         schemars(length(max = 253), extend("x-kubernetes-validations" = rules::SECRET_NAME))
     )]
     pub key_secret: Option<String>,
+
+    /// Also store the client CA, the connection Secret, root's password and the JWT key in each backup, so that clients
+    /// keep their credentials if the cluster is rebuilt in another Kubernetes. Whoever has the backup key can then
+    /// issue certificates for the running cluster. Default: false.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub include_secrets: bool,
 }
 
 /// A second store for backups and the change log. Set one of s3, gcs and azure.

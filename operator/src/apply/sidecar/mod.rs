@@ -35,7 +35,7 @@ use crate::k8s::finalizer;
 use crate::k8s::watches::Caches;
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::resources::sidecar::deployment::RestartTriggers;
-use crate::resources::sidecar::mode::SidecarMode;
+use crate::resources::sidecar::mode::{IncludedSecret, SidecarMode};
 use crate::resources::sidecar::{config, deployment, service};
 use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::sidecar::watch::{ClusterKey, SidecarReport};
@@ -189,6 +189,7 @@ impl BackupContext<'_> {
         }
         let mode = SidecarMode {
             spread: self.memory.defaults.spread,
+            saved: IncludedSecret::all(&self.cluster.name.name, &object.spec, backup),
             ..SidecarMode::backup(self.cluster)
         };
         let (map, config) = config::config_map(object, self.cluster, backup);

@@ -43,12 +43,15 @@ pub fn sidecar(mode: &SidecarMode, backup: &ValidatedBackup, image: &str) -> Con
     }
 }
 
-/// The key file is passed as a flag, so that the image of an earlier release fails instead of writing plain backups.
+/// The key file and the Secrets are passed as flags, so that the image of an earlier release fails instead of writing
+/// backups that are plain or lack the Secrets.
 fn args(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<String> {
     let key = backup.key.as_ref().map(|_| format!("--key-file={}", paths::KEY_FILE));
     let copy = copy_url(backup).map(|url| format!("--copy-to={url}"));
     let spread = mode.spread.map(|spread| format!("--spread={spread:#}"));
-    mode.args.iter().map(|&argument| argument.into()).chain(key).chain(copy).chain(spread).collect()
+    let secrets = (!mode.saved.is_empty()).then(|| format!("--secrets-dir={}", paths::SECRETS));
+    let flags = [key, secrets, copy, spread].into_iter().flatten();
+    mode.args.iter().map(|&argument| argument.into()).chain(flags).collect()
 }
 
 fn copy_url(backup: &ValidatedBackup) -> Option<String> {

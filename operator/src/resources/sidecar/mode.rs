@@ -5,11 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use api::saved::SavedSecret;
+use api::v1beta1::ClusterSpec;
 use api::{labels, objects};
 use k8s_openapi::api::core::v1::{PodAffinity, PodAffinityTerm, WeightedPodAffinityTerm};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use crate::spec::ValidatedCluster;
+use crate::spec::backup::ValidatedBackup;
 use crate::spec::restore::CopiedEtcd;
 use crate::spec::tls::TlsSettings;
 
@@ -43,6 +46,27 @@ pub struct SidecarMode {
     pub grace_seconds_with_copy: i64,
     /// The URLs of a running etcd. An init container takes a backup of it into the pod's own storage.
     pub copied: Vec<String>,
+    /// The Secrets that backups include.
+    pub saved: Vec<IncludedSecret>,
+}
+
+/// A Secret that backups include if it exists.
+pub struct IncludedSecret {
+    /// Its name.
+    pub name: String,
+    /// Its entries, each with the name of its attachment.
+    pub entries: Vec<(String, String)>,
+}
+
+impl IncludedSecret {
+    /// All of them; none without `includeSecrets`.
+    pub fn all(cluster: &str, spec: &ClusterSpec, backup: &ValidatedBackup) -> Vec<Self> {
+        let is_wanted = backup.policy.encryption.as_ref().is_some_and(|it| it.include_secrets);
+        let one = |it: SavedSecret| {
+            Some(Self { name: it.name(cluster, spec)?, entries: it.entries(spec) })
+        };
+        SavedSecret::ALL.into_iter().filter(|_| is_wanted).filter_map(one).collect()
+    }
 }
 
 /// The volume that a restore server reads.
@@ -75,6 +99,7 @@ impl SidecarMode {
             grace_seconds: 120,
             grace_seconds_with_copy: 300,
             copied: Vec::new(),
+            saved: Vec::new(),
         }
     }
 
@@ -95,6 +120,7 @@ impl SidecarMode {
             grace_seconds: 5,
             grace_seconds_with_copy: 5,
             copied: Vec::new(),
+            saved: Vec::new(),
         }
     }
 

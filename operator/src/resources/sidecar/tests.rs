@@ -368,3 +368,25 @@ fn etcd_s_own_id_is_handed_over_and_restarts_the_sidecar_only_after_a_recovery()
     assert_ne!(recovered, known);
     assert_ne!(with(restored("Recovery", "c3")).1, recovered);
 }
+
+#[test]
+fn only_include_secrets_mounts_them_and_passes_a_flag_that_earlier_images_refuse() {
+    for is_included in [false, true] {
+        let mut policy = on_volume();
+        policy["encryption"] = json!({"keySecret": "key", "includeSecrets": is_included});
+        let (mut object, cluster, backup) = read(&policy);
+        object.spec.tls = serde_json::from_value(json!({"auto": {}})).unwrap();
+        let saved = super::mode::IncludedSecret::all("orders", &object.spec, &backup);
+        let mode = SidecarMode { saved, ..SidecarMode::backup(&cluster) };
+        let deployment = deployment(&cluster, &mode, &backup, &versions(None), "sidecar:1", None);
+        let all = json!([deployment, config_map(&object, &cluster, &backup).0]).to_string();
+        for part in [
+            "--secrets-dir=/etc/etcd-backup-sidecar/secrets",
+            r#"{"key":"next.key","path":"secrets/client-ca/next.key"}"#,
+            r#""name":"orders-root","optional":true"#,
+            "includeSecrets",
+        ] {
+            assert_eq!(all.contains(part), is_included, "{part} in {all}");
+        }
+    }
+}

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{
 
 use crate::resources::certificates::items;
 use crate::resources::mounts::mount;
-use crate::resources::sidecar::mode::SidecarMode;
+use crate::resources::sidecar::mode::{IncludedSecret, SidecarMode};
 use crate::resources::sidecar::store::{item, name};
 use crate::resources::sidecar::{CONFIG_KEY, store};
 use crate::spec::backup::ValidatedBackup;
@@ -50,6 +50,7 @@ pub fn volumes(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<Volume> {
     sources.extend(backup.key.iter().map(|key| store::key_file(&key.name)));
     sources.extend(mode.etcd.client.as_ref().map(etcd_tls));
     sources.extend(mode.etcd.user.clone().map(etcd_user));
+    sources.extend(mode.saved.iter().map(included));
     let settings = Volume {
         name: SETTINGS.into(),
         projected: Some(ProjectedVolumeSource {
@@ -113,6 +114,19 @@ fn etcd_tls(bundle: &TlsSecret) -> VolumeProjection {
 /// Optional, since a cluster without authentication has no such Secret.
 fn etcd_user(from: String) -> VolumeProjection {
     secret(from, &USER_KEYS, name(paths::ETCD_USER), Some(true))
+}
+
+/// Optional, since the Secret or some of its entries may appear later. An attachment's name is also its path.
+fn included(secret: &IncludedSecret) -> VolumeProjection {
+    let items = secret.entries.iter().map(|(key, path)| item(key, path)).collect();
+    VolumeProjection {
+        secret: Some(SecretProjection {
+            name: secret.name.clone(),
+            items: Some(items),
+            optional: Some(true),
+        }),
+        ..VolumeProjection::default()
+    }
 }
 
 fn secret(from: String, keys: &[&str], folder: &str, optional: Option<bool>) -> VolumeProjection {

@@ -87,3 +87,12 @@ fn a_full_volume_names_the_fields_that_make_room() {
     assert_eq!(condition.reason, "Full");
     assert!(condition.message.contains("spec.backup.pv.volumeSizeInMB"), "{condition:?}");
 }
+
+#[test]
+fn secrets_that_cannot_be_attached_are_unhealthy() {
+    let time = "24T10:00:00";
+    let state = seen(time, json!({"protection": {"unsaved": "cannot attach secrets/jwt/key"}}));
+    let (condition, _) = reconciled(&ClusterStatus::default(), &state, at(time));
+    assert_eq!((&*condition.status, &*condition.reason), ("False", "SecretsNotSaved"));
+    assert!(condition.message.contains("secrets/jwt/key"), "{}", condition.message);
+}

@@ -55,7 +55,7 @@ pub(super) fn missing_key(status: &SidecarStatus) -> Option<BackupCondition> {
     is_missing.then(|| unhealthy(reason::KEY_MISSING, problem.message.clone()))
 }
 
-/// The condition for a missing key, a forged backup, or a copy that is too far behind.
+/// The condition for a missing key, a forged backup, Secrets that cannot be saved, or a copy that is too far behind.
 pub(super) fn problem(
     status: &SidecarStatus,
     known: &BackupServiceStatus,
@@ -65,6 +65,10 @@ pub(super) fn problem(
     if let Some(problem) = &report.problem {
         let forged = || unhealthy(reason::NOT_AUTHENTIC, problem.message.clone());
         return Some(missing_key(status).unwrap_or_else(forged));
+    }
+    if let Some(why) = &report.unsaved {
+        let message = format!("backups are stored without some of the cluster's Secrets: {why}");
+        return Some(unhealthy(reason::SECRETS_NOT_SAVED, message));
     }
     let since = known.copy.as_ref()?.behind_since.as_ref()?.0;
     let copy = report.copy.as_ref()?;
