@@ -1,6 +1,7 @@
 //! `status`: the state of a cluster on one screen. It needs only the Cluster object.
 
 mod external;
+mod rebuild;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -51,6 +52,7 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()
     let mut object = serde_json::to_value(&cluster)?;
     if let Some(fields) = object.as_object_mut() {
         fields.insert("attention".into(), attention(&cluster, output::now()).into());
+        fields.extend(rebuild::command(&cluster).map(|command| ("rebuild".into(), command.into())));
     }
     output::object(format, &object)
 }
@@ -133,6 +135,7 @@ fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<text:
         let message = last.message.as_deref().unwrap_or_default();
         ("Last restore", format!("{} ago: {message}", span(now.duration_since(last.time.0))))
     }));
+    facts.extend(rebuild::facts(cluster));
     facts
 }
 

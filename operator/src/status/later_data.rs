@@ -7,6 +7,7 @@
 mod tests;
 
 use api::condition::{LATER_DATA, reason, status};
+use api::export_command::{NOTED_KEY_ID, export_command};
 use api::later::{Comparison, LaterArchive};
 use api::v1beta1::{
     ClaimSource, Cluster, ClusterStatus, EtcdRestore, RestoreLocation, StorageType,
@@ -156,6 +157,7 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
         how_to_ignore(cluster),
     ];
     parts.extend(newest.obstacle.iter().map(|why| format!("it cannot be read as it is: {why}")));
+    parts.extend(how_to_rebuild(cluster, found, newest));
     let others = later.iter().take(MOST_NAMED).skip(1);
     parts.extend(others.map(|it| format!("so has another cluster {}", describe(it))));
     let volumes = found.volumes.iter();
@@ -194,6 +196,24 @@ fn restore_command(cluster: &Cluster, later: &LaterArchive) -> String {
     // In the shell, a single quote would end the string.
     let request = request.to_string().replace('\'', r"'\''");
     format!("echo '{request}' | kubectl -n {} create -f -", cluster.namespace().unwrap_or_default())
+}
+
+/// For a cluster that was created empty after the loss of its Kubernetes. A restore in place needs the earlier key, and
+/// does not bring back the Secrets.
+fn how_to_rebuild(cluster: &Cluster, found: &LaterData, later: &LaterArchive) -> Option<String> {
+    let policy = cluster.spec.backup.as_ref()?;
+    let has_data = found.origin.as_ref().is_some_and(|it| it.cluster_uid.is_some());
+    let has_secrets = policy.encryption.as_ref()?.include_secrets;
+    if has_data || (later.obstacle.is_none() && !has_secrets) {
+        return None;
+    }
+    let (namespace, uid) = (cluster.namespace()?, Some(later.cluster_uid.as_str()));
+    let command =
+        export_command(&namespace, &cluster.name_any(), uid, policy, &later.store, NOTED_KEY_ID)?;
+    Some(format!(
+        "if that cluster's Secrets are lost, rebuild it instead, after the steps in \
+         docs/runbook.md#if-git-has-created-an-empty-cluster: `{command}`"
+    ))
 }
 
 fn how_to_ignore(cluster: &Cluster) -> String {

@@ -97,3 +97,20 @@ fn lost_backups_and_a_silent_sidecar_are_shown() {
     let shown = screen(&cluster(&json!([silent])), now());
     assert!(shown.contains("to when the sidecar stopped answering"), "{shown}");
 }
+
+#[test]
+fn an_encrypted_cluster_shows_its_newest_key_and_the_command_that_rebuilds_it() {
+    let mut cluster = serde_json::to_value(cluster(&json!([]))).unwrap();
+    cluster["spec"]["backup"]["encryption"] = json!({"escrow": ["age1"], "includeSecrets": true});
+    cluster["status"]["backupServiceStatus"]["keys"] =
+        json!([{"id": "old", "position": 1}, {"id": "new", "position": 2}, {"id": "missing"}]);
+    let shown = |cluster: &Value| screen(&serde_json::from_value(cluster.clone()).unwrap(), now());
+    assert!(shown(&cluster).contains("\nRebuild      needs backups outside this Kubernetes"));
+    cluster["spec"]["backup"]["copy"] = json!({"s3": {"bucket": "far"}});
+    let expected = "
+Encryption   key new; backups include the Secrets; keep the next line with your escrow key
+Rebuild      etcd-backup-sidecar export --store s3://far --namespace shop --cluster kv --escrow-key escrow.txt \
+--key-id new | kubectl apply --server-side -f -
+";
+    assert!(shown(&cluster).contains(expected), "{}", shown(&cluster));
+}

@@ -187,3 +187,23 @@ fn kept_volumes_are_named_if_no_store_knows_their_cluster() {
         assert_eq!(reason_of(&cluster), reason, "{uid}");
     }
 }
+
+#[test]
+fn an_empty_cluster_without_the_earlier_key_gets_the_command_that_rebuilds() {
+    let backup = json!({"pv": {"volumeSizeInMB": 64}, "encryption": {"escrow": ["age1"]},
+                        "copy": {"s3": {"bucket": "far"}}});
+    let command = "`etcd-backup-sidecar export --store s3://far --namespace shop --cluster kv --uid old \
+                   --escrow-key escrow.txt --key-id KEY_ID | kubectl apply --server-side -f -`";
+    for (store, obstacle, is_named) in
+        [("copy", Some("no key"), true), ("copy", None, false), ("first", Some("no key"), false)]
+    {
+        let mut cluster = started(&json!({"backup": backup}));
+        let mut comparison = later_in(store);
+        comparison["later"][0]["obstacle"] = json!(obstacle);
+        let found = answer(&cluster, comparison);
+        reconcile(&mut cluster, &found);
+        let message = message_of(&cluster);
+        assert_eq!(message.contains(command), is_named, "{message}");
+        assert_eq!(first_named(message), Some(("old", 23)));
+    }
+}

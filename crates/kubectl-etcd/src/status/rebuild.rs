@@ -1,0 +1,41 @@
+//! What to keep with the escrow key: the ID of the backup key, and the command that rebuilds the cluster.
+
+use api::drill::{COPY, FIRST};
+use api::export_command::export_command;
+use api::v1beta1::Cluster;
+use kube::ResourceExt;
+
+use super::text::Fact;
+
+/// Nothing without encryption, or until the sidecar has reported its key.
+pub(super) fn facts(cluster: &Cluster) -> Vec<Fact> {
+    let encryption = cluster.spec.backup.as_ref().and_then(|policy| policy.encryption.as_ref());
+    let Some((encryption, id)) = encryption.zip(key_id(cluster)) else { return Vec::new() };
+    let secrets = if encryption.include_secrets {
+        "backups include the Secrets"
+    } else {
+        "backups lack the CA and the passwords (includeSecrets)"
+    };
+    let Some(command) = command(cluster) else {
+        let advice = "needs backups outside this Kubernetes; set spec.backup.copy";
+        return vec![("Encryption", format!("key {id}; {secrets}")), ("Rebuild", advice.into())];
+    };
+    let key = if encryption.escrow.is_empty() { "a copy of that key" } else { "your escrow key" };
+    let fact = format!("key {id}; {secrets}; keep the next line with {key}");
+    vec![("Encryption", fact), ("Rebuild", command)]
+}
+
+/// The copy is preferred, because it is meant to survive the site.
+pub(super) fn command(cluster: &Cluster) -> Option<String> {
+    let policy = cluster.spec.backup.as_ref()?;
+    let store = if policy.copy.is_some() { COPY } else { FIRST };
+    let id = key_id(cluster)?;
+    export_command(&cluster.namespace()?, &cluster.name_any(), None, policy, store, id)
+}
+
+/// The key that encrypts is the last one in the key file.
+fn key_id(cluster: &Cluster) -> Option<&str> {
+    let keys = &cluster.status.as_ref()?.backup_service_status.as_ref()?.keys;
+    let present = keys.iter().filter(|key| key.position.is_some());
+    Some(&present.max_by_key(|key| key.position)?.id)
+}
