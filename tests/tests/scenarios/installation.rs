@@ -25,8 +25,8 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, fingerprints, namespaced_operator,
 
 use self::helm::{Helm, LIMIT, chart, text};
 
-/// The commit with the charts of the release before. Its chart `etcd` creates etcd's user root with a Job.
-const RELEASE_BEFORE: &str = "15d7db9";
+/// The commit with the charts of the release before.
+const RELEASE_BEFORE: &str = "dfdbd306";
 
 /// The charts `etcd-operator` and `etcd` of the release before, from the repository's history.
 async fn earlier_charts(folder: &Path) -> Result<(String, String)> {
