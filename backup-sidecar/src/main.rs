@@ -10,6 +10,7 @@ mod clock;
 mod cluster_archive;
 mod copy;
 mod error;
+mod export;
 mod flags;
 mod members;
 mod metrics;

@@ -48,6 +48,7 @@ const SIDECAR: &[&str] = &[
     "terminal",
     "flags",
     "reading",
+    "export",
     "put_back",
     "page",
     "cli",

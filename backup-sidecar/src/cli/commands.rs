@@ -23,7 +23,7 @@ mod verify;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::terminal::signals::until_interrupted;
-use crate::{page, put_back};
+use crate::{export, page, put_back};
 
 /// The examples are part of the template, because clap wraps all other text, and wrapped commands cannot be pasted.
 const HELP_TEMPLATE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{all-args}
@@ -93,6 +93,8 @@ pub(crate) enum Command {
     Prune(prune::PruneArgs),
     /// Write the database of a backup or a moment to a file, for etcdutl
     Fetch(fetch::FetchArgs),
+    /// Print the manifests that rebuild a lost Cluster with its data and Secrets, for `kubectl apply`
+    Export(export::ExportArgs),
     /// List the keys as they were at a revision or a time
     Keys(keys::KeysArgs),
     /// Print a key's value as it was at a revision or a time
@@ -129,7 +131,7 @@ impl Command {
         match self {
             Self::Prune(args) => args.dry_run,
             Self::PutBack(args) => !args.yes,
-            Self::Verify(_) | Self::Ui(_) => false,
+            Self::Verify(_) | Self::Ui(_) | Self::Export(_) => false,
             _ => true,
         }
     }
@@ -152,6 +154,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
         }
         Command::Prune(args) => prune::run(args).await,
         Command::Fetch(args) => until_interrupted(fetch::run(args), unchanged).await,
+        Command::Export(args) => until_interrupted(Box::pin(export::run(args)), unchanged).await,
         Command::Keys(args) => until_interrupted(keys::run(args), unchanged).await,
         Command::Get(args) => until_interrupted(get::run(args), unchanged).await,
         Command::Diff(args) => until_interrupted(diff::run(args), unchanged).await,

@@ -143,7 +143,7 @@ pub(crate) async fn open_store(url: &StoreUrl, keys: Keys) -> anyhow::Result<Key
 }
 
 /// The store warns of each folder that it cannot list, and continues.
-fn with_keys(store: Arc<dyn Store>, keys: Keys) -> Keyed {
+pub(crate) fn with_keys(store: Arc<dyn Store>, keys: Keys) -> Keyed {
     Keyed::new(store, keys).skipping_unreadable(|warning| output::warn(warning))
 }
 

@@ -20,6 +20,7 @@ mod damage;
 mod encrypted;
 mod errors;
 mod exact;
+mod exporting;
 mod faults;
 mod file_alarms;
 mod files;

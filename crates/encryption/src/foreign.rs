@@ -29,7 +29,8 @@ pub enum ForeignError {
 }
 
 impl Keys {
-    /// Like [`Self::decryptor`], but nothing proves who wrote the file. Never use it for the objects of a store.
+    /// Like [`Self::decryptor`], but nothing proves who wrote the file. Of the objects of a store, only
+    /// [`Self::recover`] may use it.
     pub fn foreign_decryptor<R: Read>(
         &self,
         mut file: R,

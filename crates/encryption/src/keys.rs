@@ -12,6 +12,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
 use crate::escrow::{self, Escrow, MAX_ESCROW};
+use crate::foreign::ForeignError;
 use crate::id::KeyId;
 
 /// Enough for 300 keys with the comments of `age-keygen`. A reader may have to try each key.
@@ -148,10 +149,28 @@ impl Keys {
 
     /// The key file, encrypted to the escrow recipients.
     pub fn escrowed(&self) -> std::io::Result<Vec<u8>> {
+        escrow::encrypt(&self.escrow, self.to_key_file().as_bytes())
+    }
+
+    /// Decrypts the result of [`Self::escrowed`] with these escrow keys. Anybody who knows an escrow recipient can write
+    /// such a file, so the caller must check that it contains a key whose ID is known from elsewhere.
+    pub fn recover(&self, escrowed: &[u8]) -> Result<Self, KeyError> {
+        let damaged = || KeyError::new("it is damaged");
+        let mut plain = self.foreign_decryptor(escrowed).map_err(|error| match error {
+            ForeignError::OtherKey => KeyError::new("it is encrypted to another escrow key"),
+            _ => damaged(),
+        })?;
+        let mut bytes = Vec::new();
+        plain.read_to_end(&mut bytes).map_err(|_| damaged())?;
+        Self::parse("it", &bytes)
+    }
+
+    /// The text of a key file with these keys. It is secret.
+    pub fn to_key_file(&self) -> String {
         let line = |key: &Key| {
             format!("# key ID: {}\n{}\n", key.id, key.identity.to_string().expose_secret())
         };
-        escrow::encrypt(&self.escrow, self.keys.iter().map(line).collect::<String>().as_bytes())
+        self.keys.iter().map(line).collect()
     }
 
     /// The MAC of an object's bytes at this path. `None` without that key.

@@ -25,6 +25,11 @@ impl StoreUrl {
         &self.location
     }
 
+    /// The name of the variable that this store reads in place of the usual one.
+    pub fn variable(&self, usual: &str) -> String {
+        self.env.name(usual)
+    }
+
     /// See [`Location::open`].
     pub async fn open(&self, timeouts: Timeouts) -> Result<Arc<dyn Store>> {
         self.location.open_in(&self.env, timeouts).await

@@ -1,11 +1,11 @@
 //! The object that a restore creates.
 
 use anyhow::{Result, bail};
-use api::objects;
 use api::v1beta1::{
-    ClaimSource, Cluster, ClusterSpec, EtcdRestore, EtcdRestoreSpec, RestoreLocation,
-    RestorePolicy, RestoreTarget, StorageType,
+    Cluster, ClusterSpec, EtcdRestore, EtcdRestoreSpec, RestoreLocation, RestorePolicy,
+    RestoreTarget,
 };
+use api::{objects, restored};
 use kube::ResourceExt;
 
 use crate::args::RestoreArgs;
@@ -38,9 +38,8 @@ pub(super) fn cluster(old: &Cluster, name: &str, source: &Source) -> Result<Clus
     if name == old.name_any() {
         bail!("--into needs a new name; omit it to restore {name} in place");
     }
-    let encryption = old.spec.backup.as_ref().and_then(|policy| policy.encryption.as_ref());
-    let key_secret = encryption
-        .map(|it| it.key_secret.clone().unwrap_or_else(|| objects::backup_key(&old.name_any())));
+    let policy = old.spec.backup.as_ref();
+    let key_secret = policy.and_then(|policy| restored::key_secret(&old.name_any(), policy));
     let mut restore = RestorePolicy { key_secret, ..RestorePolicy::default() };
     match &source.data {
         Data::Revision(revision) => {
@@ -50,21 +49,11 @@ pub(super) fn cluster(old: &Cluster, name: &str, source: &Source) -> Result<Clus
         Data::Backup(name) => restore.backup = Some(name.clone()),
         Data::Imported { name, uid } => restore.location = Some(location(old, name, uid.clone())),
     }
-    let mut spec = ClusterSpec {
-        version: old
-            .status
-            .as_ref()
-            .and_then(|status| status.current_version.clone())
-            .or(old.spec.version.clone()),
-        paused: false,
-        hibernated: false,
-        adopt: None,
-        self_hosted: None,
-        // A load balancer's address and names belong to the old cluster.
-        service: None,
-        restore: Some(restore),
-        ..old.spec.clone()
-    };
+    let version = old.status.as_ref().and_then(|status| status.current_version.as_deref());
+    let spec = restored::spec(serde_json::to_value(&old.spec)?, version, &restore)?;
+    let mut spec: ClusterSpec = serde_json::from_value(spec)?;
+    // A load balancer's address and names belong to the old cluster.
+    spec.service = None;
     // The restored data has the old cluster's root password.
     if let Some(auth) = spec.auth.as_mut().filter(|auth| auth.enabled == Some(true)) {
         auth.root_secret.get_or_insert_with(|| objects::root_secret(&old.name_any()));
@@ -81,16 +70,8 @@ fn target(revision: i64) -> RestoreTarget {
 /// The backups of the cluster `name` in the store of `owner`.
 fn location(owner: &Cluster, name: &str, uid: Option<String>) -> RestoreLocation {
     let policy = owner.spec.backup.clone().unwrap_or_default();
-    let base = RestoreLocation { cluster_name: name.to_owned(), uid, ..RestoreLocation::default() };
-    match policy.storage_type {
-        StorageType::S3 => RestoreLocation { s3: Some(policy.s3.unwrap_or_default()), ..base },
-        StorageType::Gcs => RestoreLocation { gcs: policy.gcs, ..base },
-        StorageType::Azure => RestoreLocation { azure: policy.azure, ..base },
-        StorageType::PersistentVolume => {
-            let claim_name = objects::backup_claim(&owner.name_any());
-            RestoreLocation { pv: Some(ClaimSource { claim_name }), ..base }
-        }
-    }
+    let store = restored::first_store(&owner.name_any(), &policy);
+    RestoreLocation { cluster_name: name.to_owned(), uid, ..store }
 }
 
 #[cfg(test)]

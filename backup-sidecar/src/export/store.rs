@@ -1,0 +1,162 @@
+//! How the new cluster reaches the store that was read.
+
+use api::restored;
+use api::v1beta1::{AzureSource, BackupPolicy, ClaimSource, GcsSource, RestoreLocation, S3Source};
+use archive::key::Key;
+use archive::location::{Location, StoreUrl};
+
+use crate::error::Usage;
+
+const ACCESS_KEY: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+
+/// The entries of a Secret with the credentials of an S3 store.
+pub(super) type AccessKey = [(&'static str, String); 2];
+
+pub(super) fn access_key(url: &StoreUrl) -> Result<AccessKey, Usage> {
+    let [id, secret] = ACCESS_KEY;
+    let is_s3 = matches!(url.location(), Location::S3 { .. });
+    let problem = match (variable(url, id), variable(url, secret)) {
+        _ if !is_s3 => "works only with S3".to_owned(),
+        _ if variable(url, "AWS_SESSION_TOKEN").is_some() => {
+            "cannot store temporary credentials, which expire".to_owned()
+        }
+        (Some(one), Some(other)) => return Ok([(id, one), (secret, other)]),
+        _ => format!("needs {} and {}", url.variable(id), url.variable(secret)),
+    };
+    Err(Usage(format!(
+        "--with-store-credentials {problem}; without that flag, create the store's Secret yourself"
+    )))
+}
+
+fn variable(url: &StoreUrl, usual: &str) -> Option<String> {
+    let name = url.variable(usual);
+    let value = credentials::line(&name, &std::env::var(&name).ok()?).ok()?;
+    Some(value).filter(|value| !value.is_empty())
+}
+
+/// The store for `spec.restore`, and what the user must know about it. If the spec has this store, its settings are
+/// used, because they name the Secrets, and the endpoint that works inside Kubernetes.
+pub(super) fn location(
+    url: &StoreUrl,
+    cluster: &str,
+    policy: Option<&BackupPolicy>,
+) -> (RestoreLocation, Option<String>) {
+    let read = from_url(url, cluster);
+    if let Some(claim) = &read.pv {
+        let caveat = format!(
+            "the restore reads the PersistentVolumeClaim {}; create it with the content of this folder",
+            claim.claim_name
+        );
+        return (read, Some(caveat));
+    }
+    let first = policy.map(|policy| restored::first_store(cluster, policy));
+    let copy = policy.and_then(|policy| restored::second_store(cluster, policy));
+    let [of_first, of_copy] =
+        [&first, &copy].map(|it| it.as_ref().and_then(|it| likeness(it, &read)));
+    match (first, copy) {
+        (Some(first), _) if of_first > of_copy => (first, None),
+        (Some(first), Some(copy)) if of_copy > of_first => {
+            let caveat = match &first.pv {
+                Some(claim) => format!(
+                    "this store is the copy; the operator recreates the first store, the volume {}, if it is lost",
+                    claim.claim_name
+                ),
+                None => format!(
+                    "this store is the copy; if the first store, {}, is lost, recreate it or change spec.backup",
+                    address(&first)
+                ),
+            };
+            (copy, Some(caveat))
+        }
+        _ => {
+            let caveat = "spec.restore.location is made from --store; check that its endpoint and credentials work \
+                          inside Kubernetes, and that the stores in spec.backup exist";
+            (read, Some(caveat.to_owned()))
+        }
+    }
+}
+
+/// `None` for another bucket or prefix. Both stores may have the same ones, and then the endpoint and the region decide.
+fn likeness(own: &RestoreLocation, read: &RestoreLocation) -> Option<(bool, bool)> {
+    let endpoint = |it: &RestoreLocation| {
+        Some(it.s3.as_ref()?.endpoint.as_ref()?.trim_end_matches('/').to_owned())
+    };
+    let region = |it: &RestoreLocation| it.s3.as_ref()?.region.clone();
+    (address(own) == address(read))
+        .then(|| (endpoint(own) == endpoint(read), region(own) == region(read)))
+}
+
+/// The URL without options.
+fn address(location: &RestoreLocation) -> String {
+    let (root, prefix) = match (&location.s3, &location.gcs, &location.azure) {
+        (Some(s3), ..) => match s3.bucket() {
+            Some(bucket) => (format!("s3://{bucket}"), &s3.prefix),
+            None => return "the operator's default bucket".to_owned(),
+        },
+        (_, Some(gcs), _) => (format!("gs://{}", gcs.bucket), &gcs.prefix),
+        (.., Some(azure)) => (format!("az://{}/{}", azure.account, azure.container), &azure.prefix),
+        _ => return "a volume".to_owned(),
+    };
+    let folders = prefix.iter().flat_map(|it| it.split('/')).filter(|it| !it.is_empty());
+    folders.fold(root, |url, folder| format!("{url}/{folder}"))
+}
+
+fn from_url(url: &StoreUrl, cluster: &str) -> RestoreLocation {
+    let mut location =
+        RestoreLocation { cluster_name: cluster.to_owned(), ..RestoreLocation::default() };
+    let first_set = |names: [&str; 2]| names.into_iter().find_map(|name| variable(url, name));
+    match url.location().clone() {
+        Location::S3 { settings, .. } => {
+            let endpoint = || first_set(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);
+            location.s3 = Some(S3Source {
+                bucket: Some(settings.bucket),
+                prefix: settings.prefix.as_ref().map(Key::to_string),
+                endpoint: settings.endpoint.or_else(endpoint),
+                region: settings.region.or_else(|| first_set(["AWS_REGION", "AWS_DEFAULT_REGION"])),
+                force_path_style: settings.path_style,
+                ..S3Source::default()
+            });
+        }
+        Location::Gcs { bucket, prefix } => {
+            let prefix = prefix.as_ref().map(Key::to_string);
+            location.gcs = Some(GcsSource { bucket, prefix, credentials_secret: None });
+        }
+        Location::Azure { account, container, prefix } => {
+            let prefix = prefix.as_ref().map(Key::to_string);
+            location.azure =
+                Some(AzureSource { container, account, prefix, credentials_secret: None });
+        }
+        Location::Files(_) => {
+            location.pv = Some(ClaimSource { claim_name: api::objects::backup_claim(cluster) });
+        }
+    }
+    location
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_store_that_was_read_gets_its_settings_from_the_spec() {
+        let policy = json!({
+            "storageType": "S3",
+            "s3": {"bucket": "etcd", "prefix": "a/", "endpoint": "http://near", "credentialsSecret": "near"},
+            "copy": {"s3": {"bucket": "etcd", "prefix": "a", "endpoint": "http://far/", "credentialsSecret": "far"}},
+        });
+        let policy = serde_json::from_value(policy).unwrap();
+        let of = |url: &str| {
+            let (found, caveat) = location(&url.parse().unwrap(), "kv", Some(&policy));
+            (found.s3.unwrap().credentials_secret.unwrap_or_default(), caveat.unwrap_or_default())
+        };
+        assert_eq!(of("s3://etcd/a?endpoint=http://near"), ("near".to_owned(), String::new()));
+        let (secret, caveat) = of("s3://etcd/a?endpoint=http://far");
+        assert!(secret == "far" && caveat.contains("the first store, s3://etcd/a,"), "{caveat}");
+        for neither in ["s3://etcd/a?endpoint=http://third", "s3://etcd/b?endpoint=http://far"] {
+            let (secret, caveat) = of(neither);
+            assert!(secret.is_empty() && caveat.contains("made from --store"), "{caveat}");
+        }
+    }
+}
