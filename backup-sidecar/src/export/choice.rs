@@ -73,7 +73,8 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
         bail!("{problem}; it opens only that of an older backup");
     }
     let warnings = plan.warnings.iter().chain(&plan.inexact).cloned().chain(problem).collect();
-    if args.wants_cluster() && !target.is_latest() {
+    let is_pinned = target.backup.is_none() && matches!(target.moment, Some(Moment::Revision(_)));
+    if args.wants_cluster() && !target.is_latest() && !is_pinned {
         use_backup_of_revision(&reader, &mut plan).await?;
     }
     Ok(Chosen { url: url.clone(), store, keys, reader, listing, plan, warnings })

@@ -5,8 +5,11 @@ use std::collections::BTreeMap;
 use anyhow::{Context, anyhow};
 use api::saved::{SPEC, SavedSecret};
 use api::v1beta1::ClusterSpec;
-use archive::{Error, attachments, catalogue::Listed, layout::BackupId, manifest::Manifest};
-use archive_reader::{Backup, RestorePlan, State};
+use archive::{
+    Error, attachments, catalogue::Listed, inventory::Usability, layout::BackupId,
+    manifest::Manifest,
+};
+use archive_reader::{Backup, RestorePlan};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
@@ -40,9 +43,7 @@ impl Saved {
         let Some(mut spec) = spec_of(&own, &restored)? else { return Ok(None) };
         let mut newest = Files::new();
         if args.files_from.is_none() && !chosen.plan.target.is_latest() {
-            let catalog = chosen.reader.catalog().await?;
-            let last = catalog.backups.iter().find(|one| one.state() == State::Good);
-            let last = manifest(chosen, last.map_or(own.id, |one| one.id)).await?;
+            let last = newest_authentic(chosen).await?;
             newest = files(chosen, &last).await?;
             let policy = spec_of(&last, &newest)?.and_then(|spec| spec.get("backup").cloned());
             if let (Some(fields), Some(policy)) = (spec.as_object_mut(), policy) {
@@ -103,6 +104,18 @@ impl Saved {
 
 async fn manifest(chosen: &Chosen, id: BackupId) -> archive::Result<Manifest> {
     Ok(chosen.reader.source().manifest(&chosen.plan.archive, id).await?.manifest)
+}
+
+/// Passes over the backups whose manifests are damaged or that none of the keys has signed.
+async fn newest_authentic(chosen: &Chosen) -> archive::Result<Manifest> {
+    for one in chosen.listing.backups.iter().filter(|one| one.archive == chosen.plan.archive) {
+        match manifest(chosen, one.id).await {
+            Err(Error::NotFound(_)) => {}
+            Err(error) if Usability::of(&error).is_some() => {}
+            read => return read,
+        }
+    }
+    Ok(chosen.plan.manifest.clone())
 }
 
 /// An unencrypted backup has its spec in the manifest.

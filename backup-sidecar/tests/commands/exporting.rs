@@ -4,9 +4,10 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use archive::manifest::Manifest;
+use archive::manifest::{Manifest, Reason};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use encryption::Keys;
+use jiff::SignedDuration;
 use serde_json::{Value, json};
 use testbed::{programs::Version, s3::Server};
 
@@ -347,6 +348,29 @@ async fn an_unencrypted_backup_gives_its_spec_only_to_those_who_trust_the_store(
     let all: Vec<Value> = serde_saphyr::from_multiple(&fs::read_to_string(file).unwrap()).unwrap();
     assert_eq!(names(&all), ["shop", "kv"]);
     assert_eq!(restore(&all)["location"]["pv"]["claimName"], "kv-pvc");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_cluster_that_has_ended_with_a_backup_needs_no_wait() {
+    let log = Followed::in_a_folder().await;
+    let archive = &log.archive;
+    let child = log.command().args(["--namespace=shop", "--uid=u-1"]).spawn().unwrap();
+    testbed::until("the log has its backup", async || archive.ids().await.pop()).await;
+    log.put("/fig", "last").await;
+    stop(child).await;
+    let (path, file) = (archive.file("manifest-"), archive.scratch("kv.yaml"));
+    let mut manifest: Manifest = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    (manifest.spec, manifest.reason) = (Some(json!({"size": 1})), Reason::Final);
+    let mut export_after = async |hours| {
+        manifest.finished += SignedDuration::from_hours(hours);
+        fs::write(&path, manifest.to_bytes().unwrap()).unwrap();
+        export(archive, &["--trust-store", "--output", file.to_str().unwrap()]).await
+    };
+    // A log that went on long after that backup belongs to a cluster that was resumed.
+    assert_refused(&export_after(-1).await, 1, "may still be running");
+    let run = export_after(2).await;
+    assert!(objects(&run).is_empty() && !run.stderr.contains("is stopped"), "{run:?}");
 }
 
 #[tokio::test]
