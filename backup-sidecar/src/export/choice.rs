@@ -18,6 +18,9 @@ use crate::flags::config;
 use crate::reading::moment::ChoiceArgs;
 use crate::reading::opened::with_keys;
 
+/// The revision of an etcd that has no keys yet.
+const NEVER_WRITTEN: u64 = 1;
+
 /// The data that the new cluster starts with.
 pub(super) struct Chosen {
     pub url: StoreUrl,
@@ -72,12 +75,29 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     if let Some(problem) = problem.as_ref().filter(|_| args.check) {
         bail!("{problem}; it opens only that of an older backup");
     }
-    let warnings = plan.warnings.iter().chain(&plan.inexact).cloned().chain(problem).collect();
+    let warnings = plan.warnings.iter().filter_map(|warning| reworded(&plan, warning));
+    let warnings = warnings.chain(plan.inexact.clone()).chain(problem).collect();
     let is_pinned = target.backup.is_none() && matches!(target.moment, Some(Moment::Revision(_)));
     if args.wants_cluster() && !target.is_latest() && !is_pinned {
         use_backup_of_revision(&reader, &mut plan).await?;
     }
     Ok(Chosen { url: url.clone(), store, keys, reader, listing, plan, warnings })
+}
+
+/// Git may have created another cluster since the loss. The usual advice to add its key would be wrong, and if it never
+/// had data there is nothing to say.
+fn reworded(plan: &RestorePlan, warning: &str) -> Option<String> {
+    let mut others = plan.later.iter().filter(|it| it.archive != plan.archive);
+    match others.find(|it| it.to_string() == warning) {
+        Some(other) if other.revision == NEVER_WRITTEN => None,
+        Some(other) if other.flaw.is_some() => Some(format!(
+            "another cluster of this name (UID {}, revision {}) has a backup that may be later, but is damaged or has \
+             another key; its data is left out",
+            other.archive.uid(),
+            other.revision
+        )),
+        _ => Some(warning.to_owned()),
+    }
 }
 
 /// The Cluster names only a revision. If several backups lead to it, the passwords must come from the one that the

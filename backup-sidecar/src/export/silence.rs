@@ -65,7 +65,9 @@ impl Silence {
         let why = match self.logged {
             _ if self.has_ended => return None,
             None => "without a change log, the store does not show that",
-            Some(age) if age < STOPPED_AFTER => "its change log was written just now",
+            Some(age) if age < STOPPED_AFTER => {
+                "its change log was written in the last three minutes"
+            }
             Some(_) => "it may only be cut off from the store",
         };
         Some(format!("make sure that the old cluster is stopped: {why}"))

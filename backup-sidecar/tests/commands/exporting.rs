@@ -288,7 +288,9 @@ async fn the_key_id_tells_the_lost_cluster_from_an_empty_one() {
         (site.take_from(&empty, archive, "u-2").await.id.start() > lost.id.start()).then_some(())
     };
     testbed::until("the empty cluster has a later backup", is_later).await;
-    let all = objects(&site.export(&id, &[]).await);
+    let run = site.export(&id, &[]).await;
+    assert!(run.stderr.contains("UID u-2") && !run.stderr.contains("add that key"), "{run:?}");
+    let all = objects(&run);
     assert_eq!(restore(&all)["location"]["uid"], "u-1");
     assert_eq!(key_ids(&all), [id.as_str()]);
 
