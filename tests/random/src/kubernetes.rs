@@ -9,9 +9,11 @@ mod faults;
 pub mod generate;
 mod objects;
 mod plan;
+mod rebuild;
 mod requests;
 mod settle;
 mod setup;
+mod site;
 mod steps;
 mod view;
 mod world;
@@ -22,7 +24,7 @@ use std::{
     process::Stdio,
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::json;
 use tests::{
     localkube::{
@@ -31,16 +33,13 @@ use tests::{
         workspace,
     },
     progress::Progress,
-    scenario::{
-        Sandbox,
-        fault_points::FaultPoints,
-        namespaced_operator::{self, Images},
-    },
+    scenario::{Sandbox, fault_points::FaultPoints, protected::age},
 };
 
 use self::{
     objects::{CLUSTER, NAME, Objects},
     plan::Plan,
+    site::Site,
     world::World,
 };
 use crate::{
@@ -101,8 +100,11 @@ pub fn run_inside(binaries: Option<&Path>, folder: &Path) -> Result<()> {
         sandbox.say(&format!("in the namespace {}", sandbox.namespace()));
         namespace = Some(Objects::of(sandbox));
         let points = FaultPoints::listen().await?;
-        deploy(sandbox, binaries, &points).await.context("deploying the operator")?;
-        let mut world = World::new(sandbox);
+        let site = Site { sandbox, binaries, points: points.variable() };
+        site.install().await?;
+        let escrow = folder.join("escrow.txt");
+        fs::write(&escrow, age("age-keygen", &[]).await?)?;
+        let mut world = World::new(&site, escrow, site.exporter().await?);
         let ran = steps::run(&mut world, &points, &plan, &mut outcome.ran).await;
         outcome.violations.extend(world.violation.take());
         fs::write(folder.join("ledger.json"), serde_json::to_vec(&world.ledger)?)?;
@@ -117,15 +119,6 @@ pub fn run_inside(binaries: Option<&Path>, folder: &Path) -> Result<()> {
         ran?;
     }
     Ok(fs::write(folder.join(OUTCOME), serde_json::to_vec(&outcome)?)?)
-}
-
-/// A release brings its own manifests.
-async fn deploy(sandbox: &Sandbox, binaries: Option<&Path>, points: &FaultPoints) -> Result<()> {
-    let release = binaries.filter(|folder| folder.join("deploy").is_dir());
-    let manifests = release.map_or_else(workspace, Path::to_owned);
-    let images = Images::tagged(&tag(binaries));
-    let asks = ("ETCD_FAULT_POINT", points.variable());
-    namespaced_operator::deploy_from(sandbox, &manifests, &images, &[asks]).await
 }
 
 /// The operator is deleted with its namespace, and may leave the Cluster's finalizer behind.

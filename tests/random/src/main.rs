@@ -38,6 +38,7 @@ use crate::{
 
 /// Runs random sequences of operations and faults on real etcd and the real binaries
 #[derive(Parser)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag on the command line")]
 struct Args {
     /// Test the operator on the local Kubernetes, and not the command line
     #[arg(long)]
@@ -45,6 +46,9 @@ struct Args {
     /// Give every seed a configuration with `serve --standalone`
     #[arg(long, conflicts_with_all = ["kubernetes", "replay"])]
     standalone: bool,
+    /// Give every seed a short plan that loses the namespace and rebuilds the cluster with `export`
+    #[arg(long, requires = "kubernetes", conflicts_with = "replay")]
+    rebuild: bool,
     /// Run this many seeds at a time
     #[arg(long, value_name = "N", default_value = "1", requires = "kubernetes")]
     jobs: NonZeroUsize,
@@ -89,7 +93,12 @@ fn main() -> Result<ExitCode> {
             return kubernetes::run_inside(binaries, &args.out).map(|()| ExitCode::SUCCESS);
         }
         kubernetes::prepare(binaries)?;
-        let plans = plans(&args, kubernetes::generate::plan)?;
+        let generate = if args.rebuild {
+            kubernetes::generate::rebuild_plan
+        } else {
+            kubernetes::generate::plan
+        };
+        let plans = plans(&args, generate)?;
         return run_all(&args, plans, &|plan, folder| kubernetes::run(plan, binaries, folder));
     }
     let binaries = binaries.unwrap_or(std::env::current_exe()?.with_file_name(""));

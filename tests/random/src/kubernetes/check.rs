@@ -24,6 +24,23 @@ const DRILL_AGAIN: Duration = Duration::from_secs(90);
 impl World<'_> {
     /// Is skipped only if a fault remains that holds up the operator, or that the status reports.
     pub async fn check(&mut self, with_store: bool) -> Result<bool> {
+        let with_store = with_store && self.has("/backup/copy");
+        let Some(view) = self.await_promise(with_store).await? else { return Ok(false) };
+        let with_store = with_store && self.has("/backup/copy") && !self.may_copy_lag(&view);
+        self.begin_check(&view).await?;
+        let allowed = self.work.may_serve.clone();
+        let is_emptied = with_store && self.empty(Store::First).await?;
+        self.work.may_serve = allowed;
+        self.work.may_wait = false;
+        let members = self.objects.members(&self.uid).await?;
+        self.destroy(&members, true).await?;
+        self.settle().await?;
+        self.is_exposed = is_emptied;
+        Ok(true)
+    }
+
+    /// Ends all work, and waits until the status has been healthy for the window of the first store or the copy.
+    pub async fn await_promise(&mut self, of_copy: bool) -> Result<Option<View>> {
         // These only delay a recovery. Every fault that threatens the data stays.
         let had_quota = self.lift_quota().await?;
         if self.resume().await? || had_quota || !self.is_at_rest() {
@@ -31,14 +48,14 @@ impl World<'_> {
             self.settle().await?;
         }
         if !self.is_at_rest() {
-            return Ok(false);
+            return Ok(None);
         }
-        let with_store = with_store && self.has("/backup/copy");
-        let window = if with_store { COPY_WINDOW } else { LOG_WINDOW };
-        let Some(view) = self.stays_healthy(window).await? else { return Ok(false) };
-        let with_store = with_store && !self.may_copy_lag(&view);
-        self.observe().await?;
+        self.stays_healthy(if of_copy { COPY_WINDOW } else { LOG_WINDOW }).await
+    }
 
+    /// Allows the next loss to cost only what was written within the window that began with `view`.
+    pub async fn begin_check(&mut self, view: &View) -> Result<()> {
+        self.observe().await?;
         let backed_up = view.status()["backupServiceStatus"]["recentBackup"]["revision"].as_i64();
         let promised =
             if self.has("/backup/changeLog") { i64::MAX } else { backed_up.unwrap_or(0) };
@@ -51,16 +68,7 @@ impl World<'_> {
             }
         }
         // This one is within the window, so it may or may not come back.
-        self.write(1).await?;
-        let allowed = self.work.may_serve.clone();
-        let is_emptied = with_store && self.empty(Store::First).await?;
-        self.work.may_serve = allowed;
-        self.work.may_wait = false;
-        let members = self.objects.members(&self.uid).await?;
-        self.destroy(&members, true).await?;
-        self.settle().await?;
-        self.is_exposed = is_emptied;
-        Ok(true)
+        self.write(1).await.map(drop)
     }
 
     fn may_copy_lag(&self, view: &View) -> bool {

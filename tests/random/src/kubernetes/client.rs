@@ -1,6 +1,6 @@
 //! Reads and writes as an application does: with the connection Secret, at a member behind the Service.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context, Result};
 use etcd_client::{
@@ -12,11 +12,21 @@ use tests::scenario::ip_of;
 use super::objects::{ENDPOINTS, NAME, Objects, items};
 use crate::ledger::{Data, Entry};
 
+pub const CONNECTION: &str = "kv-connection";
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// Every write gives this key a new value.
 const STAMP: &str = "/stamp";
 
 pub async fn connect(objects: &Objects, uid: &str) -> Result<Client> {
+    connect_with(objects, uid, &objects.secret(CONNECTION).await?).await
+}
+
+/// Connects with the content that the connection Secret has had at some time.
+pub async fn connect_with(
+    objects: &Objects,
+    uid: &str,
+    secret: &BTreeMap<String, String>,
+) -> Result<Client> {
     let service = format!("kubernetes.io/service-name={NAME}-client");
     let slices = objects.list(ENDPOINTS, &service).await?;
     let endpoints = slices.iter().flat_map(|slice| items(&slice["endpoints"]));
@@ -28,7 +38,6 @@ pub async fn connect(objects: &Objects, uid: &str) -> Result<Client> {
     });
     let member = fastrand::choice(&members).context("the Service has no ready member")?;
 
-    let secret = objects.secret(&format!("{NAME}-connection")).await?;
     let field = |key: &str| secret.get(key).with_context(|| format!("the Secret has no {key}"));
     let mut options = ConnectOptions::new().with_timeout(TIMEOUT).with_connect_timeout(TIMEOUT);
     let scheme = if field("endpoints")?.starts_with("https") { "https" } else { "http" };

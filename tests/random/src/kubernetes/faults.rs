@@ -10,7 +10,7 @@ use serde_json::json;
 use testbed::s3::SECRET_KEY;
 use tests::{
     localkube::ProcessFault,
-    scenario::{Poll, SIDECARS, TIMEOUT, backup_volume, node_of, until},
+    scenario::{OPERATORS, Poll, SIDECARS, TIMEOUT, backup_volume, node_of, until},
 };
 
 use super::{
@@ -105,7 +105,12 @@ impl World<'_> {
         Ok(self.sandbox.kill_process(SIDECARS).await?.is_some())
     }
 
-    fn is_bucket(&self, store: Store) -> bool {
+    pub async fn kill_operator(&mut self) -> Result<bool> {
+        self.note_fault();
+        Ok(self.sandbox.kill_process(OPERATORS).await?.is_some())
+    }
+
+    pub fn is_bucket(&self, store: Store) -> bool {
         self.has(match store {
             Store::First => "/backup/s3",
             Store::Copy => "/backup/copy",

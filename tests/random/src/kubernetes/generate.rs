@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fastrand::Rng;
 
 use super::plan::{
-    Config, Feature, Moment, Operation, Plan, Policy, Resource, Secret, Share, Start, Store,
+    Config, Feature, Moment, Operation, Plan, Policy, Resource, Secret, Share, Start, Store, Twist,
 };
 
 /// Not counting writes and the ending.
@@ -18,7 +18,7 @@ type Kind = (usize, fn(&mut Rng) -> Operation);
 
 const ALWAYS: [Kind; 3] = [(1, |_| Operation::BackUp), (1, lose), (1, |_| Operation::Repair)];
 
-const GROUPS: [&[Kind]; 10] = [
+const GROUPS: [&[Kind]; 11] = [
     &[(2, |_| Operation::Scale), (2, |_| Operation::Restart), (1, |_| Operation::Upgrade)],
     &[(4, restore), (1, |_| Operation::BackUp)],
     &[(6, recreate)],
@@ -36,6 +36,20 @@ const GROUPS: [&[Kind]; 10] = [
         (3, delete_secret),
     ],
     &[(3, quota), (2, restore), (1, |_| Operation::Restart)],
+    &[(3, lose_namespace), (1, |_| Operation::RotateKey)],
+];
+
+/// What changes the backups, the spec or the Secrets that a rebuild needs.
+const AROUND_REBUILD: [Kind; 9] = [
+    (3, |_| Operation::RotateKey),
+    (3, restore),
+    (2, lose),
+    (1, recreate),
+    (1, |_| Operation::BackUp),
+    (1, |_| Operation::Scale),
+    (1, |_| Operation::Upgrade),
+    (1, |_| Operation::Hibernate),
+    (1, |_| Operation::Change { policy: Policy::ToggleLog }),
 ];
 
 pub fn plan(seed: u64) -> Plan {
@@ -44,27 +58,60 @@ pub fn plan(seed: u64) -> Plan {
     let mut groups = GROUPS;
     rng.shuffle(&mut groups);
     let kinds = groups[..ENABLED].iter().copied().flatten().chain(&ALWAYS);
-    let makers: Vec<_> = kinds.flat_map(|&(weight, make)| vec![make; weight]).collect();
+    let kinds: Vec<_> = kinds.copied().collect();
 
     let mut operations = vec![Operation::Write { count: 3 }];
     for _ in 0..LENGTH {
-        let operation = loop {
-            let operation = pick(&mut rng, &makers)(&mut rng);
-            if applies(operation, &config, &operations) {
-                break operation;
-            }
-        };
-        let interruption = interruption(&mut rng).filter(|_| operation.starts_work());
-        operations.extend(interruption);
-        operations.push(operation);
-        // A write takes the place of the operation that would overlap.
-        let is_held = matches!(interruption, Some(Operation::Hold { .. }));
-        if rng.u8(..4) < if is_held { 1 } else { 3 } {
-            operations.push(Operation::Write { count: rng.u8(1..4) });
-        }
+        add(&mut operations, &kinds, &config, &mut rng);
     }
     operations.extend(ending(&operations, &mut rng));
     Plan { config, operations }
+}
+
+/// A short plan that loses the namespace once or twice.
+pub fn rebuild_plan(seed: u64) -> Plan {
+    let mut rng = Rng::with_seed(seed);
+    let mut config = config(seed, &mut rng);
+    if !config.features.contains(&Feature::Production) {
+        let store = pick(&mut rng, &[Feature::Bucket, Feature::Bucket, Feature::Copy]);
+        config.features.extend([Feature::Encryption, store]);
+    }
+    let mut operations = vec![Operation::Write { count: 3 }];
+    for _ in 0..2 {
+        add(&mut operations, &AROUND_REBUILD, &config, &mut rng);
+    }
+    // A running operator would notice the new key only after the loss.
+    if operations.contains(&Operation::RotateKey) {
+        operations.extend([Operation::KillOperator, Operation::Write { count: 1 }]);
+    }
+    operations.extend([lose_namespace(&mut rng), Operation::Write { count: 2 }]);
+    // Either ending shows that the rebuilt cluster is protected.
+    if rng.u8(..3) == 0 {
+        let from = store(&mut rng);
+        operations.push(Operation::LoseNamespace { from, twist: Twist::Nothing });
+    } else {
+        operations.push(Operation::Check { with_store: false });
+    }
+    Plan { config, operations }
+}
+
+/// Adds one operation, and perhaps an interruption and a write.
+fn add(operations: &mut Vec<Operation>, kinds: &[Kind], config: &Config, rng: &mut Rng) {
+    let makers: Vec<_> = kinds.iter().flat_map(|&(weight, make)| vec![make; weight]).collect();
+    let operation = loop {
+        let operation = pick(rng, &makers)(rng);
+        if applies(operation, config, operations) {
+            break operation;
+        }
+    };
+    let interruption = interruption(rng).filter(|_| operation.starts_work());
+    operations.extend(interruption);
+    operations.push(operation);
+    // A write takes the place of the operation that would overlap.
+    let is_held = matches!(interruption, Some(Operation::Hold { .. }));
+    if rng.u8(..4) < if is_held { 1 } else { 3 } {
+        operations.push(Operation::Write { count: rng.u8(1..4) });
+    }
 }
 
 fn config(seed: u64, rng: &mut Rng) -> Config {
@@ -80,6 +127,11 @@ fn config(seed: u64, rng: &mut Rng) -> Config {
     };
     let mut features: BTreeSet<_> = choices.iter().copied().filter(|_| rng.bool()).collect();
     features.extend(is_production.then_some(Production));
+    // Without TLS, the operator of a rebuilt cluster needs root's password.
+    let needs_secrets = features.contains(&Passwords) && !features.contains(&Tls);
+    if needs_secrets || rng.u8(..4) > 0 {
+        features.insert(Feature::SavedSecrets);
+    }
     // The image of the default version needs the least CPU time.
     Config { minor: pick(rng, &[5, 6, 6, 6, 6, 7]), features }
 }
@@ -95,6 +147,8 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
     let has_copy = has(Feature::Copy, &[Policy::ToggleCopy, Policy::CopyToNewBucket]);
     let has_key = has(Feature::Encryption, &[Policy::Encrypt]);
     let since_repair = || before.iter().rev().take_while(|it| **it != Operation::Repair);
+    let has_faults =
+        since_repair().any(|it| may_remain(*it) || matches!(it, Operation::Quota { .. }));
     let mut since_resume = since_repair().take_while(|it| **it != Operation::Resume);
     let is_stop = |it: &Operation| matches!(it, Operation::Pause | Operation::Hibernate);
     match operation {
@@ -106,8 +160,9 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         Operation::DeleteSecret { .. } => has(Feature::Tls, &[]),
         Operation::Pause | Operation::Hibernate => since_resume.all(|it| *it != operation),
         Operation::Resume => since_resume.any(is_stop),
-        Operation::Repair => {
-            since_repair().any(|it| may_remain(*it) || matches!(it, Operation::Quota { .. }))
+        Operation::Repair => has_faults,
+        Operation::LoseNamespace { .. } => {
+            has_key && (is_on(Feature::Bucket) || has_copy) && !has_faults
         }
         Operation::Empty { store: Store::Copy }
         | Operation::Remove { store: Store::Copy }
@@ -178,6 +233,11 @@ fn lose(rng: &mut Rng) -> Operation {
     Operation::Lose { members, with_volumes: rng.u8(..3) > 0 }
 }
 
+fn lose_namespace(rng: &mut Rng) -> Operation {
+    let twist = pick(rng, &[Twist::Nothing, Twist::Hibernated, Twist::GitFirst]);
+    Operation::LoseNamespace { from: store(rng), twist }
+}
+
 fn delete_secret(rng: &mut Rng) -> Operation {
     use Secret::{BackupKey, OperatorCertificate, ServerCertificate};
     let secret = pick(rng, &[BackupKey, BackupKey, ServerCertificate, OperatorCertificate]);
@@ -204,6 +264,15 @@ mod tests {
                 [.., Operation::Repair, Operation::Check { .. }]
             ));
             assert_eq!(serde_json::from_str::<Plan>(&plan.to_json().unwrap()).unwrap(), plan);
+        }
+    }
+
+    #[test]
+    fn every_seed_can_lose_its_namespace() {
+        for crate::plan::Plan { config, operations } in (0..200).map(rebuild_plan) {
+            let is_loss = |it: &Operation| matches!(it, Operation::LoseNamespace { .. });
+            let first = operations.iter().position(is_loss).unwrap();
+            assert!(applies(operations[first], &config, &operations[..first]));
         }
     }
 

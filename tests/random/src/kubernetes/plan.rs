@@ -19,6 +19,8 @@ pub enum Feature {
     Tls,
     Passwords,
     Drills,
+    /// Encryption comes with `includeSecrets`.
+    SavedSecrets,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -58,7 +60,14 @@ pub enum Operation {
         members: Share,
         with_volumes: bool,
     },
+    /// Waits for a healthy status, deletes the namespace, and applies what `export` prints.
+    LoseNamespace {
+        /// The other store is used if this one is not a bucket.
+        from: Store,
+        twist: Twist,
+    },
     KillSidecar,
+    KillOperator,
     Empty {
         store: Store,
     },
@@ -123,6 +132,16 @@ pub enum Start {
     Same,
     Latest,
     Past(Moment),
+}
+
+/// What else happens around the loss of the namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Twist {
+    Nothing,
+    /// The cluster hibernates when it is lost.
+    Hibernated,
+    /// Git creates an empty cluster before anybody runs `export`.
+    GitFirst,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

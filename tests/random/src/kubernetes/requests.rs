@@ -10,7 +10,7 @@ use super::{
     objects::{BACKUP, CLUSTER, EVENT, Kind, NAME, RESTORE, SECRET, set},
     plan::{Moment, Policy, Start, Store},
     settle::POLL,
-    setup::{encryption, version},
+    setup::version,
     world::{Fault, World},
 };
 use crate::{ledger::StateId, plan::from_end, rules::Rule};
@@ -111,7 +111,7 @@ impl World<'_> {
                 ("copy", json!({"s3": bucket}))
             }
             Policy::Encrypt if self.has("/backup/encryption") => return Ok(false),
-            Policy::Encrypt => ("encryption", encryption().await?),
+            Policy::Encrypt => ("encryption", self.encryption()?),
             Policy::KeepOne => ("maxBackups", json!(1)),
         };
         set(&mut policy, field, value);
@@ -220,7 +220,7 @@ impl World<'_> {
         Ok(own.any(|it| it["reason"] == "FinalBackupFailed"))
     }
 
-    async fn delete_and_wait(&mut self, kind: Kind, name: &str, uid: &Value) -> Result<()> {
+    pub async fn delete_and_wait(&mut self, kind: Kind, name: &str, uid: &Value) -> Result<()> {
         self.objects.delete(kind, name).await?;
         let waiting = until("the deletion", DELETION, async || {
             let metadata = &self.objects.get(kind, name).await?["metadata"];

@@ -3,10 +3,7 @@
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use testbed::s3::{ACCESS_KEY, SECRET_KEY, Server};
-use tests::{
-    localkube::{layout::control_address, node::QUIET, workspace},
-    scenario::protected::age,
-};
+use tests::localkube::{layout::control_address, node::QUIET, workspace};
 
 use super::{
     objects::SECRET,
@@ -40,14 +37,18 @@ fn production() -> Result<Value> {
     Ok(cluster.context("production.yaml has no Cluster")?["spec"].clone())
 }
 
-/// `spec.backup.encryption`, with a new escrow key.
-pub async fn encryption() -> Result<Value> {
-    let key = age("age-keygen", &[]).await?;
-    let public = key.lines().find_map(|line| line.strip_prefix("# public key: "));
-    Ok(json!({"escrow": [public.context("age-keygen printed no public key")?]}))
-}
-
 impl World<'_> {
+    /// `spec.backup.encryption`.
+    pub fn encryption(&self) -> Result<Value> {
+        let key = std::fs::read_to_string(&self.escrow)?;
+        let public = key.lines().find_map(|line| line.strip_prefix("# public key: "));
+        let mut policy = json!({"escrow": [public.context("age-keygen printed no public key")?]});
+        if self.saves_secrets {
+            policy["includeSecrets"] = json!(true);
+        }
+        Ok(policy)
+    }
+
     /// Creates the cluster, and what its manifest needs.
     pub async fn create(&mut self, config: &Config) -> Result<()> {
         let has = |feature| config.features.contains(&feature);
@@ -60,7 +61,7 @@ impl World<'_> {
         spec["pod"]["nodeSelector"] = json!({QUIET.0: QUIET.1});
         for feature in &config.features {
             match feature {
-                Feature::Production => {}
+                Feature::Production | Feature::SavedSecrets => {}
                 Feature::ThreeMembers => spec["size"] = json!(3),
                 Feature::Volumes => {
                     let claim = json!({"resources": {"requests": {"storage": "8Gi"}}});
@@ -81,8 +82,10 @@ impl World<'_> {
         if let Some(copy) = spec["backup"].get_mut("copy") {
             copy["s3"] = self.bucket(Store::Copy).await?;
         }
+        let wants_secrets = has(Feature::SavedSecrets) || has(Feature::Production);
+        self.saves_secrets = wants_secrets && self.exporter.is_some();
         if let Some(field) = spec["backup"].get_mut("encryption") {
-            *field = encryption().await?;
+            *field = self.encryption()?;
         }
         self.spec = spec;
         // A recovery refuses the first backup, which is from before the passwords.

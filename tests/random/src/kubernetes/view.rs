@@ -64,6 +64,12 @@ impl View {
         LATER_DATA.iter().any(|it| self.condition(it)["status"] == "True")
     }
 
+    /// The IDs of the keys in the key file.
+    pub fn key_ids(&self) -> Vec<String> {
+        let keys = items(&self.status()["backupServiceStatus"]["keys"]).iter();
+        keys.filter(|it| it["position"].is_number()).map(|it| text(&it["id"]).to_owned()).collect()
+    }
+
     /// Null if the cluster has no such condition.
     pub fn condition(&self, name: &str) -> &Value {
         let mut all = items(&self.status()["conditions"]).iter();

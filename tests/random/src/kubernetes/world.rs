@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
     time::Instant,
 };
 
@@ -15,6 +16,7 @@ use super::{
     client,
     objects::{CLUSTER, NAME, Objects, text},
     plan::Store,
+    site::Site,
     view::View,
 };
 use crate::{
@@ -24,7 +26,14 @@ use crate::{
 
 pub struct World<'a> {
     pub sandbox: &'a Sandbox,
+    pub site: &'a Site<'a>,
     pub objects: Objects,
+    /// The file with the escrow key.
+    pub escrow: PathBuf,
+    /// The binary with the command `export`, if the tested release has it.
+    pub exporter: Option<PathBuf>,
+    /// Whether encryption comes with `includeSecrets`.
+    pub saves_secrets: bool,
     /// Started when the first bucket is needed.
     pub s3: Option<Server>,
     /// The bucket that the copy has, or will get.
@@ -99,10 +108,14 @@ pub struct Work {
 }
 
 impl<'a> World<'a> {
-    pub fn new(sandbox: &'a Sandbox) -> Self {
+    pub fn new(site: &'a Site<'a>, escrow: PathBuf, exporter: Option<PathBuf>) -> Self {
         let mut world = Self {
-            sandbox,
-            objects: Objects::of(sandbox),
+            sandbox: site.sandbox,
+            site,
+            objects: Objects::of(site.sandbox),
+            escrow,
+            exporter,
+            saves_secrets: false,
             s3: None,
             far: "far".to_owned(),
             spec: Value::Null,

@@ -1,0 +1,231 @@
+//! The namespace is lost, and `export` brings the cluster back from a bucket.
+
+use std::{collections::BTreeMap, path::Path, process::Output, time::Instant};
+
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+use testbed::s3::SECRET_KEY;
+use tests::{
+    command::command,
+    scenario::{MANAGER, Poll, SIDECARS, TIMEOUT, until, within},
+};
+
+use super::{
+    client,
+    objects::{CLUSTER, NAME, SECRET, items, set, text},
+    plan::{Store, Twist},
+    requests::KEY_SECRET,
+    settle::{LIMIT, POLL},
+    view::View,
+    world::World,
+};
+use crate::{ledger::StateId, rules::Rule};
+
+/// The tester has destroyed the source, and does not wait three minutes until `export` can tell.
+const STOPPED: &str = "--allow-running-source";
+
+/// What the user has written down, besides the escrow key.
+struct Notes<'a> {
+    program: &'a Path,
+    store: Store,
+    key_ids: Vec<String>,
+}
+
+impl World<'_> {
+    /// Is skipped while a fault remains, and for a cluster that the manual does not promise to bring back.
+    pub async fn lose_namespace(&mut self, preferred: Store, twist: Twist) -> Result<bool> {
+        let mut stores = [preferred, Store::Copy, Store::First].into_iter();
+        let store = stores.find(|&store| self.is_bucket(store));
+        let (Some(store), Some(program)) = (store, self.exporter.clone()) else { return Ok(false) };
+        let is_locked_out = self.has("/auth") && !self.has("/TLS") && !self.saves_secrets;
+        if !self.has("/backup/encryption") || is_locked_out || !self.faults.is_empty() {
+            return Ok(false);
+        }
+        let Some(view) = self.await_promise(store == Store::Copy).await? else { return Ok(false) };
+        let notes = Notes { program: &program, store, key_ids: self.look().await?.key_ids() };
+        let credentials = self.objects.secret(client::CONNECTION).await?;
+        if self.saves_secrets {
+            self.await_saved_secrets(&notes).await?;
+        }
+        self.judge_running_source(&notes).await?;
+
+        self.begin_check(&view).await?;
+        self.observe().await?;
+        if twist == Twist::Hibernated {
+            self.stop("hibernated").await?;
+            self.settle().await?;
+        }
+        // A sidecar that is stopped gracefully would store the last write.
+        self.sandbox.kill_process(SIDECARS).await?;
+        let members = self.objects.members(&self.uid).await?;
+        self.destroy(&members, false).await?;
+        self.site.replace().await?;
+        self.sandbox.say("the namespace is new");
+        self.checkpoints.clear();
+        set(&mut self.spec, "hibernated", Value::Null);
+        set(&mut self.spec, "restore", Value::Null);
+        // `export` prints only the credentials of the store that it reads.
+        for other in [Store::First, Store::Copy] {
+            if self.is_bucket(other) && (other != store || twist == Twist::GitFirst) {
+                self.write_credentials(other, SECRET_KEY).await?;
+            }
+        }
+        if twist == Twist::GitFirst {
+            self.create_and_remove_empty_cluster().await?;
+        }
+
+        let has_final_backup = twist == Twist::Hibernated && store == Store::First;
+        self.rebuild(&notes, if has_final_backup { &[] } else { &[STOPPED] }).await?;
+        if self.saves_secrets {
+            self.judge_credentials(&credentials).await?;
+        }
+        self.resume_sync().await?;
+        Ok(true)
+    }
+
+    async fn export(&mut self, notes: &Notes<'_>, flags: &[&str]) -> Result<Output> {
+        let bucket = self.bucket_name(notes.store);
+        let server = self.server().await;
+        let mut export = command(notes.program);
+        export.env_clear().envs(server.environment());
+        export.args([
+            "export",
+            "--store",
+            &format!("s3://{bucket}?endpoint={}", server.endpoint()),
+        ]);
+        export.args(["--namespace", self.sandbox.namespace(), "--cluster", NAME]);
+        export.arg("--escrow-key").arg(&self.escrow);
+        export.args(notes.key_ids.iter().flat_map(|id| ["--key-id", id.as_str()]));
+        export.arg("--with-store-credentials").args(flags);
+        let output = within("export", TIMEOUT, export.output()).await?;
+        let output = output.with_context(|| format!("starting {}", notes.program.display()))?;
+        let (status, said) = (output.status, message(&output));
+        self.sandbox.say(&format!("    export from {bucket} {flags:?}: {status}: {said}"));
+        if !status.success() && (said.is_empty() || !output.stdout.is_empty()) {
+            return self.fail(Rule::Explained, "export", "it has failed with output, or silently");
+        }
+        Ok(output)
+    }
+
+    /// A new Secret may take minutes to reach a backup. Until then, `export --check` warns.
+    async fn await_saved_secrets(&mut self, notes: &Notes<'_>) -> Result<()> {
+        let start = Instant::now();
+        loop {
+            let said = message(&self.export(notes, &["--check"]).await?);
+            if !said.contains("warning: the backup has no") {
+                return Ok(());
+            }
+            if start.elapsed() > LIMIT {
+                return self.fail(Rule::Clients, "backup", &said);
+            }
+            tokio::time::sleep(POLL * 4).await;
+        }
+    }
+
+    /// Only a change log shows that a cluster is running.
+    async fn judge_running_source(&mut self, notes: &Notes<'_>) -> Result<()> {
+        if self.has("/backup/changeLog") && self.export(notes, &[]).await?.status.success() {
+            return self.fail(Rule::LaterData, "export", "it has accepted a running cluster");
+        }
+        Ok(())
+    }
+
+    /// Git applies the old manifest before anybody has run `export`. The user then follows the runbook.
+    async fn create_and_remove_empty_cluster(&mut self) -> Result<()> {
+        let empty = self.objects.apply(CLUSTER, NAME, json!({"spec": self.spec})).await?;
+        let reporting = until("the report of earlier data", LIMIT, async || {
+            let cluster = self.objects.get(CLUSTER, NAME).await?;
+            let view = View { cluster, members: Vec::new() };
+            Ok(Poll::ready_if(view.is_in("Running") && view.names_later_data(), || view.summary()))
+        });
+        if let Err(error) = reporting.await {
+            return self.fail(Rule::LaterData, "empty cluster", &format!("{error:#}"));
+        }
+        self.delete_and_wait(CLUSTER, NAME, &empty["metadata"]["uid"]).await?;
+        for secret in ["kv-client-ca", client::CONNECTION, "kv-root", KEY_SECRET] {
+            self.objects.delete(SECRET, secret).await?;
+        }
+        Ok(())
+    }
+
+    /// Applies the export, and compares the data with the revision that it has announced.
+    async fn rebuild(&mut self, notes: &Notes<'_>, flags: &[&str]) -> Result<()> {
+        let mut output = self.export(notes, flags).await?;
+        // The manual leaves the choice between several clusters of one name to the user.
+        if !output.status.success() && self.born > 0 && message(&output).contains("--uid") {
+            let uid = format!("--uid={}", self.uid);
+            output = self.export(notes, &[flags, &[uid.as_str()]].concat()).await?;
+        }
+        if !output.status.success() {
+            return self.fail(Rule::Protected, "export", &message(&output));
+        }
+        let announced = self.announced(&message(&output))?;
+        let manifests = String::from_utf8(output.stdout)?;
+        let apply = ["apply", "--server-side", "-f", "-"];
+        if let Err(error) = self.sandbox.kubectl(&apply, &manifests).await {
+            return self.fail(Rule::Protected, "apply", &format!("{error:#}"));
+        }
+
+        let cluster = self.objects.get(CLUSTER, NAME).await?;
+        text(&cluster["metadata"]["uid"]).clone_into(&mut self.uid);
+        self.spec["restore"] = cluster["spec"]["restore"].clone();
+        self.born = self.ledger.current() + 1;
+        self.is_exposed = true;
+        self.settle().await?;
+        if self.ledger[self.ledger.current()].data != self.ledger[announced].data {
+            let details = format!("export has announced state {announced}, but etcd has another");
+            return self.fail(Rule::Exact, "rebuild", &details);
+        }
+        Ok(())
+    }
+
+    /// The state that `export` has named. It must have everything outside the window.
+    fn announced(&mut self, said: &str) -> Result<StateId> {
+        let word = said.split(": revision ").nth(1).and_then(|rest| rest.split(' ').next());
+        let revision = word.and_then(|word| word.parse::<i64>().ok());
+        let found =
+            self.lineage().into_iter().find(|&id| Some(self.ledger[id].revision) == revision);
+        let Some(state) = found else {
+            return self.fail(Rule::Exact, "export", &format!("etcd never had this: {said}"));
+        };
+        let is_same = |&id: &StateId| self.ledger[id].data == self.ledger[state].data;
+        let is_last = state == self.ledger.current();
+        let is_within_window = is_last || self.work.may_serve.iter().any(is_same);
+        if !is_within_window {
+            let details = format!("state {state} is older than {:?}: {said}", self.work.may_serve);
+            return self.fail(Rule::Protected, "writes", &details);
+        }
+        self.work.may_serve.insert(state);
+        Ok(state)
+    }
+
+    /// A client still has the CA file, the certificate and the password from before the loss.
+    async fn judge_credentials(&mut self, old: &BTreeMap<String, String>) -> Result<()> {
+        let reading = until("a read with the old credentials", TIMEOUT, async || {
+            let mut client = client::connect_with(&self.objects, &self.uid, old).await?;
+            client::read(&mut client).await.map(|_| Poll::Ready(()))
+        });
+        match reading.await {
+            Ok(()) => Ok(()),
+            Err(error) => self.fail(Rule::Clients, "rebuild", &format!("{error:#}")),
+        }
+    }
+
+    /// Applies the user's manifest again, which may be newer than the saved one. The tester takes over kubectl's
+    /// fields, because it could not remove them otherwise.
+    async fn resume_sync(&mut self) -> Result<()> {
+        let cluster = self.objects.get(CLUSTER, NAME).await?;
+        let mut managers = items(&cluster["metadata"]["managedFields"]).to_vec();
+        for entry in managers.iter_mut().filter(|it| it["manager"] == "kubectl") {
+            entry["manager"] = json!(MANAGER);
+        }
+        self.objects.merge(CLUSTER, NAME, json!({"metadata": {"managedFields": managers}})).await?;
+        self.apply().await?;
+        self.begin_work();
+        self.settle().await
+    }
+}
+
+fn message(output: &Output) -> String {
+    String::from_utf8_lossy(&output.stderr).trim_end().to_owned()
+}

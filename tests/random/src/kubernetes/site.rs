@@ -1,0 +1,90 @@
+//! The namespace and its operator, which stand for a whole Kubernetes.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use k8s_openapi::api::core::v1::Namespace;
+use kube::{
+    Api,
+    api::{DeleteParams, Patch, PatchParams},
+};
+use serde_json::json;
+use tests::{
+    command::{command, run},
+    localkube::workspace,
+    scenario::{
+        Poll, Sandbox, TIMEOUT,
+        namespaced_operator::{self, Images},
+        request, until,
+    },
+};
+
+use super::{
+    objects::{BACKUP, CLUSTER, Objects, POD, text},
+    tag,
+};
+
+const SIDECAR: &str = "etcd-backup-sidecar";
+
+pub struct Site<'a> {
+    pub sandbox: &'a Sandbox,
+    pub binaries: Option<&'a Path>,
+    /// The address at which programs ask about their fault points.
+    pub points: String,
+}
+
+impl Site<'_> {
+    /// Deploys the operator. A release brings its own manifests.
+    pub async fn install(&self) -> Result<()> {
+        let release = self.binaries.filter(|folder| folder.join("deploy").is_dir());
+        let manifests = release.map_or_else(workspace, Path::to_owned);
+        let images = Images::tagged(&tag(self.binaries));
+        let asks = ("ETCD_FAULT_POINT", self.points.clone());
+        let deployed =
+            namespaced_operator::deploy_from(self.sandbox, &manifests, &images, &[asks]).await;
+        deployed.context("deploying the operator")
+    }
+
+    /// The binary with the command `export`. None for a release without that command.
+    pub async fn exporter(&self) -> Result<Option<PathBuf>> {
+        let Some(folder) = self.binaries else {
+            return Ok(Some(std::env::current_exe()?.with_file_name(SIDECAR)));
+        };
+        let program = folder.join(SIDECAR);
+        let help = run(command(&program).arg("--help"), TIMEOUT).await?;
+        Ok(help.lines().any(|line| line.trim_start().starts_with("export ")).then_some(program))
+    }
+
+    /// Deletes the namespace without grace periods and finalizers. Creates it again, with only a new operator.
+    pub async fn replace(&self) -> Result<()> {
+        let name = self.sandbox.namespace();
+        let objects = Objects::of(self.sandbox);
+        let namespaces: Api<Namespace> = Api::all(self.sandbox.client.clone());
+        request(namespaces.delete(name, &DeleteParams::default())).await?;
+        until("the end of the namespace", TIMEOUT, async || {
+            for pod in objects.list(POD, "").await? {
+                objects.delete(POD, text(&pod["metadata"]["name"])).await?;
+            }
+            for kind in [CLUSTER, BACKUP] {
+                for object in objects.list(kind, "").await? {
+                    let released = json!({"metadata": {"finalizers": null}});
+                    objects.merge(kind, text(&object["metadata"]["name"]), released).await?;
+                }
+            }
+            let Some(left) = request(namespaces.get_opt(name)).await? else {
+                return Ok(Poll::Ready(()));
+            };
+            // Without a change, Kubernetes looks at the namespace again only after minutes.
+            let round = (self.sandbox.age().as_secs() / 3).to_string();
+            let change = Patch::Merge(json!({"metadata": {"annotations": {"round": round}}}));
+            request(namespaces.patch(name, &PatchParams::default(), &change)).await?;
+            Ok(Poll::Pending(format!("{:?}", left.status)))
+        })
+        .await?;
+        // The garbage collector would otherwise race with the new operator's installation.
+        let rights = ["delete", "clusterrole,clusterrolebinding", name, "--ignore-not-found"];
+        self.sandbox.kubectl(&rights, "").await?;
+        self.sandbox.kubectl(&["create", "namespace", name], "").await?;
+        self.install().await
+    }
+}
