@@ -67,6 +67,14 @@ pub(crate) async fn plugin(progress: &Progress) -> Result<()> {
     Ok(())
 }
 
+/// Builds `etcd-backup-sidecar` beside this program, to run its commands on this machine.
+pub(crate) async fn sidecar(progress: &Progress) -> Result<()> {
+    let mut cargo = cargo_build(Profile::Dev);
+    let building = command::run(cargo.args(["--bin", "etcd-backup-sidecar"]), BUILD_LIMIT);
+    progress.step("compile etcd-backup-sidecar", Duration::from_mins(1), building).await?;
+    Ok(())
+}
+
 /// `cargo build`. `.cargo/config.toml` makes programs static.
 pub(crate) fn cargo_build(profile: Profile) -> tokio::process::Command {
     let mut cargo = command("cargo");

@@ -10,7 +10,7 @@ use tests::scenario::{Sandbox, XTASK};
 /// Less than nextest's limit, so that a demo that hangs fails with this test's own error.
 const LIMIT: Duration = Duration::from_mins(9);
 
-const STEPS: [&str; 23] = [
+const STEPS: [&str; 25] = [
     "install the operator",
     "start an S3 server",
     "create a cluster of three",
@@ -30,9 +30,11 @@ const STEPS: [&str; 23] = [
     "kill two of three with their data",
     "the survivor is saved, the cluster comes back",
     "compare it with what was acknowledged",
-    "encrypt, copy to a second bucket, and drill",
-    "destroy the first bucket and all members",
-    "the copy brings every key back",
+    "a cluster with TLS: encrypt, copy to a second bucket, and drill",
+    "write down one command, and test the escrow key",
+    "delete the whole namespace",
+    "that command brings the cluster back",
+    "a client's old certificate still works",
     "delete it all",
 ];
 

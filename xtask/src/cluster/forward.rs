@@ -1,4 +1,4 @@
-//! Forwards a local port to a ready member of a cluster, through the API server.
+//! Forwards a local port to a ready member of a cluster, or to another pod, through the API server.
 //!
 //! ```text
 //! client ── 127.0.0.1:PORT ── API server ── kubelet ── member
@@ -29,12 +29,44 @@ pub(crate) struct Forward {
     task: JoinHandle<()>,
 }
 
+#[derive(Clone)]
+enum Target {
+    /// Without `kept`, each connection reads the certificate from the cluster's Secret.
+    Member {
+        cluster: String,
+        kept: Option<TlsConnector>,
+    },
+    Pod {
+        name: &'static str,
+        port: u16,
+    },
+}
+
 impl Forward {
     /// Opens the port.
     pub(crate) async fn open(namespace: &Namespace, cluster: &str) -> Result<Self> {
+        Self::to(namespace, Target::Member { cluster: cluster.to_owned(), kept: None }).await
+    }
+
+    /// As [`Forward::open`], for a client that keeps the CA file and the certificate that it has now.
+    pub(crate) async fn keeping_certificate(namespace: &Namespace, cluster: &str) -> Result<Self> {
+        let tls = certificates(namespace, cluster).await?.context("the cluster has no TLS")?;
+        Self::to(namespace, Target::Member { cluster: cluster.to_owned(), kept: Some(tls) }).await
+    }
+
+    /// Opens a port that leads to a port of this pod.
+    pub(crate) async fn to_pod(
+        namespace: &Namespace,
+        name: &'static str,
+        port: u16,
+    ) -> Result<Self> {
+        Self::to(namespace, Target::Pod { name, port }).await
+    }
+
+    async fn to(namespace: &Namespace, target: Target) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.context("opening a local port")?;
         let url = format!("http://{}", listener.local_addr().context("opening a local port")?);
-        let task = tokio::spawn(serve(listener, namespace.clone(), cluster.to_owned()));
+        let task = tokio::spawn(serve(listener, namespace.clone(), target));
         Ok(Self { url, task })
     }
 
@@ -51,31 +83,37 @@ impl Drop for Forward {
 }
 
 /// A connection that fails is closed, and the client tries again.
-async fn serve(listener: TcpListener, namespace: Namespace, cluster: String) {
+async fn serve(listener: TcpListener, namespace: Namespace, target: Target) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => {
                 let Ok((client, _)) = accepted else { continue };
-                let (namespace, cluster) = (namespace.clone(), cluster.clone());
-                connections.spawn(async move { connect(client, &namespace, &cluster).await.ok() });
+                let (namespace, target) = (namespace.clone(), target.clone());
+                connections.spawn(async move { connect(client, &namespace, target).await.ok() });
             }
             Some(_) = connections.join_next() => {}
         }
     }
 }
 
-async fn connect(mut client: TcpStream, namespace: &Namespace, cluster: &str) -> Result<()> {
+async fn connect(mut client: TcpStream, namespace: &Namespace, target: Target) -> Result<()> {
     // Without this the system delays the second piece of an answer until the first is acknowledged.
     client.set_nodelay(true).context("setting up a connection")?;
-    let pods = namespace.member_pods(cluster).await?;
-    let member = pods.iter().find(|pod| is_ready(pod)).context("no member is ready")?;
+    let (name, port, tls) = match target {
+        Target::Pod { name, port } => (name.to_owned(), port, None),
+        Target::Member { cluster, kept } => {
+            let pods = namespace.member_pods(&cluster).await?;
+            let member = pods.iter().find(|pod| is_ready(pod)).context("no member is ready")?;
+            let tls = if kept.is_some() { kept } else { certificates(namespace, &cluster).await? };
+            (member.name_any(), ports::CLIENT, tls)
+        }
+    };
     let pods: Api<Pod> = namespace.all();
-    let name = member.name_any();
-    let ports = [ports::CLIENT];
+    let ports = [port];
     let mut forwarded = within("forwarding a port", pods.portforward(&name, &ports)).await?;
-    let mut member = forwarded.take_stream(ports::CLIENT).context("no stream was opened")?;
-    let Some(tls) = certificates(namespace, cluster).await? else {
+    let mut member = forwarded.take_stream(port).context("no stream was opened")?;
+    let Some(tls) = tls else {
         copy_bidirectional(&mut client, &mut member).await.context("forwarding")?;
         return Ok(());
     };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ::tests::command::{command, run};
+use ::tests::command::{command, run_with_input};
 use anyhow::Result;
 
 /// Time limit of one command. Applying a kustomization takes the longest.
@@ -28,10 +28,15 @@ impl Kubectl {
 
     /// Runs kubectl and returns its stdout.
     pub(crate) async fn run(&self, args: &[&str]) -> Result<String> {
+        self.run_with_input(args, "").await
+    }
+
+    /// As [`Kubectl::run`], with `input` on stdin.
+    pub(crate) async fn run_with_input(&self, args: &[&str], input: &str) -> Result<String> {
         let mut kubectl = command("kubectl");
         if let Some(context) = &self.context {
             kubectl.args(["--context", context]);
         }
-        Ok(run(kubectl.args(args), LIMIT).await?)
+        Ok(run_with_input(kubectl.args(args), input, LIMIT).await?)
     }
 }

@@ -3,6 +3,7 @@
 //! The demo and the benchmarks use this. Every call has a time limit, and a timeout is reported with the
 //! cluster's message.
 
+pub(crate) mod escrow;
 mod forward;
 mod kubectl;
 mod namespace;

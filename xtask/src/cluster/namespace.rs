@@ -54,6 +54,14 @@ impl Namespace {
         Self { client: client.clone(), name: name.to_owned() }
     }
 
+    /// Lets this program delete a namespace that it has created through another command.
+    pub(crate) async fn claim(&self) -> Result<()> {
+        let all: Api<Object> = Api::all(self.client.clone());
+        let label = Patch::Merge(json!({"metadata": {"labels": {MADE_BY: MANAGER}}}));
+        let params = PatchParams::default();
+        within("labeling the namespace", all.patch(&self.name, &params, &label)).await.map(drop)
+    }
+
     /// The API of one kind in this namespace.
     pub(crate) fn all<K>(&self) -> Api<K>
     where

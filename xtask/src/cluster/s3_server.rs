@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use testbed::s3::{FLAGS, SECRET_KEY, identities};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{Namespace, is_ready, within};
+use super::{Forward, Namespace, is_ready, within};
 use crate::servers;
 
 /// The name of the pod, its Service and its Secret.
@@ -42,11 +42,7 @@ impl S3Server {
 
     /// Starts the server as a pod of this image.
     pub(crate) async fn start_as_pod(namespace: &Namespace, image: &str) -> Result<Self> {
-        create::<Secret>(
-            namespace,
-            secret(CREDENTIALS_SECRET, "credentials", &credentials(SECRET_KEY)),
-        )
-        .await?;
+        Self::share_credentials(namespace).await?;
         create::<Secret>(namespace, secret(NAME, "identities.json", &identities())).await?;
         create::<Service>(namespace, service()).await?;
         create::<Pod>(namespace, pod(image)).await?;
@@ -88,15 +84,22 @@ impl S3Server {
         Ok(json!({"s3": policy.get("s3")}))
     }
 
-    /// Replaces the first bucket with an empty one.
-    pub(crate) async fn lose_first_bucket(&self, namespace: &Namespace) -> Result<()> {
-        let Self::Local(bucket) = self else {
-            ask(namespace, &format!("DELETE /buckets/{BUCKET}?recursive=true")).await?;
-            return ask(namespace, &format!("POST /buckets/{BUCKET}/")).await;
-        };
-        bucket.remove().await;
-        bucket.create(BUCKET).await;
-        Ok(())
+    /// Gives a namespace the Secret with the credentials.
+    pub(crate) async fn share_credentials(namespace: &Namespace) -> Result<()> {
+        let secret = secret(CREDENTIALS_SECRET, "credentials", &credentials(SECRET_KEY));
+        create::<Secret>(namespace, secret).await
+    }
+
+    /// If the server is a pod, forwards a local port to it, and puts that in place of its endpoint in a command.
+    pub(crate) async fn reach_from_here(
+        &self,
+        namespace: &Namespace,
+        command: &mut String,
+    ) -> Result<Option<Forward>> {
+        let Self::Pod { endpoint } = self else { return Ok(None) };
+        let forward = Forward::to_pod(namespace, NAME, S3_PORT).await?;
+        *command = command.replace(endpoint, forward.url());
+        Ok(Some(forward))
     }
 
     /// Keeps the server running when this program ends.

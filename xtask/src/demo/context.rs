@@ -42,7 +42,11 @@ pub(super) async fn show(
         "the namespace etcd-operator is there already, and the demo kills the operator in it: use \
          another Kubernetes, or uninstall that one first"
     );
-    crate::images::plugin(&::tests::progress::Progress::new()).await?;
+    let progress = ::tests::progress::Progress::new();
+    crate::images::plugin(&progress).await?;
+    if backups != Backups::LeftOut {
+        crate::images::sidecar(&progress).await?;
+    }
     let kustomization = kustomization(images)?;
     let setup = Setup::at(&client, context, &kustomization, backups).encrypted(is_encrypted);
     Box::pin(setup.run(keep, report)).await?;
@@ -50,7 +54,9 @@ pub(super) async fn show(
         eprintln!(
             "\nIt is all still up: kubectl --context {context} -n etcd-demo get etcd,backups,pods"
         );
-        eprintln!("To remove it: kubectl --context {context} delete namespace etcd-demo");
+        eprintln!(
+            "To remove it: kubectl --context {context} delete namespace etcd-demo-shop etcd-demo"
+        );
         eprintln!(
             "and then:     kubectl --context {context} delete -k {}",
             kustomization.display()

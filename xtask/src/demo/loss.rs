@@ -20,7 +20,7 @@ const MAX_LOSS: Duration = Duration::from_secs(5);
 const SERVED: u32 = 20;
 
 /// What to compare with after a loss.
-pub(super) struct Lost {
+struct Lost {
     /// The time of the kill.
     at: Instant,
     /// The number of recoveries before.
@@ -28,7 +28,7 @@ pub(super) struct Lost {
 }
 
 impl Lost {
-    pub(super) fn now(cluster: &Cluster) -> Self {
+    fn now(cluster: &Cluster) -> Self {
         Self { at: Instant::now(), recoveries: recoveries(cluster) }
     }
 }
@@ -79,10 +79,7 @@ async fn back_from_backup(demo: &DemoCluster<'_>, lost: &Lost) -> Result<(String
 }
 
 /// Waits until the recovery is finished, and shows the status meanwhile.
-pub(super) async fn recovered(
-    demo: &DemoCluster<'_>,
-    lost: &Lost,
-) -> Result<(String, LastRestoreStatus)> {
+async fn recovered(demo: &DemoCluster<'_>, lost: &Lost) -> Result<(String, LastRestoreStatus)> {
     let is_new = |now: &Cluster| recoveries(now) > lost.recoveries;
     demo.until(CLUSTER, is_new).await?;
     demo.show().await?;

@@ -15,9 +15,9 @@ mod local;
 mod loss;
 mod mistake;
 mod report;
-mod second_store;
 mod setup;
 mod stored_backups;
+mod worst_day;
 
 use std::process::ExitCode;
 
@@ -39,8 +39,10 @@ What it shows, on a real Kubernetes, while a client writes all the time:
      version, lease. What is missing of the last seconds is counted.
   4. Two of three are killed with their data. What the survivor holds is stored first; the
      cluster comes back with the last acknowledged write.
-  5. Backups are encrypted and copied to a second bucket, and a drill restores from each.
-     Then the first bucket and all members are destroyed, and the copy brings every key back.
+  5. Another cluster has TLS, and its backups are encrypted, copied to a second bucket and
+     proven by drills. Its whole namespace is deleted. The command that `kubectl etcd status`
+     has printed brings it back from the copy, and a client's old certificate still works. The
+     demo skips the three minutes after which a silent cluster counts as stopped.
 It ends with a table of what was done, how long each step took and what came out, and removes
 what it made. The exit code is 0 only if every step came out as it should.
 
@@ -51,8 +53,8 @@ Examples:
     cargo xtask demo --keep
   With encrypted clusters
     cargo xtask demo --tls
-  On a Kubernetes that you have. It makes the namespaces etcd-operator and etcd-demo, with an
-  S3 server in the latter, and deletes them again
+  On a Kubernetes that you have. It makes the namespaces etcd-operator, etcd-demo-shop and
+  etcd-demo, with an S3 server in the last, and deletes them again
     cargo xtask demo --context kind-kind \\
       --operator-image registry.example/etcd-operator:dev";
 

@@ -4,7 +4,7 @@
 //! lifecycle     a cluster loses a member, grows while the operator is killed, and shrinks
 //! mistake       keys are deleted, and a new cluster has them again
 //! loss          all members are killed with their data; then all but one
-//! second_store  drills, and a recovery after the first bucket and all members are gone
+//! worst_day     another cluster is lost with its namespace, and one command brings it back
 //! ```
 //!
 //! Meanwhile a client writes and the cluster is backed up.
@@ -18,11 +18,13 @@ use kube::Client;
 
 use super::demo_cluster::{DemoCluster, INTERVAL};
 use super::report::Report;
-use super::{lifecycle, loss, mistake, second_store};
+use super::{lifecycle, loss, mistake, worst_day};
 use crate::cluster::{Namespace, Operator, S3Server, manifests};
 use crate::interrupt::unless_interrupted;
 
 const NAMESPACE: &str = "etcd-demo";
+/// The namespace that is lost in the last part.
+const LOST_NAMESPACE: &str = "etcd-demo-shop";
 
 /// The store of the backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,7 +121,9 @@ impl<'a> Setup<'a> {
         };
         Box::pin(mistake::run(&demo, report)).await?;
         Box::pin(loss::run(&demo, report, written)).await?;
-        Box::pin(second_store::run(&demo, store, report)).await
+        let namespace = Namespace::create(self.client, LOST_NAMESPACE).await?;
+        let shop = DemoCluster::open(self, namespace, Some(store.policy())).await?;
+        Box::pin(worst_day::run(&demo, &shop, store, report)).await
     }
 
     /// Runs a step, and adds its result to the report.
@@ -166,9 +170,13 @@ impl<'a> Setup<'a> {
     /// Clusters first, then the operator, then the definitions: deleting a definition deletes its clusters.
     async fn remove(&self, before: &Before, report: &mut Report) -> Result<()> {
         let removing = async {
-            let namespace = Namespace::existing(self.client, NAMESPACE);
-            let clusters = Box::pin(namespace.delete_clusters()).await?;
-            namespace.delete().await?;
+            let mut clusters = 0;
+            // The second may have the S3 server.
+            for name in [LOST_NAMESPACE, NAMESPACE] {
+                let namespace = Namespace::existing(self.client, name);
+                clusters += Box::pin(namespace.delete_clusters()).await?;
+                namespace.delete().await?;
+            }
             let gone =
                 format!("clusters: {clusters}, each with a last backup where it has a policy");
             match before {
