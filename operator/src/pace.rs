@@ -16,6 +16,8 @@ const EACH_AT_REST: Duration = Duration::from_millis(180);
 const EACH_WAITING: Duration = Duration::from_millis(20);
 /// The same for the first reconciles after a start.
 const EACH_AT_START: Duration = Duration::from_millis(90);
+/// The pause after an error while clients are locked out, with few clusters.
+const DURING_OUTAGE: Duration = Duration::from_secs(1);
 /// With more clusters than this, reads of Secrets and new connections to sidecars become rarer for each.
 const AT_FULL_RATE: u32 = 200;
 /// So many clusters are all reconciled at once after a start.
@@ -55,6 +57,11 @@ impl Pace {
     /// The shortest pause of a cluster that waits.
     pub fn while_waiting(self) -> Duration {
         EACH_WAITING * self.waiting
+    }
+
+    /// The pause after an error while clients are locked out. All clusters may have that error at once.
+    pub fn during_outage(self) -> Duration {
+        DURING_OUTAGE.max(EACH_WAITING * self.clusters)
     }
 
     /// The time over which the first reconciles of clusters at rest are spread.

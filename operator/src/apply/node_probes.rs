@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt};
 
@@ -19,6 +20,7 @@ pub async fn follow(
     cluster: &ValidatedCluster,
     probes: &mut NodeProbes,
     there: &[Arc<Pod>],
+    now: Timestamp,
 ) {
     let (pods, name) = (Objects::<Pod>::new(client, &cluster.name.namespace), &cluster.name.name);
     for pod in there.iter().filter(|it| it.metadata.deletion_timestamp.is_none()) {
@@ -28,20 +30,21 @@ pub async fn follow(
             tracing::warn!(name, error = error.message(), "cannot delete a node probe");
         }
     }
-    for (number, node) in probes.wanted() {
+    for (number, node) in probes.wanted(now) {
         let pod = IMAGE_PULL.add_to(&probe_pod(cluster, number, &node));
         let created = pods.create(&pod, "creating a node probe").await;
         if let Err(error) = &created {
             let error = error.message();
             tracing::info!(name, node, error, "no node probe, so waiting for a heartbeat");
         }
-        probes.note_created(number, created.ok().and_then(|pod| pod.uid()));
+        probes.note_created(number, created.ok().and_then(|pod| pod.uid()), now);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use http::StatusCode;
+    use jiff::SignedDuration;
     use serde_json::{Value, json};
 
     use super::*;
@@ -49,6 +52,7 @@ mod tests {
     use crate::spec::validate;
 
     const PODS: &str = "/api/v1/namespaces/shop/pods";
+    const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
     fn cluster() -> ValidatedCluster {
         let metadata = json!({"name": "orders", "namespace": "shop", "uid": "u-1"});
@@ -74,7 +78,7 @@ mod tests {
         let mut probes = NodeProbes::default();
         for _ in 0..2 {
             probes.want(2, "rack-7".into());
-            follow(&client, &cluster(), &mut probes, &cached(&server, &json!({}))).await;
+            follow(&client, &cluster(), &mut probes, &cached(&server, &json!({})), NOW).await;
         }
         assert_eq!(server.changes(), [format!("POST {PODS}")]);
         assert_eq!(server.list(PODS)[0]["spec"]["nodeName"], "rack-7");
@@ -82,8 +86,28 @@ mod tests {
         let reported = cached(&server, &json!({"startTime": "2026-11-24T03:00:09Z"}));
         probes.note_answers(&reported);
         probes.want(2, "rack-7".into());
-        follow(&client, &cluster(), &mut probes, &reported).await;
+        follow(&client, &cluster(), &mut probes, &reported, NOW).await;
         assert!(server.list(PODS).is_empty());
+    }
+
+    #[tokio::test]
+    async fn two_more_probes_follow_an_unanswered_one_and_a_report_on_any_of_them_counts() {
+        let server = FakeApiServer::default();
+        let (client, _serving) = server.serve();
+        let mut probes = NodeProbes::default();
+        probes.want(2, "rack-7".into());
+        for (second, expected) in [(0, 1), (0, 1), (1, 2), (2, 3), (60, 3)] {
+            let (there, now) =
+                (cached(&server, &json!({})), NOW + SignedDuration::from_secs(second));
+            follow(&client, &cluster(), &mut probes, &there, now).await;
+            assert_eq!(server.list(PODS).len(), expected);
+            assert_eq!(probes.has_more(), expected < 3);
+        }
+        assert!(!probes.is_answered(2));
+        let reported = cached(&server, &json!({"startTime": "2026-11-24T03:00:09Z"}));
+        probes.note_answers(&reported[..1]);
+        assert!(probes.is_answered(2));
+        assert!(!reported.iter().any(|pod| probes.awaits(pod)));
     }
 
     #[tokio::test]
@@ -92,8 +116,9 @@ mod tests {
         let (client, _serving) = server.serve();
         let mut probes = NodeProbes::default();
         probes.want(2, "rack-7".into());
-        follow(&client, &cluster(), &mut probes, &[]).await;
-        follow(&client, &cluster(), &mut NodeProbes::default(), &cached(&server, &json!({}))).await;
+        follow(&client, &cluster(), &mut probes, &[], NOW).await;
+        follow(&client, &cluster(), &mut NodeProbes::default(), &cached(&server, &json!({})), NOW)
+            .await;
         assert!(server.list(PODS).is_empty());
     }
 
@@ -103,9 +128,9 @@ mod tests {
         server.refuse(&format!("POST {PODS}"), StatusCode::FORBIDDEN, "exceeded quota");
         let (client, _serving) = server.serve();
         let mut probes = NodeProbes::default();
-        for _ in 0..2 {
+        for now in [NOW, Timestamp::MAX] {
             probes.want(2, "rack-7".into());
-            follow(&client, &cluster(), &mut probes, &[]).await;
+            follow(&client, &cluster(), &mut probes, &[], now).await;
         }
         assert_eq!(server.changes().len(), 1);
         assert!(!probes.is_answered(2));

@@ -5,9 +5,13 @@
 
 use std::time::Duration;
 
+use api::v1beta1::{Cluster, Phase};
 use planner::Requeue;
 
+use crate::error::Error;
+use crate::observe::copy_source::frozen;
 use crate::pace::{Pace, Waiting};
+use crate::spec::in_place;
 
 const SOON: Duration = Duration::from_millis(200);
 const LATER: Duration = Duration::from_secs(3);
@@ -44,13 +48,36 @@ impl Backoff {
             Requeue::Later => LATER.mul_f64(growth).min(SLOWEST_LATER).max(pace.while_waiting()),
             Requeue::AtRest => pace.at_rest(),
         };
-        base.mul_f64(1.0 + fastrand::f64() / 5.0)
+        spread(base)
     }
+}
+
+/// The time until a failed reconcile is tried again.
+pub fn after_error(error: &Error, cluster: Option<&Cluster>) -> Duration {
+    let usual = error.retry_after();
+    let is_urgent = cluster.is_some_and(locks_clients_out);
+    spread(if is_urgent { usual.min(Pace::now().during_outage()) } else { usual })
+}
+
+/// Whether clients cannot write until the operator has finished its work.
+fn locks_clients_out(cluster: &Cluster) -> bool {
+    let Some(status) = &cluster.status else { return false };
+    matches!(status.phase, Some(Phase::NoQuorum | Phase::Recovering))
+        || status.restore.is_some()
+        || in_place::running(cluster).is_some()
+        || !status.served && frozen(cluster).is_some()
+}
+
+fn spread(pause: Duration) -> Duration {
+    pause.mul_f64(1.0 + fastrand::f64() / 5.0)
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::observe::state::fixture::state;
 
     const AT_REST: Duration = Duration::from_secs(15);
 
@@ -89,6 +116,17 @@ mod tests {
             backoff.next(Requeue::AtRest, false);
         }
         assert!(all[0].next(Requeue::Soon, false) < Duration::from_millis(300));
+    }
+
+    #[test]
+    fn an_error_is_retried_sooner_while_clients_are_locked_out() {
+        let error = Error::Clash { kind: "Pod", name: "kv-0003".into() };
+        let pause = |phase: &str| {
+            let current = state(&json!({"size": 3}), &json!({"served": true, "phase": phase}));
+            after_error(&error, Some(&current.cluster))
+        };
+        assert!(pause("Healing") >= error.retry_after());
+        assert!(pause("Recovering") < error.retry_after() / 2);
     }
 
     #[test]

@@ -22,7 +22,9 @@ use crate::controllers::context::Context;
 use crate::controllers::decision::decide;
 use crate::controllers::memory::ClusterMemory;
 use crate::controllers::report::{report, report_undecided};
-use crate::controllers::{calm_start, deletion, earlier_data, freeze, pod_shutdown};
+use crate::controllers::{
+    backoff, calm_start, deletion, earlier_data, evidence, freeze, pod_shutdown,
+};
 use crate::error::Error;
 use crate::k8s::requests::Urgency;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
@@ -138,7 +140,8 @@ async fn one_step(
         let attempt;
         (decided, attempt) = Box::pin(step::take(decided, key, ctx, history)).await?;
         outcome = postponed.keep(attempt).flatten();
-        Box::pin(step::probe_nodes(&decided, ctx, history)).await;
+        // `take` has read the pods of missed members by name.
+        Box::pin(evidence::probe_nodes(&decided.cluster, ctx, history)).await;
         if decided.plan.phase != Phase::Paused {
             Box::pin(joining::wake_learners(&decided.current.etcd)).await;
         }
@@ -158,8 +161,10 @@ async fn one_step(
         Some(error) if !has_changed => return Err(error),
         _ => {}
     }
-    let pause = memory.requeue.next(decided.plan.requeue, has_changed);
-    let is_at_rest = decided.plan.requeue == Requeue::AtRest && !has_changed;
+    let is_near = evidence::is_about_to_change(&decided.current, history);
+    let requeue = if is_near { Requeue::Soon } else { decided.plan.requeue };
+    let pause = memory.requeue.next(requeue, has_changed);
+    let is_at_rest = requeue == Requeue::AtRest && !has_changed;
     memory.routine_at = is_at_rest.then(|| Instant::now() + pause);
     Ok(Action::requeue(if stay.is_empty() { pause } else { pause.min(pod_shutdown::AGAIN) }))
 }
@@ -197,5 +202,5 @@ pub fn on_error(cluster: Arc<GuardedCluster>, error: &Error, ctx: Arc<Context>) 
             "reconcile failed"
         );
     }
-    Action::requeue(error.retry_after().mul_f64(1.0 + fastrand::f64() / 5.0))
+    Action::requeue(backoff::after_error(error, cluster.0.as_ref().ok()))
 }

@@ -15,13 +15,13 @@ use crate::apply::{needed_backup, restore_source, volume_sizes};
 use crate::certificates::cache::Certificates;
 use crate::clock::now;
 use crate::controllers::context::Context;
-use crate::controllers::freeze;
+use crate::controllers::{evidence, freeze};
 use crate::error::Error;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::observe::backups::archive;
 use crate::observe::history::History;
 use crate::observe::state::ClusterState;
-use crate::observe::{adoption, earlier_cluster, in_place, name_clash, node_probes, read};
+use crate::observe::{adoption, earlier_cluster, in_place, name_clash};
 use crate::spec::pod_template::PodTemplate;
 use crate::spec::{SpecProblem, ValidatedCluster, pitfalls, validate};
 use crate::status::root_user;
@@ -67,7 +67,7 @@ pub async fn decide(
     history: &mut History,
 ) -> Result<Option<Decision>, Error> {
     let (client, caches) = (&ctx.client, &ctx.caches);
-    let reading = Box::pin(read(client, caches, &ctx.certificates, key, from, history));
+    let reading = Box::pin(evidence::read(key, ctx, from, history));
     let Some(mut current) = reading.await? else { return Ok(None) };
     let shared = Box::pin(history.foreign_services.problem(client, &current, from, now())).await?;
     let old_etcd = Box::pin(history.old_etcd.problem(client, &current, now())).await;
@@ -88,8 +88,7 @@ pub async fn decide(
     let nodes = caches.nodes.as_ref().map(Store::state);
     current.observed.sharing =
         history.volume_nodes.sharing(client, nodes.as_deref(), &current, now()).await?;
-    history.missing_pods.probes.note_answers(&node_probes::pods(caches, &cluster));
-    let may_run = Box::pin(history.missing_pods.check(&current, client)).await?;
+    let may_run = Box::pin(evidence::collect(&current, &cluster, ctx, history)).await?;
     may_run.add_to(&mut current.observed, now());
 
     current.observed.running = Box::pin(adoption::find(client, &current, &cluster, caches)).await;

@@ -9,6 +9,7 @@ pub mod decision;
 pub mod deletion;
 pub mod earlier_data;
 pub mod etcd_restore;
+pub mod evidence;
 pub mod freeze;
 pub mod frozen_users;
 pub mod instance_label;

@@ -40,6 +40,8 @@ pub struct EtcdState {
     pub wrong: Corruption,
     /// The member IDs in the status, with their numbers.
     pub recorded: BTreeMap<MemberId, u32>,
+    /// The answers were [not awaited](crate::observe::short_reads), so their absence means nothing.
+    pub is_cut_short: bool,
 }
 
 impl EtcdState {
@@ -117,6 +119,11 @@ impl EtcdState {
     /// What all members report that answer.
     pub fn statuses(&self) -> impl Iterator<Item = &MemberStatus> {
         self.all_answers().filter_map(|answer| answer.status.as_ref().ok())
+    }
+
+    /// Whether any voter names a leader. It does so for a while after the loss of the quorum, too.
+    pub fn is_led(&self) -> bool {
+        self.statuses().any(|status| !status.is_learner && status.leader.is_some())
     }
 
     /// What this member reports.

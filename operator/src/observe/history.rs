@@ -20,6 +20,7 @@ use crate::observe::refused_pods::RefusedPods;
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::refused_writes::RefusedWrites;
 use crate::observe::shared_nodes::VolumeNodes;
+use crate::observe::short_reads::ShortReads;
 use crate::sidecar::comparison::Comparisons;
 use crate::sidecar::pins::BackupPin;
 
@@ -30,6 +31,8 @@ pub struct History {
     pub crash_loops: CrashLoops,
     /// Members without a pod, with the heartbeats of their nodes at that time.
     pub missing_pods: MissingPods,
+    /// The reads of etcd that were cut short.
+    pub short_reads: ShortReads,
     /// Since when nodes of local volumes are gone.
     pub lost_volume_nodes: LostVolumeNodes,
     /// The nodes on which the members' volumes can be used.

@@ -50,6 +50,7 @@ pub mod revisions;
 pub mod scheduling;
 pub mod shared_nodes;
 pub mod short_names;
+pub mod short_reads;
 pub mod state;
 pub mod suspects;
 pub mod unlabelled_pods;
@@ -83,6 +84,7 @@ use crate::observe::history::History;
 use crate::observe::maintenance_tasks::without_defragmented;
 use crate::observe::nodes::Nodes;
 use crate::observe::pods::dns;
+use crate::observe::short_reads::ShortReads;
 use crate::observe::state::ClusterState;
 use crate::observe::volumes::MemberVolumes;
 use crate::{clock, spec};
@@ -108,7 +110,7 @@ pub async fn read(
     let certificates = certificates.ensure(client, caches, &cluster, is_held, from);
     let certificates = Box::pin(certificates).await?;
     let access = certificates.connections.as_ref();
-    let members = members_of(client, caches, &cluster, &name, access, from);
+    let members = members_of(client, caches, &cluster, &name, access, from, &history.short_reads);
     let (pods, etcd) = Box::pin(members).await?;
     let etcd = match &certificates.old_members {
         Some(access) if old_members::are_asked(&cluster) => {
@@ -229,12 +231,18 @@ async fn members_of(
     name: &ClusterName,
     access: Option<&EtcdConnections>,
     from: ReadFrom,
+    short_reads: &ShortReads,
 ) -> Result<(BTreeMap<u32, Arc<Pod>>, EtcdState), Error> {
     let (uid, known) = (cluster.uid().unwrap_or_default(), record::cluster_id(cluster));
     let mut pods = owned_pods(client, caches, cluster, name, from).await?;
     let ask = async |pods: &BTreeMap<u32, Arc<Pod>>| {
         let (recorded, away) = (record::ids(cluster, name), nodes::away(caches, pods));
-        EtcdState { recorded, ..Box::pin(EtcdState::ask(pods, &away, name, known, access)).await }
+        let asking = Box::pin(EtcdState::ask(pods, &away, name, known, access));
+        let answered = match short_reads.limit(cluster, name, pods) {
+            Some(limit) => tokio::time::timeout(limit, asking).await.ok(),
+            None => Some(asking.await),
+        };
+        EtcdState { recorded, is_cut_short: answered.is_none(), ..answered.unwrap_or_default() }
     };
     if from == ReadFrom::Cached {
         let etcd = ask(&pods).await;

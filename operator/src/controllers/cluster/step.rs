@@ -6,7 +6,7 @@ use kube::runtime::reflector::ObjectRef;
 use planner::{Phase, Step};
 
 use crate::apply::step::StepRunner;
-use crate::apply::{end_members, leave_adopted, node_probes};
+use crate::apply::{end_members, leave_adopted};
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, decide};
@@ -16,7 +16,6 @@ use crate::error::Error;
 use crate::k8s::is_namespace_ending;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::metrics::{StepResult, step_name};
-use crate::observe;
 use crate::observe::history::History;
 use crate::status::outcome::StepOutcome;
 
@@ -85,15 +84,6 @@ pub async fn take(
             Ok((decided.after_refusal(why), Ok(None)))
         }
         attempt => Ok((decided, attempt.map(Some))),
-    }
-}
-
-/// Makes the nodes of missed members report. Follows [`take`], which has read their pods by name.
-pub async fn probe_nodes(decided: &Decision, ctx: &Context, history: &mut History) {
-    if !decided.cluster.desired.paused {
-        let there = observe::node_probes::pods(&ctx.caches, &decided.cluster);
-        let probes = &mut history.missing_pods.probes;
-        node_probes::follow(&ctx.client, &decided.cluster, probes, &there).await;
     }
 }
 

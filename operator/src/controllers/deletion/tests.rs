@@ -151,6 +151,15 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
         triggers.services.map(drop).collect::<()>().await;
     }));
     caches.services.filled().await;
+    let ctx = Context { started, ..context(client, caches) };
+    let object = table.get(CLUSTER).unwrap();
+    let guarded: GuardedCluster = serde_json::from_value(object).unwrap();
+    let history = Box::<History>::default();
+    Box::pin(reconcile(&guarded, &ctx, &history)).await
+}
+
+/// The context of a replica that has just started.
+pub(crate) fn context(client: kube::Client, caches: Caches) -> Context {
     let defaults = BackupDefaults {
         namespace: "ops".into(),
         sidecar_image: "sidecar:1".into(),
@@ -160,7 +169,7 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
     };
     let (watches, _triggers) = SidecarWatches::new();
     let mut registry = telemetry::Metrics::new("etcd_operator", "0.0.0");
-    let ctx = Context {
+    Context {
         event_recorder: EventRecorder::new(&client, "one"),
         client,
         caches,
@@ -170,18 +179,14 @@ async fn reconcile_since(started: Timestamp, table: &FakeApiServer) -> Result<Ac
         certificates: cache::CertificateCache::for_tests(),
         backup: BackupMemory::new(defaults, watches),
         drills: crate::apply::drill::turns::Turns::new(2),
-        started,
+        started: clock::now(),
         metrics: Metrics::register(registry.registry()),
         memories: crate::controllers::memory::Memories::default(),
         waiting: crate::controllers::waiting_pods::WaitingPods::default(),
         progress: Progress::new(),
         slots: Slots::default(),
         other_operators: other_operator::OtherOperators::new(Some("shop"), "shop"),
-    };
-    let object = table.get(CLUSTER).unwrap();
-    let guarded: GuardedCluster = serde_json::from_value(object).unwrap();
-    let history = Box::<History>::default();
-    Box::pin(reconcile(&guarded, &ctx, &history)).await
+    }
 }
 
 fn finalizers(table: &FakeApiServer) -> Value {

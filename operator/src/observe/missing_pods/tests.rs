@@ -216,8 +216,8 @@ fn refused_by_kubelet() -> serde_json::Value {
 async fn a_member_is_gone_once_its_kubelet_has_reported_on_a_probe_that_followed_the_miss() {
     let (mut missing, current) = (MissingPods::default(), without_address());
     assert!(is_unconfirmed(&mut missing, &current).await);
-    assert_eq!(missing.probes.wanted(), [(2, "rack-7".to_owned())]);
-    missing.probes.note_created(2, Some("new".into()));
+    assert_eq!(missing.probes.wanted(clock::now()), [(2, "rack-7".to_owned())]);
+    missing.probes.note_created(2, Some("new".into()), clock::now());
     for (pod, why) in [
         (probe("new", &json!({"phase": "Pending"})), "the node is cut off"),
         (probe("new", &json!({"phase": "Failed"})), "no kubelet has written that"),
@@ -238,7 +238,7 @@ async fn a_member_is_gone_once_its_kubelet_has_reported_on_a_probe_that_followed
 async fn a_heartbeat_counts_while_the_probe_is_pending_and_ends_the_wait_for_it() {
     let (mut missing, current) = (MissingPods::default(), without_address());
     assert!(is_unconfirmed(&mut missing, &current).await);
-    missing.probes.note_created(2, Some("new".into()));
+    missing.probes.note_created(2, Some("new".into()), clock::now());
     let lease = json!({"metadata": {}, "spec": {"renewTime": "2026-11-24T03:00:09.000000Z"}});
     let path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/rack-7";
     let (client, _serving) = FakeApiServer::with(&[(path, lease)]).serve();
@@ -253,7 +253,7 @@ async fn the_node_of_a_member_with_a_volume_is_not_probed() {
         MemberVolume { terminating: false, holds: Some(0xc), node_away: None, is_closed: false };
     current.observed.volumes.insert(2, volume);
     assert!(is_unconfirmed(&mut missing, &current).await);
-    assert_eq!(missing.probes.wanted(), []);
+    assert_eq!(missing.probes.wanted(clock::now()), []);
 }
 
 /// The operator calls the member there once its pod is gone.
