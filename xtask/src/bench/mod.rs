@@ -17,6 +17,7 @@ mod members;
 mod moving;
 mod operator;
 mod protection;
+mod rebuild;
 mod restore;
 mod standalone;
 mod undo;
@@ -56,6 +57,8 @@ pub(crate) enum Bench {
     History(history::Options),
     /// What a restore costs, beside `etcdutl snapshot restore`, and how long a cluster does not serve
     Restore(restore::Options),
+    /// What `export` costs, and how soon it brings back a cluster that was lost with its namespace
+    Rebuild(rebuild::Options),
     /// What encryption costs, `copy` beside rclone, and a sidecar with keys, a copy and a drill
     Protection(protection::Options),
     /// What one operator needs for many clusters, which are simulated, and how soon it acts on a loss
@@ -102,6 +105,9 @@ impl Bench {
             }
             Self::Restore(options) => {
                 return Box::pin(restore::run(&options)).await.map(|()| ExitCode::SUCCESS);
+            }
+            Self::Rebuild(options) => {
+                return Box::pin(rebuild::run(&options)).await.map(|()| ExitCode::SUCCESS);
             }
             Self::Protection(options) => {
                 return Box::pin(protection::run(&options)).await.map(|()| ExitCode::SUCCESS);

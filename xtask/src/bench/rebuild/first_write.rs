@@ -1,0 +1,120 @@
+//! Measures a rebuild on the local Kubernetes: from the command to the first write of a client with its old
+//! certificate.
+
+use std::time::{Duration, Instant};
+
+use ::tests::progress::Progress;
+use ::tests::scenario::{Poll, until};
+use anyhow::{Context, Result, bail};
+use kube::Client;
+use serde_json::json;
+
+use super::kib;
+use crate::bench::backup::data;
+use crate::bench::deploy_operator;
+use crate::bench::figure::Figure;
+use crate::cluster::escrow::{Escrow, Rebuild};
+use crate::cluster::{
+    Address, Connect, Forward, Kubectl, Namespace, S3Server, is_cluster_ready, manifests,
+};
+use crate::images::{Profile, programs_folder};
+use crate::interrupt::unless_interrupted;
+
+const NAMESPACE: &str = "bench-rebuild";
+const CLUSTER: &str = "bench";
+const BACKUP: &str = "last";
+const LIMIT: Duration = Duration::from_mins(5);
+/// The precision with which the first write is measured.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) async fn measure(megabytes: u64, runs: u8, progress: &Progress) -> Result<Vec<Figure>> {
+    let (client, operator, was_there) = deploy_operator(progress).await?;
+    let measured = unless_interrupted(Box::pin(lose(&client, megabytes, runs, progress))).await;
+    Namespace::existing(&client, NAMESPACE).delete().await?;
+    if !was_there {
+        operator.delete(&manifests("operator")).await?;
+    }
+    measured
+}
+
+/// One cluster is lost `runs` times.
+async fn lose(
+    client: &Client,
+    megabytes: u64,
+    runs: u8,
+    progress: &Progress,
+) -> Result<Vec<Figure>> {
+    let namespace = Namespace::create(client, NAMESPACE).await?;
+    let store = S3Server::start_locally(&namespace).await?;
+    let escrow = Escrow::generate()?;
+    let preparing = Box::pin(prepare(&namespace, &store, &escrow, megabytes));
+    let expected = Duration::from_secs(20 + megabytes / 3);
+    let old_client = progress.step("a cluster with a backup", expected, preparing).await?;
+    let attached = attached_bytes(&store).await?;
+    let kubectl = Kubectl::new(None);
+    let programs = programs_folder(Profile::Release)?;
+    let rebuild = Rebuild::note(&escrow, &kubectl, (&namespace, CLUSTER), &programs).await?;
+    let mut took = Vec::new();
+    for _ in 0..runs {
+        namespace.until(CLUSTER, LIMIT, |_| {}, is_cluster_ready).await?;
+        let deleting = Box::pin(namespace.clone().delete());
+        progress.step("delete the namespace", Duration::from_secs(20), deleting).await?;
+        let rebuilding = Box::pin(first_write(&rebuild, &old_client));
+        took.push(progress.step("rebuild the cluster", Duration::from_secs(20), rebuilding).await?);
+    }
+    Ok(vec![
+        Figure::new("from the command to the first put", "s", Some(45.0), took),
+        Figure::new("the spec and the Secrets in a backup", "KiB", Some(32.0), vec![kib(attached)]),
+    ])
+}
+
+/// Returns a client's connection.
+async fn prepare(
+    namespace: &Namespace,
+    store: &S3Server,
+    escrow: &Escrow,
+    megabytes: u64,
+) -> Result<Forward> {
+    let mut policy = store.policy();
+    policy.as_object_mut().context("the backup policy has no fields")?.extend([
+        ("backupIntervalInSecond".to_owned(), json!(3600)),
+        ("encryption".to_owned(), escrow.policy()),
+    ]);
+    namespace
+        .apply_spec(CLUSTER, &json!({"size": 3, "TLS": {"auto": {}}, "backup": policy}))
+        .await?;
+    namespace.until(CLUSTER, LIMIT, |_| {}, is_cluster_ready).await?;
+    let forward = Forward::keeping_certificate(namespace, CLUSTER).await?;
+    Box::pin(data::fill(forward.url(), megabytes * 1_000_000)).await?;
+    namespace.back_up(CLUSTER, BACKUP).await?;
+    until("the backup", LIMIT, async || {
+        let stored = namespace.stored(CLUSTER).await?;
+        let is_stored = stored.iter().any(|it| it.metadata.name.as_deref() == Some(BACKUP));
+        Ok(Poll::ready_if(is_stored, || "it is not stored".to_owned()))
+    })
+    .await?;
+    Ok(forward)
+}
+
+/// The size of the newest backup's attachments.
+async fn attached_bytes(store: &S3Server) -> Result<u64> {
+    let S3Server::Local(bucket) = store else { bail!("the S3 server is not local") };
+    let files = bucket.files("v1").await?;
+    let newest = files.iter().rfind(|file| file.ends_with("/files.age"));
+    let newest = newest.context("no backup has attachments")?;
+    Ok(bucket.read(&format!("v1/{newest}")).await?.len().try_into()?)
+}
+
+async fn first_write(rebuild: &Rebuild<'_>, old_client: &Forward) -> Result<f64> {
+    let start = Instant::now();
+    rebuild.run().await?;
+    let address = Address(old_client.url().to_owned());
+    let put = async || anyhow::Ok(address.connect().await?.put(b"bench/rebuilt", b"1").await?);
+    let putting = async {
+        while Box::pin(put()).await.is_err() {
+            tokio::time::sleep(INTERVAL).await;
+        }
+    };
+    tokio::time::timeout(LIMIT, putting).await.context("no put was acknowledged in time")?;
+    Ok(start.elapsed().as_secs_f64())
+}
