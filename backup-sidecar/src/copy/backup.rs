@@ -15,7 +15,7 @@ use archive_reader::Finding;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use jiff::Timestamp;
-use sha2::{Digest as _, Sha256};
+use snapshot::Hasher;
 
 use super::attachments;
 use super::objects::{in_target, put};
@@ -178,7 +178,7 @@ async fn read(
         download::object(Arc::new(side.store.clone()), archive, manifest)?;
     let what = format!("backup {} in {}", manifest.id, side.store.name());
     let (mut stored, mut sha256) =
-        (download::stored(&what, origin, manifest.stored.size), Sha256::new());
+        (download::stored(&what, origin, manifest.stored.size), Hasher::new());
     while let Some(bytes) = stored.try_next().await? {
         sha256.update(&bytes);
         if let Some(upload) = &mut upload {

@@ -1,9 +1,9 @@
 //! Writes the database of a [`RestorePlan`] into a file.
 //!
 //! ```text
-//! backup ─> SHA-256 ─> gunzip ─┬─> check: raw digest, structure
-//!                              └─> snapshot.db ─┬─> the log is appended, or
-//! log pieces ─> log/ ───────────────────────────┴─> rebuilt.db replaces snapshot.db
+//! backup ─> gunzip ─┬─> check: raw digest, structure
+//!                   └─> snapshot.db ─┬─> the log is appended, or
+//! log pieces ─> log/ ────────────────┴─> rebuilt.db replaces snapshot.db
 //! ```
 //!
 //! The caller syncs the file.
@@ -91,7 +91,7 @@ impl Reader {
 
     async fn download(&self, plan: &RestorePlan, to: &Destination<'_>) -> Result<DatabaseFile> {
         let manifest = &plan.manifest;
-        let download = Download::unproven(self.data.data(&plan.archive, manifest)?, manifest)?;
+        let download = Download::for_restore(self.data.data(&plan.archive, manifest)?, manifest)?;
         let path = to.folder.join(Destination::SNAPSHOT);
         match download::run(download, manifest, &path, to).await {
             Err(Error::Store(archive::Error::NotFound(_))) => Err(Error::Vanished(manifest.id)),

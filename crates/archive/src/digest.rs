@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use snapshot::Hasher;
 
 /// A SHA-256.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -14,7 +15,9 @@ pub struct Digest([u8; 32]);
 impl Digest {
     /// The digest of these bytes.
     pub fn of(bytes: &[u8]) -> Self {
-        Self(Sha256::digest(bytes).into())
+        let mut hasher = Hasher::new();
+        hasher.update(bytes);
+        hasher.into()
     }
 
     /// The digest as bytes.
@@ -32,6 +35,12 @@ impl From<[u8; 32]> for Digest {
 impl From<Sha256> for Digest {
     fn from(digest: Sha256) -> Self {
         Self(digest.finalize().into())
+    }
+}
+
+impl From<Hasher> for Digest {
+    fn from(hasher: Hasher) -> Self {
+        Self(hasher.finish())
     }
 }
 

@@ -9,7 +9,8 @@
 //!
 //! [`Download::next`] returns raw bytes before all are checked. The bytes must not be used until it has returned
 //! [`None`]: then the sizes and digests of the stored and the raw bytes match the manifest. With [`Download::unproven`]
-//! the caller checks the digest of the raw bytes. Both channels are bounded, so a slow caller slows down the reading.
+//! and [`Download::for_restore`] the caller checks the digest of the raw bytes. Both channels are bounded, so a slow caller
+//! slows down the reading.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -37,7 +38,7 @@ mod decrypt;
 mod inbox;
 mod resume;
 
-use check::{Decoding, Expected};
+use check::{Decoding, Digests, Expected};
 use decrypt::Decryption;
 use inbox::Inbox;
 
@@ -45,6 +46,8 @@ pub use resume::{persist, retry};
 
 /// Pieces that wait in each channel. Pieces of a store have at most 1 MiB, those of the decoder 256 KiB.
 const MAX_WAITING: usize = 4;
+/// Fewer stored bytes are hashed within milliseconds, so there is no time to save.
+const LARGE: u64 = 1 << 20;
 
 /// The source of the stored bytes of a backup.
 #[async_trait]
@@ -82,16 +85,23 @@ impl Download {
 
     /// Begins to read a backup from another source, such as the API of the sidecar. Fails for unknown encodings.
     pub fn of(origin: Arc<dyn Origin>, manifest: &Manifest) -> Result<Self> {
-        Self::begin(origin, manifest, true)
+        Self::begin(origin, manifest, Digests::Both)
     }
 
     /// Like [`Self::of`], for callers that compute the SHA-256 of the raw bytes themselves, as `snapshot::Checker`
     /// does, and check it with [`prove`]. Computing the digest twice would take half a second for each GB.
     pub fn unproven(origin: Arc<dyn Origin>, manifest: &Manifest) -> Result<Self> {
-        Self::begin(origin, manifest, false)
+        Self::begin(origin, manifest, Digests::Stored)
     }
 
-    fn begin(origin: Arc<dyn Origin>, manifest: &Manifest, is_proven: bool) -> Result<Self> {
+    /// Like [`Self::unproven`], but does not hash the stored bytes of a large backup. The caller's digest of the raw bytes
+    /// still finds all damage to the database. It misses a change that leaves it intact, such as one in a gzip header.
+    pub fn for_restore(origin: Arc<dyn Origin>, manifest: &Manifest) -> Result<Self> {
+        let digests = if manifest.stored.size < LARGE { Digests::Stored } else { Digests::Neither };
+        Self::begin(origin, manifest, digests)
+    }
+
+    fn begin(origin: Arc<dyn Origin>, manifest: &Manifest, digests: Digests) -> Result<Self> {
         let what = format!("backup {}", manifest.id);
         let decoding = if origin.is_raw() {
             Decoding::None
@@ -100,7 +110,7 @@ impl Download {
         } else {
             Decoding::Gzip
         };
-        let expected = Expected::of(manifest, decoding, is_proven);
+        let expected = Expected::of(manifest, decoding, digests);
         let received = Arc::new(AtomicU64::new(0));
         let (send_stored, stored) = mpsc::channel(MAX_WAITING);
         let (send_raw, raw) = mpsc::channel(MAX_WAITING);
@@ -162,7 +172,7 @@ pub fn stored(what: &str, origin: Arc<dyn Origin>, size: u64) -> BoxStream<'stat
     stream::poll_fn(move |context| bytes.poll_recv(context)).boxed()
 }
 
-/// Checks the digest of the raw bytes after [`Download::unproven`].
+/// Checks the digest of the raw bytes after [`Download::unproven`] or [`Download::for_restore`].
 pub fn prove(manifest: &Manifest, raw_sha256: Digest) -> Result<()> {
     if manifest.raw.sha256 == raw_sha256 {
         return Ok(());

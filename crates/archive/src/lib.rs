@@ -39,6 +39,7 @@ pub mod layout;
 pub mod location;
 pub mod log;
 pub mod manifest;
+mod pool;
 pub mod prune;
 pub mod retention;
 pub mod store;

@@ -35,6 +35,7 @@ pub mod objects;
 mod parts;
 mod reading;
 pub mod s3;
+mod scattered;
 
 pub(crate) use environment::Environment;
 pub use keyed::Keyed;

@@ -20,10 +20,8 @@ mod scan;
 mod spread;
 mod tree;
 
-use sha2::{Digest as _, Sha256};
-
 use crate::{
-    Alarm, Contents, Error, MetaFlaw, Result,
+    Alarm, Contents, Error, Hasher, MetaFlaw, Result,
     meta::{META_BYTES, Meta},
 };
 use pages::Pages;
@@ -46,7 +44,7 @@ pub struct Checked {
 /// Checks a snapshot in the order of its bytes, in pieces of any size.
 #[derive(Debug, Default)]
 pub struct Checker {
-    hasher: Sha256,
+    hasher: Hasher,
     size: u64,
     /// The first bytes of a page that is not complete yet.
     part: Vec<u8>,
@@ -144,7 +142,7 @@ impl Checker {
 
     /// The SHA-256 that must follow the pages pushed so far.
     pub(crate) fn digest(&self) -> [u8; DIGEST] {
-        self.hasher.clone().finalize().into()
+        self.hasher.clone().finish()
     }
 
     /// Returns the result after the last byte. `size` and `sha256` are those of the file that
@@ -161,13 +159,13 @@ impl Checker {
         if pages.seen() != meta.pages || self.part.len() != DIGEST {
             return Err(self.wrong_size());
         }
-        if self.hasher.clone().finalize().as_slice() != self.part {
+        if self.digest().as_slice() != self.part {
             return Err(Error::Digest);
         }
         self.hasher.update(&self.part);
         let shared = std::mem::take(&mut pages.shared).into_parts();
         let (contents, alarms) = Tree::new(&pages, &meta, &shared).contents()?;
-        Ok((Checked { size: self.size, sha256: self.hasher.finalize().into(), contents }, alarms))
+        Ok((Checked { size: self.size, sha256: self.hasher.finish(), contents }, alarms))
     }
 
     /// The memory that the checker uses, in bytes.

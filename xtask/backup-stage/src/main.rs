@@ -1,15 +1,20 @@
 //! Runs one stage of a backup alone, for the benchmark.
 //!
 //! `backup-stage stream ETCD-URL [MB/S]` | `backup-stage check FILE` | `backup-stage gzip FILE` | `backup-stage upload FILE STORE-URL`
+//!
+//! `backup-stage hashes` prints how many MB a second each library hashes.
 
+use std::hint::black_box;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use archive::{gzip::Compressor, location::Location, store};
+use aws_lc_rs::digest;
 use bytes::Bytes;
 use etcd::{Endpoint, MemberClient, Timeouts, Window};
 use sha2::{Digest, Sha256};
+use snapshot::Hasher;
 use tokio::{io::AsyncReadExt, time::Instant};
 
 /// The size of the pieces in which a backup moves data.
@@ -26,7 +31,12 @@ async fn main() -> Result<()> {
         ["check", file] => check(Path::new(file)).await,
         ["gzip", file] => gzip(Path::new(file)).await,
         ["upload", file, store] => upload(Path::new(file), store).await,
-        _ => bail!("give one of: stream URL, check FILE, gzip FILE, upload FILE STORE"),
+        ["hashes"] => {
+            hash_speed("sha2", Sha256::digest);
+            hash_speed("aws-lc", |bytes| digest::digest(&digest::SHA256, bytes));
+            Ok(())
+        }
+        _ => bail!("give one of: stream URL, check FILE, gzip FILE, upload FILE STORE, hashes"),
     }
 }
 
@@ -57,7 +67,7 @@ async fn check(file: &Path) -> Result<()> {
 /// Compresses, and computes the digest of the result.
 async fn gzip(file: &Path) -> Result<()> {
     let processors = std::thread::available_parallelism()?.get();
-    let (mut compressor, mut digest) = (Compressor::new(processors), Sha256::new());
+    let (mut compressor, mut digest) = (Compressor::new(processors), Hasher::new());
     pieces(file, async |piece| {
         compressor.push(piece).await?.iter().for_each(|member| digest.update(member));
         Ok(())
@@ -76,6 +86,18 @@ async fn upload(file: &Path, store: &str) -> Result<()> {
     upload.finish().await?;
     store.delete(&key).await?;
     Ok(())
+}
+
+/// Prints the MB a second of the fastest round, which other programs have disturbed least.
+fn hash_speed<T>(library: &str, hash: impl Fn(&'static [u8]) -> T) {
+    static MEGABYTE: [u8; 1_000_000] = [0; _];
+    let round = |_| {
+        let start = Instant::now();
+        black_box(hash(black_box(&MEGABYTE)));
+        start.elapsed()
+    };
+    let fastest = (0..100).map(round).min().unwrap_or_default();
+    println!("{library} {:.0}", fastest.as_secs_f64().recip());
 }
 
 async fn pieces(file: &Path, mut take: impl AsyncFnMut(Bytes) -> Result<()>) -> Result<()> {

@@ -2,8 +2,7 @@
 
 use archive::digest::Digest;
 use bytes::Bytes;
-use sha2::{Digest as _, Sha256};
-use snapshot::{Checked, Checker};
+use snapshot::{Checked, Checker, Hasher};
 use tokio::{
     sync::mpsc,
     task::{JoinHandle, spawn_blocking},
@@ -49,7 +48,7 @@ impl Check {
 }
 
 fn run(mut arriving: mpsc::Receiver<Passing>) -> Result<Found, snapshot::Error> {
-    let (mut checker, mut stored_size, mut stored) = (Checker::new(), 0_u64, Sha256::new());
+    let (mut checker, mut stored_size, mut stored) = (Checker::new(), 0_u64, Hasher::new());
     while let Some(passing) = arriving.blocking_recv() {
         match passing {
             Passing::Raw(bytes) => checker.push(&bytes)?,

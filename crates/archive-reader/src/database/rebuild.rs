@@ -16,7 +16,6 @@ use archive::{
     manifest::Raw,
     timeline::{self, OtherUsers, Pieces},
 };
-use sha2::{Digest as _, Sha256};
 use snapshot::{
     ReadAt,
     build::{self, Options},
@@ -151,12 +150,12 @@ impl Work {
 /// Fails if the file no longer has the pages that were downloaded. Then the disk is at fault, and the backup is good.
 fn read_back(path: &Path, raw: &Raw) -> io::Result<()> {
     let mut pages = File::open(path)?.take(raw.size.saturating_sub(DIGEST));
-    let (mut sha256, mut chunk) = (Sha256::new(), vec![0; 256 << 10]);
+    let (mut sha256, mut chunk) = (snapshot::Hasher::new(), vec![0; 256 << 10]);
     while let length @ 1.. = pages.read(&mut chunk)? {
         sha256.update(chunk.get(..length).unwrap_or_default());
     }
     // The digest behind the pages may be overwritten by now.
-    sha256.update(sha256.clone().finalize());
+    sha256.update(&sha256.clone().finish());
     if Digest::from(sha256) == raw.sha256 {
         return Ok(());
     }
@@ -204,7 +203,7 @@ mod tests {
     #[test]
     fn bytes_that_a_disk_changed_say_nothing_about_the_backup() {
         let (file, pages) = (tempfile::NamedTempFile::new().unwrap(), vec![7; 400_000]);
-        let mut bytes = [&pages[..], &Sha256::digest(&pages)].concat();
+        let mut bytes = [&pages[..], Digest::of(&pages).as_bytes()].concat();
         let raw =
             Raw { size: 400_032, sha256: Digest::of(&bytes), unknown: serde_json::Map::new() };
         for (changed, is_same) in [(400_001, true), (399_999, false)] {

@@ -1,7 +1,7 @@
 //! Decompresses and compares with the manifest, on its own thread.
 
 use bytes::Bytes;
-use sha2::{Digest as _, Sha256};
+use snapshot::Hasher;
 use tokio::sync::mpsc::Sender;
 
 use super::{decrypt::Decryption, inbox::Inbox};
@@ -20,20 +20,35 @@ pub(super) enum Decoding {
     Encrypted(Decryption),
 }
 
+/// The digests that a download compares with the manifest.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Digests {
+    Both,
+    Stored,
+    Neither,
+}
+
 /// The sizes and digests in the manifest.
 pub(super) struct Expected {
-    stored: (u64, Digest),
     decoding: Decoding,
+    stored_size: u64,
+    /// Absent if the digest of the raw bytes is enough.
+    stored_sha256: Option<Digest>,
     raw_size: u64,
     /// Absent if the caller checks it.
     raw_sha256: Option<Digest>,
 }
 
 impl Expected {
-    pub(super) fn of(manifest: &Manifest, decoding: Decoding, checks_raw_digest: bool) -> Self {
+    pub(super) fn of(manifest: &Manifest, decoding: Decoding, digests: Digests) -> Self {
         let Manifest { stored, raw, .. } = manifest;
-        let raw_sha256 = checks_raw_digest.then_some(raw.sha256);
-        Self { stored: (stored.size, stored.sha256), decoding, raw_size: raw.size, raw_sha256 }
+        Self {
+            decoding,
+            stored_size: stored.size,
+            stored_sha256: (digests != Digests::Neither).then_some(stored.sha256),
+            raw_size: raw.size,
+            raw_sha256: (digests == Digests::Both).then_some(raw.sha256),
+        }
     }
 }
 
@@ -73,15 +88,14 @@ fn decode(
         }
         Decoding::Gzip => {
             let mut decoder = Unpacker::new(what, expected.raw_size, pass_on);
-            let mut stored_count = Count::new(true);
+            let mut stored_count = Count::new(expected.stored_sha256.is_some());
             while let Some(bytes) = stored.next() {
                 let bytes = bytes?;
                 stored_count.add(&bytes);
                 decoder.push(&bytes)?;
             }
             decoder.finish()?;
-            let (stored_size, stored_sha256) = expected.stored;
-            stored_count.compare(what, "stored", stored_size, Some(stored_sha256))?;
+            stored_count.compare(what, "stored", expected.stored_size, expected.stored_sha256)?;
         }
     }
     raw_count.compare(what, "decoded", expected.raw_size, expected.raw_sha256)
@@ -94,12 +108,12 @@ fn dropped() -> Error {
 /// Computes the size and, if needed, the digest.
 struct Count {
     size: u64,
-    sha256: Option<Sha256>,
+    sha256: Option<Hasher>,
 }
 
 impl Count {
     fn new(has_digest: bool) -> Self {
-        Self { size: 0, sha256: has_digest.then(Sha256::new) }
+        Self { size: 0, sha256: has_digest.then(Hasher::new) }
     }
 
     fn add(&mut self, bytes: &[u8]) {

@@ -178,6 +178,27 @@ async fn every_disagreement_with_the_manifest_is_found() {
     }
 }
 
+#[tokio::test]
+async fn only_a_large_restore_accepts_a_change_that_leaves_the_raw_bytes_intact() {
+    const TIME_IN_HEADER: usize = 4;
+    for (length, is_large) in [(1000, false), (2 << 20, true)] {
+        let raw = testbed::noise(length);
+        let mut stored = gzip(&raw);
+        let manifest = manifest(&raw, &stored);
+        let origin = |stored: &[u8]| breaking(stored.to_vec(), Vec::new());
+
+        stored[TIME_IN_HEADER] ^= 1;
+        let verifying = Download::unproven(origin(&stored), &manifest).unwrap();
+        assert_eq!(whole(verifying).await.unwrap_err().reason(), "Damaged");
+        let restoring = Download::for_restore(origin(&stored), &manifest).unwrap();
+        assert!(whole(restoring).await.ok() == is_large.then_some(raw));
+
+        stored[length / 2] ^= 4;
+        let restoring = Download::for_restore(origin(&stored), &manifest).unwrap();
+        assert_eq!(whole(restoring).await.unwrap_err().reason(), "Damaged");
+    }
+}
+
 #[test]
 fn an_encoding_that_is_not_known_is_refused() {
     let mut manifest = manifest(b"", b"");

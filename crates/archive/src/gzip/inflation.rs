@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 use std::thread::available_parallelism;
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use libdeflater::{DecompressionError, Decompressor};
 use tokio::{sync::oneshot, task::spawn_blocking};
 
 use super::header::raw_length;
+use crate::pool::Pool;
 
 /// More threads would only wait for the SHA-256 of their output. Each member in flight needs memory for itself and its
 /// raw bytes, a little more than 1 MiB.
@@ -22,18 +23,10 @@ pub(super) const LONGEST_RAW: usize = 4 << 20;
 static THREADS: LazyLock<usize> =
     LazyLock::new(|| available_parallelism().map_or(1, NonZeroUsize::get).min(MAX_THREADS));
 
-type Spare = Arc<Mutex<Vec<Vec<u8>>>>;
-
 #[derive(Debug, Default)]
 pub(super) struct Inflation {
     in_flight: VecDeque<oneshot::Receiver<Result<Bytes, &'static str>>>,
-    spare: Spare,
-}
-
-/// Raw bytes whose memory is reused, which saves clearing it and its page faults.
-struct Buffer {
-    bytes: Vec<u8>,
-    spare: Spare,
+    pool: Pool,
 }
 
 impl Inflation {
@@ -44,12 +37,12 @@ impl Inflation {
     }
 
     pub(super) fn begin(&mut self, member: Bytes) {
-        let bytes = self.spare.lock().unwrap_or_else(PoisonError::into_inner).pop();
-        let mut raw = Buffer { bytes: bytes.unwrap_or_default(), spare: self.spare.clone() };
+        let pool = self.pool.clone();
         let (send, decoded) = oneshot::channel();
         self.in_flight.push_back(decoded);
         drop(spawn_blocking(move || {
-            let decoded = decode(&member, &mut raw.bytes).map(|()| Bytes::from_owner(raw));
+            let mut raw = pool.take();
+            let decoded = decode(&member, &mut raw).map(|()| pool.lend(raw));
             // The result is dropped if reading has failed.
             drop(send.send(decoded));
         }));
@@ -59,19 +52,6 @@ impl Inflation {
     pub(super) fn next(&mut self) -> Option<Result<Bytes, &'static str>> {
         let decoded = self.in_flight.pop_front()?.blocking_recv();
         Some(decoded.unwrap_or(Err("decompression ended early")))
-    }
-}
-
-impl AsRef<[u8]> for Buffer {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-impl Drop for Buffer {
-    fn drop(&mut self) {
-        let mut spare = self.spare.lock().unwrap_or_else(PoisonError::into_inner);
-        spare.push(std::mem::take(&mut self.bytes));
     }
 }
 

@@ -1,8 +1,9 @@
 //! Separates gzip members by the lengths in their headers.
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
 use super::header::{self, HEADER};
+use crate::pool::Pool;
 
 /// The longest member that is kept in memory. Our members have at most 1 MiB of raw bytes.
 const LONGEST: usize = 5 << 20;
@@ -19,6 +20,7 @@ pub(super) enum Piece {
 #[derive(Debug, Default)]
 pub(super) struct Members {
     part: BytesMut,
+    pool: Pool,
     /// Set after the first member without its length in the header.
     is_other: bool,
 }
@@ -36,7 +38,12 @@ impl Members {
             }
             match header::length(&self.part).filter(|length| *length <= LONGEST) {
                 Some(length) if length <= self.part.len() => {
-                    return Some(Piece::Member(self.part.split_to(length).freeze()));
+                    // Splitting it off would need new memory for the next bytes, which costs more than a copy.
+                    let mut member = self.pool.take();
+                    member.clear();
+                    member.extend_from_slice(self.part.get(..length)?);
+                    self.part.advance(length);
+                    return Some(Piece::Member(self.pool.lend(member)));
                 }
                 Some(_) => return None,
                 None => self.is_other = true,

@@ -1,16 +1,8 @@
-//! Compresses a block into a gzip member, with the faster of two levels if that costs little space.
+//! Compresses a block into a gzip member, with the faster of two encoders if that costs little space.
 //!
-//! For Kubernetes objects level 1 of libdeflate needs half the time of level 6, and the result is a tenth larger.
-//! For some other data it is half as large again. So from time to time a block is compressed with both levels, and
-//! the result decides about the next blocks.
-//!
-//! Size left, and processor time for each GB, of objects of a real API server:
-//!
-//! | | protobuf | JSON |
-//! |---|---|---|
-//! | level 1 | 20.1 %, 6.4 s | 21.0 %, 7.1 s |
-//! | level 6 | 18.7 %, 11.7 s | 18.8 %, 11.1 s |
-//! | `gzip -6` | 18.9 %, 24 s | 18.9 %, 30 s |
+//! For Kubernetes objects the crate `deflate` needs a quarter of the time of libdeflate's level 6, and the result is a
+//! tenth larger. For some other data it is half as large again. So from time to time a block is compressed with both,
+//! and the result decides about the next blocks.
 
 use std::fmt;
 use std::sync::{
@@ -19,22 +11,21 @@ use std::sync::{
 };
 
 use bytes::Bytes;
-use flate2::Crc;
-use libdeflater::{CompressionLvl, Compressor};
+use libdeflater::{CompressionLvl, Compressor, crc32};
 
 use super::header::{self, HEADER, TRAILER};
 use crate::error::{Error, Result};
+use crate::pool::Pool;
 
 /// The raw bytes of one member. Members are compressed independently of each other; with 1 MiB that costs less than one
 /// percent of the size.
 pub const BLOCK: usize = 1 << 20;
-/// Measured with the database of a control plane: 354 MB/s, 24.8 % of the size, where zlib-rs at 6 has
-/// 181 MB/s and 24.5 %, and `gzip -6` 24.7 %.
-const QUICK: i32 = 1;
 /// For most data two percent smaller than `gzip -6`, with about the speed of zlib-rs.
 const SMALL: i32 = 6;
 /// One block in this many is compressed twice, which costs a few percent of the time.
-const SAMPLE_INTERVAL: u64 = 64;
+const SAMPLE_INTERVAL: u64 = 128;
+/// Shorter blocks always get the slower level. It takes them less than a millisecond, and has smaller headers.
+const SHORTEST_QUICK: usize = 64 << 10;
 /// The result of the faster level may be a sixth larger. Processor time beside an etcd is more expensive than space
 /// in a store, and no block of Kubernetes objects needed more in the measurements.
 const MAX_LOSS: usize = 6;
@@ -53,22 +44,24 @@ impl Levels {
     }
 }
 
-/// The compressors and the buffer of one thread.
+/// The encoder and the buffers of one thread.
 pub(super) struct Packer {
     levels: Arc<Levels>,
-    quick: Compressor,
     /// Created when it is first needed.
-    small: Option<Compressor>,
-    packed: Vec<u8>,
+    quick: Option<Box<deflate::Encoder>>,
+    members: Pool,
 }
 
 impl Packer {
-    pub(super) fn new(levels: Arc<Levels>) -> Result<Self> {
-        Ok(Self { levels, quick: compressor(QUICK)?, small: None, packed: Vec::new() })
+    pub(super) fn new(levels: Arc<Levels>) -> Self {
+        Self { levels, quick: None, members: Pool::default() }
     }
 
     /// Compresses at most one block.
     pub(super) fn pack(&mut self, raw: &[u8]) -> Result<Bytes> {
+        if raw.len() < SHORTEST_QUICK {
+            return self.small(raw);
+        }
         let number = self.levels.blocks.fetch_add(1, Ordering::Relaxed);
         if number.is_multiple_of(SAMPLE_INTERVAL) {
             let quick = self.quick(raw)?;
@@ -85,35 +78,31 @@ impl Packer {
     }
 
     fn quick(&mut self, raw: &[u8]) -> Result<Bytes> {
-        member(&mut self.quick, &mut self.packed, raw)
+        let deflated = self.quick.get_or_insert_default().compress(raw);
+        let bug = || failed(&"the encoder failed; please report this as a bug");
+        Ok(member(deflated.ok_or_else(bug)?, raw, &self.members))
     }
 
-    fn small(&mut self, raw: &[u8]) -> Result<Bytes> {
-        let small = match &mut self.small {
-            Some(small) => small,
-            none => none.insert(compressor(SMALL)?),
-        };
-        member(small, &mut self.packed, raw)
+    /// Does not keep its compressor, which has 650 kB and is rarely needed.
+    fn small(&self, raw: &[u8]) -> Result<Bytes> {
+        let level = CompressionLvl::new(SMALL).map_err(|error| failed(&format!("{error:?}")))?;
+        let mut small = Compressor::new(level);
+        let mut deflated = vec![0; small.deflate_compress_bound(raw.len())];
+        let length = small.deflate_compress(raw, &mut deflated).map_err(|error| failed(&error))?;
+        deflated.truncate(length);
+        Ok(member(&deflated, raw, &self.members))
     }
 }
 
-fn compressor(level: i32) -> Result<Compressor> {
-    let level = CompressionLvl::new(level).map_err(|error| failed(&format!("{error:?}")))?;
-    Ok(Compressor::new(level))
-}
-
-fn member(deflate: &mut Compressor, packed: &mut Vec<u8>, raw: &[u8]) -> Result<Bytes> {
-    packed.resize(deflate.deflate_compress_bound(raw.len().max(BLOCK)), 0);
-    let length = deflate.deflate_compress(raw, packed).map_err(|error| failed(&error))?;
-    let packed = packed.get(..length).unwrap_or_default();
-    // Allocates the exact size: members may have to wait for the store.
-    let mut member = Vec::with_capacity(HEADER.saturating_add(length).saturating_add(TRAILER));
+fn member(deflated: &[u8], raw: &[u8], pool: &Pool) -> Bytes {
+    let mut member = pool.take();
+    member.clear();
+    // Allocates no more than needed: members may have to wait for the store.
+    member.reserve_exact(deflated.len().saturating_add(HEADER + TRAILER));
     header::begin(&mut member);
-    member.extend_from_slice(packed);
-    let mut crc = Crc::new();
-    crc.update(raw);
-    header::end(&mut member, crc.sum(), crc.amount());
-    Ok(member.into())
+    member.extend_from_slice(deflated);
+    header::end(&mut member, crc32(raw), u32::try_from(raw.len()).unwrap_or(u32::MAX));
+    pool.lend(member)
 }
 
 impl fmt::Debug for Packer {
@@ -140,7 +129,7 @@ mod tests {
 
     fn packer() -> (Arc<Levels>, Packer) {
         let levels = Arc::new(Levels::default());
-        (levels.clone(), Packer::new(levels).unwrap())
+        (levels.clone(), Packer::new(levels))
     }
 
     #[test]
@@ -163,9 +152,16 @@ mod tests {
     }
 
     #[test]
+    fn a_short_block_gets_the_slower_level() {
+        let mut packer = Packer::new(Arc::new(Levels::quick()));
+        let raw = text(1000);
+        assert_eq!(packer.pack(&raw).unwrap(), packer.small(&raw).unwrap());
+    }
+
+    #[test]
     fn a_change_of_the_data_is_noticed() {
         let (levels, mut packer) = packer();
-        let (noise, text) = (noise(10_000), text(10_000));
+        let (noise, text) = (noise(SHORTEST_QUICK), text(SHORTEST_QUICK));
         for _ in 0..SAMPLE_INTERVAL {
             packer.pack(&noise).unwrap();
         }

@@ -43,7 +43,7 @@ impl Workers {
         wanted: usize,
     ) -> Result<oneshot::Receiver<Result<Bytes>>> {
         if self.started < wanted {
-            let (waiting, packer) = (self.waiting.clone(), Packer::new(self.levels.clone())?);
+            let (waiting, packer) = (self.waiting.clone(), Packer::new(self.levels.clone()));
             let thread = thread::Builder::new().name("gzip".to_owned());
             thread.spawn(move || work(&waiting, packer)).map_err(|error| failed(&error))?;
             self.started = self.started.saturating_add(1);

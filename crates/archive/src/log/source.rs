@@ -5,7 +5,7 @@ use std::io::Read;
 use std::sync::mpsc::{Receiver, channel};
 
 use bytes::{Bytes, BytesMut};
-use sha2::{Digest as _, Sha256};
+use snapshot::Hasher;
 
 use crate::{
     digest::Digest,
@@ -43,7 +43,7 @@ pub(super) struct Source<R> {
     decoded: Receiver<Bytes>,
     buffer: BytesMut,
     /// `None` if no digest is needed.
-    taken: Option<Sha256>,
+    taken: Option<Hasher>,
 }
 
 impl<R: Read> Source<R> {
@@ -62,7 +62,7 @@ impl<R: Read> Source<R> {
             }),
             decoded,
             buffer: BytesMut::new(),
-            taken: Some(Sha256::new()),
+            taken: Some(Hasher::new()),
         }
     }
 

@@ -1,18 +1,23 @@
 //! Joins small pieces into parts of one size.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
-/// A part that is being filled. Its memory is allocated with the first byte.
+use crate::pool::Pool;
+
+/// A part that is being filled. Its memory is allocated with the first byte, or is that of a dropped part.
 #[derive(Debug, Default)]
 pub struct Parts {
-    filling: BytesMut,
+    filling: Vec<u8>,
+    pool: Pool,
 }
 
 impl Parts {
     /// Moves bytes into the part, and gives the part once it has `size` bytes.
     pub fn fill(&mut self, bytes: &mut Bytes, size: usize) -> Option<Bytes> {
         if self.filling.capacity() == 0 {
-            self.filling = BytesMut::with_capacity(size);
+            self.filling = self.pool.take();
+            self.filling.clear();
+            self.filling.reserve_exact(size);
         }
         let room = size.saturating_sub(self.filling.len());
         let piece = bytes.split_to(room.min(bytes.len()));
@@ -22,7 +27,7 @@ impl Parts {
 
     /// The bytes of the incomplete part.
     pub fn rest(&mut self) -> Bytes {
-        std::mem::take(&mut self.filling).freeze()
+        self.pool.lend(std::mem::take(&mut self.filling))
     }
 }
 
@@ -48,5 +53,19 @@ mod tests {
             got.extend_from_slice(&parts.rest());
             assert_eq!(got, whole, "in pieces of {piece}");
         }
+    }
+
+    #[test]
+    fn the_memory_of_a_part_is_reused_only_after_its_last_slice_is_dropped() {
+        let mut parts = Parts::default();
+        let first = parts.fill(&mut "plum".into(), 4).unwrap().slice(..2);
+        let second = parts.fill(&mut "pear".into(), 4).unwrap();
+        assert_eq!([&first, &second], ["pl", "pear"]);
+        let address = first.as_ptr();
+        drop(first);
+        assert_eq!(parts.fill(&mut "fig".into(), 4), None);
+        let third = parts.rest();
+        assert_eq!(third, "fig");
+        assert_eq!(third.as_ptr(), address);
     }
 }

@@ -9,7 +9,11 @@ use super::{Commit, Objects};
 use crate::{
     error::{Error, Result},
     key::Key,
-    store::{Moved, PARTS_IN_FLIGHT, Store, Upload, Uploaded, limits::with_timeout, parts::Parts},
+    store::{
+        Moved, PARTS_IN_FLIGHT, Store, Upload, Uploaded,
+        limits::with_timeout,
+        scattered::{ScatteredParts, length},
+    },
 };
 
 /// The temporary name of an upload is the key of the object, this text and a number.
@@ -33,7 +37,7 @@ pub(in crate::store) struct ObjectUpload {
     /// The temporary path before the rename. Without a rename, the path of the target.
     staged: Path,
     inner: Box<dyn MultipartUpload>,
-    parts: Parts,
+    parts: ScatteredParts,
     moved: Moved,
     /// Each task gives the size of its part.
     in_flight: JoinSet<object_store::Result<usize>>,
@@ -52,7 +56,8 @@ impl ObjectUpload {
         let begun = store.inner.put_multipart(&staged);
         let inner = store.call("uploading", target, begun).await?;
         let (store, target) = (store.clone(), target.clone());
-        let (parts, moved, in_flight) = (Parts::default(), Moved::default(), JoinSet::new());
+        let (parts, moved, in_flight) =
+            (ScatteredParts::default(), Moved::default(), JoinSet::new());
         Ok(Self { store, target, staged, inner, parts, moved, in_flight, written: 0 })
     }
 
@@ -61,12 +66,12 @@ impl ObjectUpload {
         self.staged.as_ref()
     }
 
-    async fn send(&mut self, part: Bytes) -> Result<()> {
+    async fn send(&mut self, part: Vec<Bytes>) -> Result<()> {
         while self.in_flight.len() >= PARTS_IN_FLIGHT {
             self.wait_for_part().await?;
         }
-        let length = part.len();
-        let put = self.inner.put_part(part.into());
+        let length = length(&part);
+        let put = self.inner.put_part(part.into_iter().collect());
         self.in_flight.spawn(async move { put.await.map(|()| length) });
         Ok(())
     }

@@ -3,6 +3,7 @@
 //! A slow upload may take as long as it needs, but one without progress is aborted. The SDK itself only has
 //! timeouts for the whole call.
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -34,8 +35,9 @@ impl Sent {
     }
 
     /// A body that the SDK can send again for each attempt.
-    pub(super) fn body(&self, bytes: &Bytes) -> ByteStream {
-        let (bytes, sent) = (bytes.clone(), self.clone());
+    pub(super) fn body(&self, bytes: &[Bytes]) -> ByteStream {
+        let bytes: VecDeque<_> = bytes.iter().filter(|it| !it.is_empty()).cloned().collect();
+        let sent = self.clone();
         let body = SdkBody::retryable(move || {
             SdkBody::from_body_1_x(Pieces { left: bytes.clone(), sent: sent.clone() })
         });
@@ -65,7 +67,8 @@ impl Sent {
 }
 
 struct Pieces {
-    left: Bytes,
+    /// None of them is empty.
+    left: VecDeque<Bytes>,
     sent: Sent,
 }
 
@@ -77,11 +80,12 @@ impl Body for Pieces {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        if self.left.is_empty() {
-            return Poll::Ready(None);
+        let Some(buffer) = self.left.front_mut() else { return Poll::Ready(None) };
+        let length = PIECE.min(buffer.len());
+        let piece = buffer.split_to(length);
+        if buffer.is_empty() {
+            self.left.pop_front();
         }
-        let length = PIECE.min(self.left.len());
-        let piece = self.left.split_to(length);
         self.sent.own.add(length);
         self.sent.all.add(length);
         Poll::Ready(Some(Ok(Frame::data(piece))))
@@ -92,7 +96,8 @@ impl Body for Pieces {
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(u64::try_from(self.left.len()).unwrap_or(u64::MAX))
+        let length: usize = self.left.iter().map(Bytes::len).sum();
+        SizeHint::with_exact(u64::try_from(length).unwrap_or(u64::MAX))
     }
 }
 
@@ -105,7 +110,8 @@ mod tests {
         let all = Moved::default();
         for times in 1..3 {
             let (sent, bytes) = (Sent::with_total(&all), Bytes::from(vec![7; PIECE * 2 + 1]));
-            let length = sent.body(&bytes).collect().await.unwrap().into_bytes().len();
+            let buffers = [bytes.slice(..5), Bytes::new(), bytes.slice(5..)];
+            let length = sent.body(&buffers).collect().await.unwrap().into_bytes().len();
             let count = u64::try_from(length).unwrap();
             assert_eq!((length, sent.own.count()), (bytes.len(), count));
             assert_eq!(all.count(), times * count);

@@ -31,7 +31,7 @@ impl S3 {
 
 /// The call requires a checksum. The SDK sends a CRC-32, which older stores do not know.
 fn add_md5(request: &mut HttpRequest) {
-    if let Some(sum) = request.body().bytes().map(md5) {
+    if let Some(sum) = request.body().bytes().map(|body| md5(&[body])) {
         request.headers_mut().insert("content-md5", sum);
     }
 }

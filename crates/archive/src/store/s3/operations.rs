@@ -83,8 +83,9 @@ impl Store for S3 {
         if self.is_there(key).await? {
             return compare(self, key, &bytes).await;
         }
-        match self.put(key, &bytes, lock_until, None).await {
-            Ok(_) if !self.has_conditional_writes(key, &bytes, lock_until).await => {
+        let body = [bytes.clone()];
+        match self.put(key, &body, lock_until, None).await {
+            Ok(_) if !self.has_conditional_writes(key, &body, lock_until).await => {
                 tokio::time::sleep(SETTLE_TIME).await;
             }
             Ok(_) | Err(Error::AlreadyExists(_)) => {}

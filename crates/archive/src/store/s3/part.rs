@@ -14,7 +14,7 @@ use super::{
 use crate::{
     error::{Error, Result},
     key::Key,
-    store::limits::retry_throttled,
+    store::{limits::retry_throttled, scattered::length},
 };
 
 pub(super) struct Part {
@@ -23,7 +23,7 @@ pub(super) struct Part {
     /// The upload ID.
     pub(super) upload: String,
     pub(super) number: i32,
-    pub(super) bytes: Bytes,
+    pub(super) bytes: Vec<Bytes>,
     pub(super) sent: Sent,
     /// The same for all parts of an upload. Without a checksum a part has its MD5.
     pub(super) has_checksum: bool,
@@ -67,7 +67,7 @@ impl Part {
         let part = part
             .upload_id(upload)
             .part_number(*number)
-            .content_length(i64::try_from(bytes.len()).unwrap_or(i64::MAX))
+            .content_length(i64::try_from(length(bytes)).unwrap_or(i64::MAX))
             .set_checksum_sha256(sha256.clone())
             .set_content_md5(md5)
             .body(sent.body(bytes));

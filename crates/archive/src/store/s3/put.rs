@@ -6,6 +6,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use jiff::Timestamp;
 use md5::{Digest as _, Md5};
+use snapshot::Hasher;
 
 use super::{
     body::Sent,
@@ -15,10 +16,9 @@ use super::{
     features::{Features, OptionalHeaders, with_fallbacks},
 };
 use crate::{
-    digest::Digest,
     error::{Error, Result},
     key::Key,
-    store::{Moved, limits::retry_throttled},
+    store::{Moved, limits::retry_throttled, scattered::length},
 };
 
 /// The metadata key that distinguishes uploads of the same object.
@@ -38,7 +38,7 @@ impl S3 {
     pub(super) async fn put(
         &self,
         key: &Key,
-        bytes: &Bytes,
+        bytes: &[Bytes],
         lock_until: Option<Timestamp>,
         upload: Option<&Tracking>,
     ) -> Result<Option<String>> {
@@ -57,7 +57,7 @@ impl S3 {
     pub(super) async fn has_conditional_writes(
         &self,
         key: &Key,
-        bytes: &Bytes,
+        bytes: &[Bytes],
         lock_until: Option<Timestamp>,
     ) -> bool {
         let Features { checksums, conditions, .. } = &*self.features;
@@ -77,7 +77,7 @@ impl S3 {
     async fn put_once(
         &self,
         key: &Key,
-        bytes: &Bytes,
+        bytes: &[Bytes],
         lock_until: Option<Timestamp>,
         upload: Option<&Tracking>,
         headers: OptionalHeaders,
@@ -89,7 +89,7 @@ impl S3 {
         let put = self.client()?.put_object().bucket(&*self.bucket).key(self.path(key));
         let put = put
             .set_if_none_match(headers.condition.then(|| "*".to_owned()))
-            .content_length(i64::try_from(bytes.len()).unwrap_or(i64::MAX))
+            .content_length(i64::try_from(length(bytes)).unwrap_or(i64::MAX))
             .set_checksum_sha256(headers.checksum.then(|| checksum(bytes)))
             .set_content_md5((!headers.checksum).then(|| md5(bytes)))
             .set_server_side_encryption(encryption)
@@ -113,11 +113,15 @@ impl S3 {
 }
 
 /// The SHA-256 in Base64.
-pub(super) fn checksum(bytes: &[u8]) -> String {
-    BASE64_STANDARD.encode(Digest::of(bytes).as_bytes())
+pub(super) fn checksum(bytes: &[Bytes]) -> String {
+    let mut hasher = Hasher::new();
+    for buffer in bytes {
+        hasher.update(buffer);
+    }
+    BASE64_STANDARD.encode(hasher.finish())
 }
 
 /// The MD5 in Base64, for stores without other checksums. It detects accidental damage, and object lock accepts it.
-pub(super) fn md5(bytes: &[u8]) -> String {
-    BASE64_STANDARD.encode(Md5::digest(bytes))
+pub(super) fn md5(bytes: &[impl AsRef<[u8]>]) -> String {
+    BASE64_STANDARD.encode(bytes.iter().fold(Md5::new(), Md5::chain_update).finalize())
 }

@@ -21,8 +21,8 @@ use crate::{
     error::{Error, Result},
     key::Key,
     store::{
-        Moved, PART, PARTS_IN_FLIGHT, Upload, Uploaded, limits::retry_throttled, parts::Parts,
-        retry,
+        Moved, PART, PARTS_IN_FLIGHT, Upload, Uploaded, limits::retry_throttled, retry,
+        scattered::ScatteredParts,
     },
 };
 
@@ -34,7 +34,7 @@ pub(super) struct S3Upload {
     key: Key,
     lock_until: Option<Timestamp>,
     tracking: Tracking,
-    parts: Parts,
+    parts: ScatteredParts,
     /// The upload ID, from the first full part until the end of the upload.
     id: Option<String>,
     /// Whether the upload was created with checksums for its parts.
@@ -56,7 +56,7 @@ impl S3Upload {
                 token: format!("{:016x}", fastrand::u64(..)),
                 moved: Moved::default(),
             },
-            parts: Parts::default(),
+            parts: ScatteredParts::default(),
             id: None,
             has_checksums: false,
             in_flight: JoinSet::new(),
@@ -103,7 +103,7 @@ impl S3Upload {
         Ok(created.upload_id.ok_or_else(no_id)?)
     }
 
-    async fn send(&mut self, part: Bytes) -> Result<()> {
+    async fn send(&mut self, part: Vec<Bytes>) -> Result<()> {
         if self.sent >= MAX_PARTS {
             let most = format!("more than {MAX_PARTS} parts for {}", self.key);
             return Err(Error::Unsupported(most));
