@@ -156,6 +156,15 @@
   features:
     all three together: protection::drills_prove_both_stores_and_the_copy_alone_brings_everything_back
 
+- area: rebuilding from a bucket
+  code:
+    - backup-sidecar
+    - crates/kubectl-etcd
+    - operator/src/certificates
+    - operator/src/resources/sidecar
+  features:
+    export after the loss of a namespace: rebuild::the_noted_command_brings_back_the_data_and_the_credentials_of_clients
+
 - area: restores
   code:
     - backup-sidecar

@@ -101,11 +101,22 @@ impl TestCluster {
         });
         let params = PatchParams::apply(MANAGER).force().validation_strict();
         let made = request(api.patch(name, &params, &Patch::Apply(object))).await?;
-        let uid = made.uid().context("the API server gave no UID")?;
+        Self::of(client, api, namespace, &made)
+    }
+
+    /// The cluster of this object.
+    pub(super) fn of(
+        client: Client,
+        api: Api<Cluster>,
+        namespace: &str,
+        object: &Cluster,
+    ) -> Result<Self> {
+        let name = object.name_any();
+        let uid = object.uid().context("the API server gave no UID")?;
         let pods = Api::namespaced(client.clone(), namespace);
         let secrets = Api::namespaced(client, namespace);
-        let client_tls = client_tls(name, spec);
-        Ok(Self { api, pods, secrets, client_tls, name: name.to_owned(), uid })
+        let client_tls = client_tls(&name, &serde_json::to_value(&object.spec)?);
+        Ok(Self { api, pods, secrets, client_tls, name, uid })
     }
 
     /// Reads the object.

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use api::v1beta1::Cluster;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
 use kube::api::{DeleteParams, ListParams, PostParams};
@@ -122,6 +123,13 @@ impl Sandbox {
         }
         let api = self.api();
         TestCluster::apply(self.client.clone(), api, &self.namespace, name, &spec).await
+    }
+
+    /// A Cluster that something else has created in this namespace.
+    pub async fn existing_cluster(&self, name: &str) -> Result<TestCluster> {
+        let api: Api<Cluster> = self.api();
+        let there = request(api.get(name)).await?;
+        TestCluster::of(self.client.clone(), api, &self.namespace, &there)
     }
 
     /// Kills the first container of one running pod with these labels, chosen by chance. The kubelet starts it again.

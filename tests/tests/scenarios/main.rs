@@ -46,6 +46,7 @@ mod pod_policy;
 mod protection;
 mod quorum;
 mod readme;
+mod rebuild;
 mod recovery;
 mod recreate;
 mod replicas;

@@ -17,7 +17,7 @@ const TIMED_OUT: &str = "timed out waiting for the condition";
 
 /// The `sh` blocks between this heading of a page and the next.
 fn blocks<'a>(page: &'a str, heading: &str) -> Result<impl Iterator<Item = &'a str> + use<'a>> {
-    let (_, rest) = page.split_once(&format!("\n## {heading}\n")).context("no such heading")?;
+    let (_, rest) = page.split_once(&format!("## {heading}\n")).context("no such heading")?;
     let section = rest.split_once("\n##").map_or(rest, |(section, _)| section);
     Ok(section.split("```").skip(1).step_by(2).filter_map(|block| block.strip_prefix("sh\n")))
 }

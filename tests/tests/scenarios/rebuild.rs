@@ -1,0 +1,207 @@
+//! The runbook's entry "Everything is gone". Deleting the namespace stands in for the loss of a Kubernetes.
+
+mod moving;
+mod site;
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use api::condition::{BACKUP_HEALTHY, LATER_DATA};
+use api::v1beta1::ClusterStatus;
+use etcd::{Login, User};
+use serde_json::{Value, json};
+use testbed::programs::Version;
+use tests::scenario::protected::age;
+use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, until};
+use tests::{keys, previous_release};
+
+use self::site::{APPLY, Clients, Site};
+use crate::data::all_keys;
+
+const RUNBOOK: &str = include_str!("../../../docs/runbook.md");
+/// Words of the refusal of a source that has stored changes in the last three minutes.
+const RUNNING: &str = "may still be running";
+/// Makes `kubectl get` print the keys in their Secret.
+const KEY_FILE: &str = r#"go-template={{index .data "key.txt" | base64decode}}"#;
+
+#[tokio::test]
+async fn the_noted_command_brings_back_the_data_and_the_credentials_of_clients() -> Result<()> {
+    Sandbox::run("rebuild", async |sandbox| {
+        let site = Site::small(sandbox).await?;
+        let cluster = site.create().await?;
+        keys::fill(&cluster.client().await?, "fill/").await?;
+        site.back_up_secrets(&cluster).await?;
+        let revision = site.put_and_copy(&cluster).await?;
+        let clients = Clients::of(sandbox, &cluster).await?;
+        let noted = site.noted_command().await?;
+        site.refusal(&noted, RUNNING).await?;
+
+        site.lose().await?;
+        let export = format!("{noted} --allow-running-source");
+        let other_key = export.replace(&key_id(&export)?, "0123456789abcdef");
+        site.refusal(&other_key, "holds the key").await?;
+        flip_attachments(&site, &cluster).await?;
+        site.refusal(&export, "attached files").await?;
+        flip_attachments(&site, &cluster).await?;
+
+        let said = site.run(&format!("{export} {APPLY}")).await?;
+        ensure!(said.contains(&format!("revision {revision} ")), "another revision: {said}");
+        clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await
+    })
+    .await
+}
+
+/// With `production.yaml` as it is, and with the wait that `export` asks for.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn the_runbook_works_after_new_keys_and_passwords_and_an_empty_cluster_from_git() -> Result<()>
+{
+    Sandbox::run("rebuild-git", async |sandbox| {
+        let site = Site::new(sandbox).await?;
+        let cluster = site.create().await?;
+        cluster.ready(3).await?;
+        keys::fill(&cluster.client().await?, "fill/").await?;
+        site.back_up_secrets(&cluster).await?;
+        Box::pin(change_key_and_password(&site, &cluster)).await?;
+        site.back_up(&cluster, "with-the-new-key").await?;
+        site.put_and_copy(&cluster).await?;
+        let clients = Clients::of(sandbox, &cluster).await?;
+        let noted = site.noted_command().await?;
+        site.run(&format!("{noted} --check")).await?;
+
+        site.lose().await?;
+        let seconds = seconds_to_wait(&site.refusal(&noted, RUNNING).await?)?;
+        let silence = tokio::time::sleep(Duration::from_secs(seconds));
+        site.run(&format!("kubectl create namespace {}", sandbox.namespace())).await?;
+        let empty = site.create().await?;
+        site.back_up(&empty, "empty").await?;
+        empty.condition(LATER_DATA).await?;
+        sandbox.plugin(&["status", "kv"]).await?;
+        silence.await;
+
+        let command = format!("{noted} {APPLY}");
+        let said = site.run(&format!("{command} || true")).await?;
+        ensure!(said.contains("conflict"), "the empty cluster's Secrets are replaced: {said}");
+        site.run(&site.steps(RUNBOOK, "If Git has created an empty cluster")?).await?;
+        site.run(&command).await?;
+        site.run(&site.steps(RUNBOOK, "After the rebuild")?).await?;
+
+        let rebuilt = sandbox.existing_cluster("kv").await?;
+        clients.work_with(&rebuilt, 3).await?;
+        rebuilt.condition(BACKUP_HEALTHY).await?;
+        let is_compared =
+            |it: &ClusterStatus| it.conditions.iter().all(|it| it.type_ != LATER_DATA);
+        rebuilt.until("no later data is found", TIMEOUT, is_compared).await?;
+
+        sandbox.say(
+            "Git applies its manifests again, and the next loss would not go back to this one",
+        );
+        site.create().await?;
+        site.back_up(&rebuilt, "rebuilt").await?;
+        let revision = site.put_and_copy(&rebuilt).await?;
+        let said = site.run(&format!("{} --check", site.noted_command().await?)).await?;
+        ensure!(said.contains(&format!("revision {revision} ")), "another revision: {said}");
+        Ok(())
+    })
+    .await
+}
+
+/// That release stored the key for the escrow key, but neither a spec nor Secrets.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn the_runbook_restores_a_backup_of_the_previous_release() -> Result<()> {
+    Sandbox::run("rebuild-old", async |sandbox| {
+        let mut site = Site::small(sandbox).await?;
+        let etcd = Box::pin(testbed::cluster::Cluster::start(Version::V3_6, 1)).await;
+        let client = etcd.client(0).await;
+        keys::fill(&client, "fill/").await?;
+        let before = client.get_prefix(b"").await?;
+        let key = age("age-keygen", &[]).await?;
+        std::fs::write(site.folder.path().join("key.txt"), key)?;
+        let endpoint = site.bucket.server().endpoint();
+        let archive = format!(
+            "--store 's3://{}?endpoint={endpoint}&region=us-east-1' --namespace {} --cluster kv",
+            site.bucket.name(),
+            sandbox.namespace()
+        );
+        site.run(&format!(
+            "{}/etcd-backup-sidecar once {archive} --uid 0e1f-77 --endpoints {} --key-file key.txt --escrow {}
+            rm key.txt",
+            previous_release::folder()?.display(),
+            etcd.members[0].place.client_url,
+            site.spec["backup"]["encryption"]["escrow"][0],
+        ))
+        .await?;
+        let manifest =
+            site.bucket.files("v1").await?.into_iter().find(|it| it.contains("/manifest-"));
+        let manifest = site.bucket.read(&format!("v1/{}", manifest.context("no backup")?)).await?;
+        let manifest: Value = serde_json::from_slice(&manifest)?;
+        let id = manifest["encryption"]["key"].as_str().context("no key ID")?;
+
+        let export =
+            format!("etcd-backup-sidecar export {archive} --escrow-key escrow.txt --key-id {id}");
+        site.refusal(&export, "has no saved spec").await?;
+        let steps = site.steps(RUNBOOK, "Backups without a spec")?;
+        let steps = steps.replace("?region=", &format!("?endpoint={endpoint}&region="));
+        let said = site.run(&steps.replace("e9beae56127359d8", id)).await?;
+        let restore =
+            said.lines().find_map(|line| line.split_once("spec.restore of your Cluster to "));
+        let restore: Value =
+            serde_json::from_str(restore.context("no spec.restore is printed")?.1)?;
+        site.change(&json!({"restore": restore}));
+        let restored = site.create().await?;
+        keys::same(&before, &all_keys(&restored).await?)
+    })
+    .await
+}
+
+fn key_id(command: &str) -> Result<String> {
+    let mut words = command.split_whitespace().skip_while(|word| *word != "--key-id");
+    Ok(words.nth(1).context("the command names no key")?.to_owned())
+}
+
+fn seconds_to_wait(refusal: &str) -> Result<u64> {
+    let (_, rest) = refusal.split_once("wait ").context("the refusal names no time")?;
+    Ok(rest.split(' ').next().unwrap_or_default().parse()?)
+}
+
+/// Flips a bit in the attachments of every backup in the bucket. A second call undoes that.
+async fn flip_attachments(site: &Site<'_>, cluster: &TestCluster) -> Result<()> {
+    let mut files = site.files(cluster).await?;
+    files.retain(|file| file.ends_with("/files.age"));
+    ensure!(!files.is_empty(), "no backup has attachments");
+    for file in files {
+        let mut bytes = site.bucket.read(&file).await?;
+        *bytes.last_mut().context("the attachments are empty")? ^= 1;
+        site.bucket.write(&file, &bytes).await?;
+    }
+    Ok(())
+}
+
+/// Changes root's password and rotates the backup key. Then removes the old key.
+async fn change_key_and_password(site: &Site<'_>, cluster: &TestCluster) -> Result<()> {
+    let sandbox = site.sandbox;
+    let root = User::new("root", "quince");
+    let password = json!({"stringData": {"password": "quince"}}).to_string();
+    sandbox.kubectl(&["patch", "secret", "kv-root", "-p", &password], "").await?;
+
+    let old = sandbox.kubectl(&["get", "secret", "kv-backup-key", "-o", KEY_FILE], "").await?;
+    let new = age("age-keygen", &[]).await?;
+    for (keys, count) in [(format!("{old}\n{new}"), 2), (new, 1)] {
+        let file = json!({"stringData": {"key.txt": keys}}).to_string();
+        sandbox.kubectl(&["patch", "secret", "kv-backup-key", "-p", &file], "").await?;
+        // The operator reads Secrets again every five minutes, and after a change of the spec.
+        cluster.change(json!({"backup": {"maxBackups": 10 + count}})).await?;
+        let is_in_use = |status: &ClusterStatus| {
+            let keys = status.backup_service_status.iter().flat_map(|it| &it.keys);
+            let last = keys.max_by_key(|key| key.position);
+            last.is_some_and(|key| key.position == Some(count) && key.backups > 0)
+        };
+        cluster.until("a backup with the new key", TIMEOUT, is_in_use).await?;
+    }
+    until("root's new password", TIMEOUT, async || {
+        let login = cluster.client().await?.try_login(&root).await?;
+        Ok(Poll::ready_if(login == Login::Accepted, || format!("{login:?}")))
+    })
+    .await
+}
