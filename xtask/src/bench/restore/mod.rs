@@ -19,9 +19,10 @@ pub(crate) struct Options {
     /// Sizes in MB of the databases that are restored without Kubernetes
     #[arg(long, value_delimiter = ',', default_values_t = [250, 1100])]
     megabytes: Vec<u64>,
-    /// Size in MB of the database that is lost on the local Kubernetes
-    #[arg(long, default_value_t = 100)]
-    lost_megabytes: u64,
+    /// Size in MB of the database that is lost on the local Kubernetes [default: 1 for recoveries, 100 for
+    /// restores in place]
+    #[arg(long)]
+    lost_megabytes: Option<u64>,
     /// How often each is restored; the median is printed
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=20))]
     runs: u8,
@@ -67,7 +68,7 @@ pub(super) async fn run(options: &Options) -> Result<()> {
     }
     let mut args = vec!["restore".to_owned(), "--inside".to_owned()];
     args.extend(["--runs".to_owned(), options.runs.to_string()]);
-    args.extend(["--lost-megabytes".to_owned(), options.lost_megabytes.to_string()]);
+    args.extend(options.lost_megabytes.map(|size| format!("--lost-megabytes={size}")));
     match parts {
         (true, false) => args.push("--only=recovery".to_owned()),
         (false, true) => args.push("--only=in-place".to_owned()),

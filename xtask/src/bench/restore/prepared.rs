@@ -28,6 +28,7 @@ pub(super) async fn prepare(
     let mut policy = store.policy();
     if let Some(policy) = policy.as_object_mut() {
         policy.insert("backupIntervalInSecond".into(), json!(3600));
+        policy.insert("changeLog".into(), json!({}));
     }
     namespace.apply_spec(CLUSTER, &json!({"size": SIZE, "backup": policy})).await?;
     namespace.until(CLUSTER, LIMIT, |_| {}, is_cluster_ready).await?;
@@ -37,14 +38,7 @@ pub(super) async fn prepare(
         .find_map(|pod| cluster::client_url(pod).ok())
         .context("no member has an address")?;
     Box::pin(data::fill(&first, megabytes * 1_000_000)).await?;
-    namespace.back_up(CLUSTER, BACKUP).await?;
-    let stored = async {
-        while !is_stored(namespace).await? {
-            tokio::time::sleep(INTERVAL).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(LIMIT, stored).await.context("the backup was not stored in time")??;
+    back_up(namespace, BACKUP).await?;
     if let Some(policy) = policy.as_object_mut() {
         policy.insert("drill".into(), json!({}));
     }
@@ -53,8 +47,16 @@ pub(super) async fn prepare(
     namespace.until(CLUSTER, LIMIT, |_| {}, |now| is_cluster_ready(now) && has_drilled(now)).await
 }
 
-async fn is_stored(namespace: &Namespace) -> Result<bool> {
-    Ok(namespace.stored(CLUSTER).await?.iter().any(|backup| backup.name_any() == BACKUP))
+/// Takes a backup, and waits until it is stored.
+pub(super) async fn back_up(namespace: &Namespace, name: &str) -> Result<()> {
+    namespace.back_up(CLUSTER, name).await?;
+    let stored = async {
+        while !namespace.stored(CLUSTER).await?.iter().any(|backup| backup.name_any() == name) {
+            tokio::time::sleep(INTERVAL).await;
+        }
+        anyhow::Ok(())
+    };
+    tokio::time::timeout(LIMIT, stored).await.context("the backup was not stored in time")?
 }
 
 /// The URL of the client Service.

@@ -1,21 +1,27 @@
 //! Measures a recovery on the local Kubernetes: from the loss of a majority to the first acknowledged write,
-//! with a database of some size in a bucket.
+//! with backups and a change log in a bucket.
 
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, bail, ensure};
+use api::v1beta1::Cluster;
 use etcd::{Endpoint, MemberClient, Timeouts};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;
 use kube::{Api, Client, ResourceExt};
 
 use super::in_place;
-use super::prepared::{CLUSTER, INTERVAL, LIMIT, client_url, prepare};
+use super::prepared::{CLUSTER, INTERVAL, LIMIT, back_up, client_url, prepare};
 use crate::bench::deploy_operator;
-use crate::bench::figure::{Figure, Figures};
-use crate::cluster::{Namespace, S3Server, at_once, leader, manifests, within};
+use crate::bench::figure::{Figure, Figures, median};
+use crate::cluster::{Namespace, S3Server, at_once, is_cluster_ready, leader, manifests, within};
 use crate::interrupt::unless_interrupted;
+
+const NAMESPACE: &str = "bench-restore-recovery";
+/// The default sizes in MB. A tiny database shows the waits of a recovery best.
+const LOST: u64 = 1;
+const IN_PLACE: u64 = 100;
 
 /// A put without an answer is repeated, perhaps to another member.
 const SHORT_TIMEOUTS: Timeouts = Timeouts {
@@ -35,15 +41,11 @@ enum Loss {
 }
 
 impl Loss {
-    const EACH: [Self; 2] = [Self::All, Self::AllButOne];
-
-    /// Names of members are not used twice, since DNS caches addresses.
-    fn namespace(self, run: u8) -> String {
-        let what = match self {
+    fn lost(self) -> &'static str {
+        match self {
             Self::All => "all",
             Self::AllButOne => "two",
-        };
-        format!("bench-restore-{what}-{run}")
+        }
     }
 
     /// Seconds until the first put, with 100 MB.
@@ -64,7 +66,7 @@ impl Loss {
 
 /// Measures losses, restores in place or both inside the local Kubernetes, and prints.
 pub(super) async fn run(
-    megabytes: u64,
+    megabytes: Option<u64>,
     runs: u8,
     (losses, restores): (bool, bool),
     json: bool,
@@ -72,67 +74,90 @@ pub(super) async fn run(
     let progress = Progress::new();
     let (client, operator, was_there) = deploy_operator(&progress).await?;
     let measuring = async {
-        let mut figures = Vec::new();
+        let mut tables = Vec::new();
         if losses {
-            figures.extend(measure(&client, megabytes, runs, &progress).await?);
+            let size = megabytes.unwrap_or(LOST);
+            tables.push((size, Box::pin(measure(&client, size, runs, &progress)).await?));
         }
         if restores {
-            figures.extend(Box::pin(in_place::measure(&client, megabytes, runs, &progress)).await?);
+            let size = megabytes.unwrap_or(IN_PLACE);
+            tables.push((size, Box::pin(in_place::measure(&client, size, runs, &progress)).await?));
         }
-        Ok(figures)
+        Ok(tables)
     };
     let measured = unless_interrupted(Box::pin(measuring)).await;
-    Namespace::existing(&client, in_place::NAMESPACE).delete().await?;
-    for name in (1..=runs).flat_map(|run| Loss::EACH.map(|loss| loss.namespace(run))) {
-        Namespace::existing(&client, &name).delete().await?;
+    for name in [NAMESPACE, in_place::NAMESPACE] {
+        Namespace::existing(&client, name).delete().await?;
     }
     if !was_there {
         operator.delete(&manifests("operator")).await?;
     }
-    let figures = Figures { runs, figures: measured? };
-    if json {
-        println!("{}", serde_json::to_string_pretty(&figures)?);
-    } else {
-        println!("{megabytes} MB, on Kubernetes\n{figures}");
+    for (size, figures) in measured? {
+        let figures = Figures { runs, figures };
+        if json {
+            println!("{}", serde_json::to_string_pretty(&figures)?);
+        } else {
+            println!("{size} MB, on Kubernetes\n{figures}");
+        }
     }
     Ok(())
 }
 
+/// One cluster has both kinds of loss by turns. Each recovery replaces all of its members and gives them new names, so
+/// no round gains from the one before.
 async fn measure(
     client: &Client,
     megabytes: u64,
     runs: u8,
     progress: &Progress,
 ) -> Result<Vec<Figure>> {
-    let mut figures = Vec::new();
-    for loss in Loss::EACH {
-        let mut took = Vec::new();
-        for run in 1..=runs {
-            let namespace = Namespace::create(client, &loss.namespace(run)).await?;
-            // The server ends with the measurement.
-            let store = S3Server::start_locally(&namespace).await?;
-            let one = Box::pin(one(&namespace, &store, loss, megabytes, progress)).await;
-            namespace.delete().await?;
-            took.push(one?);
-        }
-        let each = |of: fn(&Times) -> f64| took.iter().map(of).collect();
-        figures.push(Figure::new(loss.in_words(), "s", Some(loss.goal()), each(|it| it.first_put)));
-        if matches!(loss, Loss::All) {
-            let drill = Figure::new(
-                "the restore time that a drill published",
-                "s",
-                None,
-                each(|it| it.drill),
-            );
-            figures.push(
-                drill.beside(
-                    "the recovery, from its restore to the first put",
-                    each(|it| it.restore),
-                ),
-            );
+    let namespace = Namespace::create(client, NAMESPACE).await?;
+    // The server ends with the measurement.
+    let store = S3Server::start_locally(&namespace).await?;
+    let preparing = Box::pin(prepare(&namespace, &store, megabytes));
+    let expected = Duration::from_secs(15 + megabytes / 10);
+    let prepared = progress.step("a cluster with a backup", expected, preparing).await?;
+    let mut drills = prepared.status.iter().flat_map(|it| &it.drills);
+    let drill = drills.find_map(|row| row.restore_seconds).context("no drill has succeeded")?;
+    let (mut all, mut two) = (Vec::new(), Vec::new());
+    for run in 1..=runs {
+        for (loss, times) in [(Loss::All, &mut all), (Loss::AllButOne, &mut two)] {
+            let settling = Box::pin(settle(&namespace, format!("run-{run}-{}", loss.lost())));
+            let ready = progress.step("three members", Duration::from_secs(10), settling).await?;
+            times.push(Box::pin(one(&namespace, ready, loss, progress)).await?);
         }
     }
-    Ok(figures)
+    namespace.delete().await?;
+    Ok(figures(&all, &two, drill))
+}
+
+/// Waits until the cluster is whole, and has a backup of its own.
+async fn settle(namespace: &Namespace, backup: String) -> Result<Cluster> {
+    namespace.until(CLUSTER, LIMIT, |_| {}, is_cluster_ready).await?;
+    back_up(namespace, &backup).await?;
+    namespace.until(CLUSTER, LIMIT, |_| {}, is_cluster_ready).await
+}
+
+/// `drill` is the restore time that a drill has published before the losses.
+fn figures(all: &[Times], two: &[Times], drill: f64) -> Vec<Figure> {
+    let first_puts = |of: &[Times]| -> Vec<f64> { of.iter().map(|it| it.first_put).collect() };
+    let of_loss =
+        |loss: Loss, of| Figure::new(loss.in_words(), "s", Some(loss.goal()), first_puts(of));
+    let worst = first_puts(two).into_iter().fold(0.0, f64::max);
+    let ratio = worst / median(&first_puts(all));
+    let restores = all.iter().map(|it| it.restore).collect();
+    vec![
+        of_loss(Loss::All, all),
+        of_loss(Loss::AllButOne, two),
+        Figure::new(
+            "the worst with two lost, relative to the median with all",
+            "×",
+            Some(1.6),
+            vec![ratio],
+        ),
+        Figure::new("the restore time that a drill published", "s", None, vec![drill])
+            .beside("the recovery, from its restore to the first put", restores),
+    ]
 }
 
 /// In seconds.
@@ -141,23 +166,15 @@ struct Times {
     first_put: f64,
     /// From the start of the restore's container to the first put.
     restore: f64,
-    /// What a drill has published before the loss.
-    drill: f64,
 }
 
 async fn one(
     namespace: &Namespace,
-    store: &S3Server,
+    ready: Cluster,
     loss: Loss,
-    megabytes: u64,
     progress: &Progress,
 ) -> Result<Times> {
-    let preparing = Box::pin(prepare(namespace, store, megabytes));
-    let expected = Duration::from_secs(15 + megabytes / 10);
-    let ready = progress.step("a cluster with a backup", expected, preparing).await?;
     let leader = leader(&ready)?;
-    let drill = ready.status.iter().flat_map(|it| &it.drills).find_map(|row| row.restore_seconds);
-    let drill = drill.context("no drill has succeeded")?;
     let there = namespace.member_pods(CLUSTER).await?;
     let victims: Vec<String> = there
         .iter()
@@ -180,7 +197,7 @@ async fn one(
             jiff::Timestamp::try_from(UNIX_EPOCH + UNIX_EPOCH.elapsed()?)?,
         );
         let restore = now.duration_since(restore_start(namespace).await?).as_secs_f64();
-        Ok(Times { first_put, restore, drill })
+        Ok(Times { first_put, restore })
     };
     let following = namespace.until(CLUSTER, LIMIT, on_message, |_| false);
     let waiting = async {
