@@ -65,7 +65,7 @@ pub(crate) use maintenance::locks::Locks;
 pub(crate) use merge::MERGED_SIZE;
 pub(crate) use queue::Limits;
 pub(crate) use snapshots::BackupRequests;
-pub(crate) use state::{LogStatus, Stage, State};
+pub(crate) use state::{LastPiece, LogStatus, Stage, State};
 pub(crate) use watcher::Ending;
 
 /// Capacity of the channel to the packer.

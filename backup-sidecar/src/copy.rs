@@ -28,7 +28,7 @@ use archive::{
     retention::Policy,
 };
 use archive_reader::{Backup, Catalog, Inventory, State};
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
 use crate::change_log::Locks;
@@ -72,6 +72,9 @@ pub(crate) struct Summary {
     /// The newest of the skipped ones, with its revision, if no later backup in the copy makes up for it.
     #[serde(skip)]
     pub(crate) lacking: Option<(u64, String)>,
+    /// The time of the newest piece in the first store.
+    #[serde(skip)]
+    pub(crate) logged_until: Option<Timestamp>,
 }
 
 impl Summary {

@@ -164,7 +164,6 @@ async fn serve(
     let mut shared = SharedState::new(clock.now());
     let (send, commands) = mpsc::channel(MAX_COMMANDS);
     shared.copy = protection.copy_archive();
-    let protecting = protection.start(&shared, send.clone(), registry.registry());
     let watching = secrets.map(|watch| Box::pin(watch.run(shared.clone(), send.clone())));
     let writing = log.map(|settings| {
         metrics.log.register(registry.registry());
@@ -172,6 +171,7 @@ async fn serve(
         shared.log = SharedLog::new(log, settings.keep);
         log_task::run(work, settings, shared.clone(), send.clone())
     });
+    let protecting = protection.start(&shared, send.clone(), registry.registry());
     let limits = Limits::default();
     let ready = shared.ready.clone();
     let health = Health { ready, metrics: metrics.clone(), registry: Arc::new(registry), clock };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use archive::{
     Error,
     layout::ArchivePath,
-    log::RunId,
+    log::Step,
     store::{Put, Store},
 };
 use bytes::Bytes;
@@ -53,7 +53,7 @@ pub(super) struct Shipper {
 /// What was shipped.
 enum Shipped {
     Run,
-    Piece { run: RunId, revision: u64, until: Timestamp, bytes: u64, is_on_disk: bool },
+    Piece { step: Step, until: Timestamp, bytes: u64, is_on_disk: bool },
     Flush(oneshot::Sender<u64>),
 }
 
@@ -74,11 +74,12 @@ impl Shipper {
                 Some(shipped) = sending.next() => {
                     self.state.works(Stage::Store);
                     match shipped {
-                        Shipped::Piece { run, revision: last, until, bytes, is_on_disk } => {
+                        Shipped::Piece { step, until, bytes, is_on_disk } => {
                             fault::point("after-piece");
-                            tracing::debug!(stored = last, bytes, "a piece is in the store");
-                            revision = last;
-                            self.state.stored(run, last, until, bytes);
+                            revision = step.piece.last;
+                            tracing::debug!(stored = revision, bytes, "a piece is in the store");
+                            self.state.stored(step.run, revision, until, bytes);
+                            self.state.set_last_piece(step);
                             self.queue.release(bytes, is_on_disk);
                         }
                         Shipped::Run => {}
@@ -125,7 +126,7 @@ impl Shipper {
                 (piece, true)
             }
         };
-        Shipped::Piece { run: run.info.run, revision: name.last, until, bytes, is_on_disk }
+        Shipped::Piece { step: Step { piece: name, run: run.info.run }, until, bytes, is_on_disk }
     }
 
     /// Never returns.
@@ -167,7 +168,7 @@ impl Shipper {
             }
         }
         let (Item::Piece(piece) | Item::Spilled(piece, _)) = item else { return Ok(()) };
-        let step = archive::log::Step { piece: piece.name, run: piece.run.info.run };
+        let step = Step { piece: piece.name, run: piece.run.info.run };
         // Smaller pieces get their lock when they are merged.
         let until = lock_until(self.lock.filter(|_| length(&bytes) >= MERGED_SIZE));
         let put = archive::log::write_piece(&*self.store, &self.archive, &step, bytes, until);

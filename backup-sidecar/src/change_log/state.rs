@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use archive::log::{Conflict, Hole, Reach, RunId};
+use archive::log::{Conflict, Hole, Reach, RunId, Step};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 use tokio::sync::Notify;
@@ -76,11 +76,20 @@ pub(crate) enum Stage {
     Progress,
 }
 
+/// The piece that was stored last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LastPiece {
+    pub(crate) step: Step,
+    /// How many pieces this process has stored before it.
+    pub(crate) number: u64,
+}
+
 /// Clones share the status.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct State {
     status: Arc<Mutex<LogStatus>>,
     problems: Arc<Mutex<BTreeMap<Stage, String>>>,
+    last_piece: Arc<Mutex<Option<LastPiece>>>,
     /// Signals a new run that does not continue an earlier run.
     restart: Arc<Notify>,
     /// Signals that a backup that the log has ordered is stored.
@@ -115,6 +124,15 @@ impl State {
         (status.run, status.revision, status.until) = (Some(run), Some(revision), Some(until));
         drop(status);
         self.metrics.stored(revision, until, bytes);
+    }
+
+    pub(crate) fn set_last_piece(&self, step: Step) {
+        let mut last = self.last_piece.lock().unwrap_or_else(PoisonError::into_inner);
+        *last = Some(LastPiece { step, number: last.map_or(0, |last| last.number + 1) });
+    }
+
+    pub(crate) fn last_piece(&self) -> Option<LastPiece> {
+        *self.last_piece.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn set_waiting(&self, bytes: u64) {

@@ -4,6 +4,7 @@
 //! exists holds nothing, and counts as empty. The copy is needed only for what the first store cannot supply.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ const PAUSE: Duration = Duration::from_secs(20);
 pub(crate) struct CopyArchive {
     /// Set once the store is open.
     pub(crate) archive: OnceLock<Arc<ClusterArchive>>,
+    /// Set if a backup was marked or otherwise changed since the last round of copying began.
+    pub(crate) needs_round: AtomicBool,
     last: Mutex<LastListing>,
 }
 

@@ -60,6 +60,8 @@ impl Copier {
         let empty = Contents::default();
         let first = first.archives.get(&self.archive).unwrap_or(&empty);
         let copied = copied.archives.get(&self.archive).unwrap_or(&empty);
+        let listed = first.signed_runs().flat_map(|stored| &stored.run.pieces);
+        done.logged_until = listed.map(|piece| piece.name.time).max();
         let mut runs: BTreeMap<_, _> =
             copied.listed_runs().into_iter().map(|run| (run.id, run)).collect();
         let mut outcome = Ok(());
@@ -86,6 +88,12 @@ impl Copier {
             run.pieces.retain(|piece| now.duration_since(piece.modified) > SETTLED);
         }
         outcome.and(self.locks.extend(&self.to.store, &self.archive, &settled, lock, now).await)
+    }
+
+    /// Copies a piece without changes, which overlaps no other piece and so needs no listing. Returns whether that
+    /// worked; a round finds out why not.
+    pub(crate) async fn empty_piece(&self, step: Step) -> bool {
+        step.piece.is_empty() && self.piece(step.run, step.piece, &[]).await.is_ok()
     }
 
     /// Copies the `run.json` unless the copy has it. Returns whether the run's pieces can be copied.

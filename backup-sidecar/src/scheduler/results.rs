@@ -64,6 +64,9 @@ impl Scheduler {
             Err(error) => return self.store_failed(&error.into()),
         };
         self.look_for_loss(&listing);
+        if self.listing.as_ref().is_some_and(|known| known.own != listing.own) {
+            self.shared.note_change_for_copy();
+        }
         let is_first = self.listing.replace(listing).is_none();
         self.shared.ready.cancel();
         self.store_failures = 0;

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -78,6 +79,13 @@ impl SharedState {
         let status = Arc::new(PublishedStatus::new(now));
         let (ready, log) = (CancellationToken::new(), SharedLog::default());
         Self { status, archive: Arc::default(), copy: None, ready, log }
+    }
+
+    /// Tells the copy of a change that the status does not show, such as a mark on a backup.
+    pub(crate) fn note_change_for_copy(&self) {
+        if let Some(copy) = &self.copy {
+            copy.needs_round.store(true, Ordering::Relaxed);
+        }
     }
 }
 

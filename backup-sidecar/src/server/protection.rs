@@ -3,6 +3,9 @@
 
 mod copying;
 mod keys;
+mod rounds;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +16,7 @@ use encryption::Keys;
 use prometheus_client::registry::Registry;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::settings::{Settings, opener};
@@ -21,12 +24,12 @@ use crate::clock::Clock;
 use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
 use crate::error::Usage;
 use crate::scheduler::{Command, SharedState};
-use copying::{CopySettings, Copying};
+use copying::{Activity, CopySettings, Copying};
 use keys::KeySurvey;
 
-/// The pause between two rounds of the copy.
+/// How often the copy is brought up to date.
 const COPY_INTERVAL: Duration = Duration::from_secs(30);
-/// Without a copy, the keys are surveyed after each backup, and this often.
+/// The keys are surveyed after each backup or round of the copy, and this often.
 const SURVEY_INTERVAL: Duration = Duration::from_mins(5);
 const STORE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The last round before the exit, if the next sidecar will carry on.
@@ -158,13 +161,18 @@ impl Task {
         }
         let mut survey = KeySurvey::new(self.keys.clone());
         let interval = if self.copying.is_some() { COPY_INTERVAL } else { SURVEY_INTERVAL };
+        let mut next_survey = Instant::now();
         loop {
             let seen = self.backups();
-            if let Some(copying) = &mut self.copying {
-                Box::pin(copying.round(&first)).await;
-            }
+            let is_idle = match &mut self.copying {
+                Some(copying) => Box::pin(copying.keep_up(&first)).await == Activity::Idle,
+                None => false,
+            };
             let copy = self.shared.copy.as_ref().map(|copy| copy.archive.get());
-            if let Some((keys, problem)) = Box::pin(survey.run(&first, copy)).await {
+            if (!is_idle || Instant::now() >= next_survey)
+                && let Some((keys, problem)) = Box::pin(survey.run(&first, copy)).await
+            {
+                next_survey = Instant::now() + SURVEY_INTERVAL;
                 self.shared
                     .status
                     .update_protection(|report| (report.keys, report.problem) = (keys, problem));

@@ -26,6 +26,8 @@ pub(crate) struct Faults {
     pub(crate) archived: Mutex<Vec<String>>,
     /// The number of listings, reads and heads so far.
     pub(crate) reads: AtomicUsize,
+    /// The number of listings so far, also of unfinished uploads.
+    pub(crate) listings: AtomicUsize,
 }
 
 const TWO_DAYS: SignedDuration = SignedDuration::from_hours(48);
@@ -43,6 +45,9 @@ impl Hook for Faults {
     fn before(&self, call: Call<'_>) -> Result<()> {
         if matches!(call, Call::Get(_) | Call::Head | Call::List) {
             self.reads.fetch_add(1, Ordering::SeqCst);
+        }
+        if matches!(call, Call::List | Call::Unfinished) {
+            self.listings.fetch_add(1, Ordering::SeqCst);
         }
         let is_archived =
             |key: &str| self.archived.lock().unwrap().iter().any(|text| key.contains(text));

@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use super::failing_store::{FailingStore, Faults};
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use crate::clock::Clock;
+use crate::cluster_archive::both::CopyArchive;
 use crate::error::BackupError;
 use crate::metrics::Metrics;
 use crate::scheduler::{Command, Open, Refusal, Scheduler, SchedulerContext, SharedState};
@@ -202,6 +203,7 @@ pub(crate) struct World {
     /// Seconds by which the wall clock is ahead of the uptime.
     pub(crate) jump: Arc<AtomicI64>,
     pub(crate) shared: SharedState,
+    pub(crate) copy: Option<Arc<CopyArchive>>,
     /// How often opening the store still fails.
     pub(crate) closed: Arc<AtomicU64>,
     pub(crate) schedule: Schedule,
@@ -239,6 +241,7 @@ impl World {
             faults: Arc::default(),
             archive,
             shared: SharedState::new(clock.now()),
+            copy: None,
             clock,
             jump,
             closed: Arc::new(AtomicU64::new(0)),
@@ -268,6 +271,7 @@ impl World {
             scheduler.abort();
         }
         self.shared = SharedState::new(self.clock.now());
+        self.shared.copy.clone_from(&self.copy);
         self.stop = CancellationToken::new();
         let (send, commands) = mpsc::channel(64);
         self.commands = send;

@@ -164,12 +164,14 @@ pub(super) async fn keep(
     let (stores, uid) = (api.stores(&parameters)?, parameters.text("uid"));
     if method == Method::PUT {
         stores.holder(id, uid).await?.set_kept(id, uid, true).await?;
+        api.shared.note_change_for_copy();
         return Ok(StatusCode::NO_CONTENT);
     }
     // The copy gets this mark from the first store, but never loses anything that way.
     stores.first.set_kept(id, uid, false).await?;
     if let Some(copy) = stores.copy {
         copy.open()?.set_kept(id, uid, false).await?;
+        api.shared.note_change_for_copy();
     }
     Ok(StatusCode::NO_CONTENT)
 }

@@ -31,9 +31,8 @@ pub(super) async fn live(
         (api.live.as_ref().ok_or(Refusal::ReadOnly)?, Parameters::of(query.as_deref()));
     let revision = parameters.number("revision")?.and_then(|number| i64::try_from(number).ok());
     let revision = revision.ok_or_else(|| Failure::bad("revision is missing or too large"))?;
-    let from = from_hex(parameters.text("from").unwrap_or_default());
-    let from =
-        from.ok_or_else(|| Failure::bad("invalid from; use the key's bytes in hexadecimal"))?;
+    let from = key(&parameters, "from")?.unwrap_or_default();
+    let until = key(&parameters, "until")?;
     let _permit = api.permit()?;
     let all = reachable(live).await?;
     let member = if let Some(id) = parameters.text("member") {
@@ -46,7 +45,7 @@ pub(super) async fn live(
         let leader = choice::by_preference(follower, &all).pop();
         if parameters.flag("leader")? { leader.unwrap_or(follower) } else { follower }
     };
-    let read = member.client.fingerprints(&from, revision).await;
+    let read = member.client.fingerprints_before(&from, until.as_deref(), revision).await;
     let read = read.map_err(|error| Failure::later(error.reason(), error))?;
     RateLimiter::new(live.rate).wait(read.bytes).await;
     json(StatusCode::OK, &read)
@@ -80,8 +79,12 @@ pub(super) async fn record(
     api.check_may_write()?;
     let (id, parameters): (BackupId, _) = (id.parse()?, Parameters::of(query.as_deref()));
     let (archive, commands) = (api.stores(&parameters)?.first.clone(), api.commands.clone());
-    // The scheduler also lists the backups each hour.
-    let list_again = move || drop(commands.try_send(Command::BackupsChanged));
+    let shared = api.shared.clone();
+    let list_again = move || {
+        shared.note_change_for_copy();
+        // The scheduler also lists the backups each hour.
+        drop(commands.try_send(Command::BackupsChanged));
+    };
     match requests::read(&api, body, r#"{"verdict": "proven"}"#).await? {
         Verdict::Proven => archive.record_drill(id, None, now()).await?,
         Verdict::Damaged => {
@@ -108,6 +111,11 @@ pub(super) async fn record(
     }
     list_again();
     Ok(StatusCode::NO_CONTENT)
+}
+
+fn key(parameters: &Parameters, name: &str) -> Result<Option<Vec<u8>>, Failure> {
+    let invalid = || Failure::bad(format!("invalid {name}; use the key's bytes in hexadecimal"));
+    parameters.text(name).map(|text| from_hex(text).ok_or_else(invalid)).transpose()
 }
 
 fn from_hex(text: &str) -> Option<Vec<u8>> {

@@ -1,17 +1,18 @@
 //! Runs the rounds of the copy, and reports how far it is.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use archive::{Error, Result, retention, store::Keyed};
+use archive::{Error, Result, layout::BackupId, retention, store::Keyed};
 use archive_reader::Catalog;
 use jiff::{SignedDuration, Timestamp};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::rounds::{Need, Rounds, Stored};
 use crate::change_log::Locks;
 use crate::clock::Clock;
 use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
@@ -24,6 +25,17 @@ const SLOW: Duration = Duration::from_mins(1);
 const LIST_TIMEOUT: Duration = Duration::from_mins(2);
 const FIRST_LIST_TIMEOUT: Duration = Duration::from_secs(30);
 const CLEANUP_INTERVAL: Duration = Duration::from_hours(1);
+/// If the work between two rounds takes longer, a round starts, which reports the lag.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+/// A change log whose newest piece is younger than this may still be written.
+const LOG_IS_ALIVE: SignedDuration = SignedDuration::from_mins(5);
+
+/// What it took to bring the copy up to date.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Activity {
+    Idle,
+    Round,
+}
 
 pub(super) struct CopySettings {
     pub(super) archive: Arc<CopyArchive>,
@@ -42,7 +54,12 @@ pub(super) struct Copying {
     clock: Clock,
     lag: Gauge<f64, AtomicU64>,
     copier: Option<Copier>,
-    /// The start of the last complete round, or of this process.
+    rounds: Rounds,
+    /// The newest good backup in the copy, if the last round was complete.
+    newest: Option<BackupId>,
+    /// The time of the newest piece that the last round has found in the first store.
+    logged_until: Option<Timestamp>,
+    /// The copy has everything from before this time. At first it is the start of this process.
     complete_until: Timestamp,
     next_cleanup: Instant,
     /// What the last round has warned of.
@@ -70,6 +87,9 @@ impl Copying {
             clock,
             lag,
             copier: None,
+            rounds: Rounds::new(),
+            newest: None,
+            logged_until: None,
             complete_until,
             next_cleanup,
             warned: Vec::new(),
@@ -85,6 +105,41 @@ impl Copying {
         let store = Keyed::new(open().await?, first.store().keys());
         let opened = ClusterArchive::new(store, first.path().clone(), url, self.clock.clone());
         Ok(archive.archive.get_or_init(|| Arc::new(opened)).clone())
+    }
+
+    /// Brings the copy up to date, without listing a store if nothing has changed.
+    pub(super) async fn keep_up(&mut self, first: &ClusterArchive) -> Activity {
+        let started = self.clock.now();
+        let stored = Stored::now(&self.shared);
+        let needs_round = self.settings.archive.needs_round.swap(false, Ordering::Relaxed);
+        if !needs_round
+            && timeout(CHECK_TIMEOUT, Box::pin(self.without_round(&stored))).await == Ok(Some(()))
+        {
+            self.complete_until = started;
+            self.rounds.skipped(stored);
+            return Activity::Idle;
+        }
+        Box::pin(self.round(first)).await;
+        // Only a listing shows the pieces of another process, such as `follow`.
+        let is_alive = |time| started.duration_since(time) < LOG_IS_ALIVE;
+        let has_other_writer = stored.piece.is_none() && self.logged_until.is_some_and(is_alive);
+        self.rounds.ended((self.newest.is_some() && !has_other_writer).then_some(stored));
+        Activity::Round
+    }
+
+    /// Checks that the copy still has its newest backup and run, and adds the piece of an idle log. `None` if that is
+    /// not enough, or fails.
+    async fn without_round(&self, stored: &Stored) -> Option<()> {
+        let piece = match self.rounds.need(stored) {
+            Need::Round => return None,
+            Need::Piece(step) => Some(step),
+            Need::Nothing => None,
+        };
+        let (copier, copy) = (self.copier.as_ref()?, self.settings.archive.open().ok()?);
+        copy.store().head(&copy.path().manifest(self.newest?).ok()?).await.ok()?;
+        let Some(step) = piece else { return Some(()) };
+        copy.store().head(&step.run.info(copy.path()).ok()?).await.ok()?;
+        copier.empty_piece(step).await.then_some(())
     }
 
     pub(super) async fn round(&mut self, first: &ClusterArchive) {
@@ -118,11 +173,13 @@ impl Copying {
             outcome = Box::pin(self.copy(first)) => outcome,
             never = slow => never,
         };
-        let listed = self.list(LIST_TIMEOUT).await.ok().map(|catalog| {
+        let listed: Option<Vec<_>> = self.list(LIST_TIMEOUT).await.ok().map(|catalog| {
             let own =
                 catalog.backups.iter().filter(|one| one.archive == *first.path() && one.is_good());
-            own.map(|one| one.id.to_string()).collect()
+            own.map(|one| one.id).collect()
         });
+        self.newest = listed.iter().flatten().next().copied().filter(|_| outcome.is_ok());
+        let listed = listed.map(|ids| ids.iter().map(ToString::to_string).collect());
         shared.status.update_protection(|report| {
             let copy = report.copy.get_or_insert_default();
             copy.backups = listed.or(copy.backups.take());
@@ -173,6 +230,7 @@ impl Copying {
             attachments: CheckedAttachments::default(),
         });
         let outcome = Box::pin(copier.round(&mut done)).await;
+        self.logged_until = done.logged_until;
         let Summary { backups, pieces, repaired, deleted, skipped, warnings, lacking, .. } = done;
         if backups + repaired > 0 || deleted > 0 {
             tracing::info!(backups, pieces, repaired, deleted, "the copy was updated");

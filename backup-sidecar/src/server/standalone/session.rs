@@ -62,13 +62,13 @@ pub(super) async fn run(
     };
     let (mut registry, metrics) = new_metrics();
     let (send, commands) = mpsc::channel(MAX_COMMANDS);
-    let mut protecting = protection.start(&shared, send.clone(), registry.registry());
     let writing = settings.log(&backup).map(|settings| {
         metrics.log.register(registry.registry());
         let (log, work) = ChangeLog::new(metrics.log.clone());
         shared.log = SharedLog::new(log, settings.keep);
         log_task::run(work.alone(options.owner()), settings, shared.clone(), send.clone())
     });
+    let mut protecting = protection.start(&shared, send.clone(), registry.registry());
     let mut writing = Box::pin(or_never(writing)).fuse();
     board.begin_session(archive.uid(), shared.clone(), registry, metrics.clone());
 
