@@ -16,6 +16,7 @@ mod ends;
 mod failures;
 mod families;
 mod golden;
+mod live;
 mod lost;
 mod rivals;
 mod saved;

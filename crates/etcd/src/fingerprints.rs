@@ -3,15 +3,21 @@
 //! etcd's `HashKV` cannot compare a restored cluster with its source: it covers the history since the last compaction,
 //! which differs, and it blocks the member's writes.
 
+use std::time::Duration;
+
 use base64::{Engine, prelude::BASE64_STANDARD};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
+use tokio::time::{Instant, sleep};
 
 use crate::{Error, KeyValue, MemberClient};
 
 /// One call reads about this many bytes, or this many keys.
 const MAX_BYTES: usize = 4 << 20;
 const MAX_KEYS: usize = 20_000;
+/// After each page etcd is left alone for as long as the page took. A page that took longer than this was mostly
+/// waiting for the network or a disk.
+const LONGEST_PAUSE: Duration = Duration::from_millis(4);
 
 /// Stands for a key with all that etcd stores about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +53,7 @@ pub struct Fingerprints {
     pub is_present: bool,
     /// In the order of their names.
     pub keys: Vec<Fingerprint>,
-    /// Whether more keys may follow.
+    /// Whether more keys may follow in the requested range.
     pub more: bool,
     /// The bytes of the keys and values that were read.
     pub bytes: usize,
@@ -56,20 +62,37 @@ pub struct Fingerprints {
 impl MemberClient {
     /// Reads the first keys from `from` on at a revision, or in the present if that revision is compacted.
     pub async fn fingerprints(&self, from: &[u8], revision: i64) -> Result<Fingerprints, Error> {
+        self.fingerprints_before(from, None, revision).await
+    }
+
+    /// Like [`Self::fingerprints`], but only keys before `until`. etcd counts all keys in the range of each request, and
+    /// applies no write meanwhile. So a caller that can tell where the page ends should say so.
+    pub async fn fingerprints_before(
+        &self,
+        from: &[u8],
+        until: Option<&[u8]>,
+        revision: i64,
+    ) -> Result<Fingerprints, Error> {
         let cluster_id = format!("{:016x}", self.status().await?.cluster_id.0);
-        let (read, is_present) = match self.read_fingerprints(from, revision).await {
-            Err(Error::Compacted) => (self.read_fingerprints(from, 0).await?, true),
+        let (read, is_present) = match self.read_fingerprints(from, until, revision).await {
+            Err(Error::Compacted) => (self.read_fingerprints(from, until, 0).await?, true),
             read => (read?, false),
         };
         Ok(Fingerprints { cluster_id, is_present, ..read })
     }
 
-    async fn read_fingerprints(&self, from: &[u8], revision: i64) -> Result<Fingerprints, Error> {
-        let (mut pages, mut read) =
-            (self.pages(b"", revision).starting_at(from), Fingerprints::default());
-        while !read.more
-            && let Some(page) = pages.next().await?
-        {
+    async fn read_fingerprints(
+        &self,
+        from: &[u8],
+        until: Option<&[u8]>,
+        revision: i64,
+    ) -> Result<Fingerprints, Error> {
+        let mut pages = self.pages(b"", revision).starting_at(from).in_small_pages(until);
+        let mut read = Fingerprints::default();
+        while !read.more {
+            let asked = Instant::now();
+            let Some(page) = pages.next().await? else { break };
+            sleep(asked.elapsed().min(LONGEST_PAUSE)).await;
             read.bytes += page.iter().map(|one| one.key.len() + one.value.len()).sum::<usize>();
             read.keys.extend(page.into_iter().map(Fingerprint::from));
             read.more = read.bytes >= MAX_BYTES || read.keys.len() >= MAX_KEYS;

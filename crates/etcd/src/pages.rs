@@ -14,6 +14,8 @@ const FIRST_LIMIT: i64 = 64;
 const MAX_LIMIT: i64 = 1000;
 /// The limit grows while pages are smaller than this, and shrinks if they are twice as large.
 const PAGE_SIZE: usize = 2 << 20;
+/// The same for [`Pages::in_small_pages`].
+const SMALL_PAGE_SIZE: usize = 128 << 10;
 /// A larger page is dropped unread, and asked for again with fewer keys.
 const MAX_PAGE_SIZE: usize = 16 << 20;
 /// The same for [`Pages::between`], where several pages are in memory at once.
@@ -31,6 +33,7 @@ pub struct Pages<'a> {
     until: Option<Vec<u8>>,
     revision: i64,
     limit: i64,
+    page_size: usize,
     largest: usize,
 }
 
@@ -48,6 +51,7 @@ impl MemberClient {
             until: None,
             revision,
             limit: FIRST_LIMIT,
+            page_size: PAGE_SIZE,
             largest: MAX_PAGE_SIZE,
         }
     }
@@ -88,6 +92,11 @@ impl Pages<'_> {
     pub(crate) fn starting_at(mut self, key: &[u8]) -> Self {
         self.from = self.from.max(Some(key.to_vec()));
         self
+    }
+
+    /// Reads only the keys before `until`, in pages that keep etcd busy for about a millisecond.
+    pub(crate) fn in_small_pages(self, until: Option<&[u8]>) -> Self {
+        Self { until: until.map(<[u8]>::to_vec), page_size: SMALL_PAGE_SIZE, ..self }
     }
 
     /// Reads only the keys from `from` on and before `until`, of which the caller expects up to `count`. Callers can
@@ -160,9 +169,9 @@ impl Pages<'_> {
 
     fn adapt_limit(&mut self, page: &[KeyValue]) {
         let size: usize = page.iter().map(|it| it.key.len() + it.value.len()).sum();
-        if size < PAGE_SIZE {
+        if size < self.page_size {
             self.limit = (self.limit * 2).min(MAX_LIMIT);
-        } else if size > 2 * PAGE_SIZE {
+        } else if size > 2 * self.page_size {
             self.limit = (self.limit / 2).max(1);
         }
     }

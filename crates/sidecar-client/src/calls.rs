@@ -239,20 +239,28 @@ impl SidecarClient {
         revision: u64,
         member: &NamedMember,
     ) -> Result<T, SidecarError> {
-        self.live_with(from, revision, &format!("member={}", member.id)).await
+        self.live_of_before(from, None, revision, member).await
+    }
+
+    /// Like [`Self::live_of`], but only keys before `until`. A sidecar of an earlier release ignores that bound.
+    pub async fn live_of_before<T: DeserializeOwned>(
+        &self,
+        from: &[u8],
+        until: Option<&[u8]>,
+        revision: u64,
+        member: &NamedMember,
+    ) -> Result<T, SidecarError> {
+        let until = hex(until.unwrap_or_default())?;
+        self.live_with(from, revision, &format!("member={}&until={until}", member.id)).await
     }
 
     async fn live_with<T: DeserializeOwned>(
         &self,
         from: &[u8],
         revision: u64,
-        member: &str,
+        query: &str,
     ) -> Result<T, SidecarError> {
-        let mut path = format!("/v1/live?revision={revision}&{member}&from=");
-        for byte in from {
-            write!(path, "{byte:02x}")
-                .map_err(|error| SidecarError::Unreadable(error.to_string()))?;
-        }
+        let path = format!("/v1/live?revision={revision}&{query}&from={}", hex(from)?);
         self.read(Method::GET, &path, None, LOG).await
     }
 
@@ -322,4 +330,12 @@ impl SidecarClient {
 
 fn query(uid: Option<&str>) -> String {
     uid.map(|uid| format!("?uid={uid}")).unwrap_or_default()
+}
+
+fn hex(key: &[u8]) -> Result<String, SidecarError> {
+    let mut text = String::new();
+    for byte in key {
+        write!(text, "{byte:02x}").map_err(|error| SidecarError::Unreadable(error.to_string()))?;
+    }
+    Ok(text)
 }

@@ -3,6 +3,9 @@
 //!
 //! Both are read at the restored revision, so later writes and expired leases do not matter. Where the running etcd has
 //! compacted that revision, only the keys that have not changed since are compared.
+//!
+//! The running etcd is read in adjoining ranges that end at restored keys. A range without an end would make it count
+//! all further keys for each page, and it applies no write while it counts.
 
 use std::collections::VecDeque;
 
@@ -15,6 +18,11 @@ use super::votes::{self, Difference, Vote};
 
 /// A longer key is cut in messages.
 const SHOWN: usize = 200;
+/// A range has at least this many restored bytes or keys, which is what one call returns.
+const RANGE_BYTES: usize = 4 << 20;
+const RANGE_KEYS: usize = 20_000;
+/// A longer key does not end a range, because it becomes part of a URL.
+const LONGEST_END: usize = 1024;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counts {
@@ -42,7 +50,8 @@ struct Mismatch {
 /// The restored keys in order.
 pub(super) struct Restored<'a> {
     pages: Pages<'a>,
-    page: VecDeque<Fingerprint>,
+    /// The keys that were read but not compared yet, each with its size.
+    ahead: VecDeque<(Fingerprint, usize)>,
     counts: Counts,
 }
 
@@ -57,7 +66,7 @@ enum Finding {
 impl<'a> Restored<'a> {
     pub(super) fn new(client: &'a MemberClient, revision: u64) -> Self {
         let pages = client.pages(b"", i64::try_from(revision).unwrap_or(i64::MAX));
-        Self { pages, page: VecDeque::new(), counts: Counts::default() }
+        Self { pages, ahead: VecDeque::new(), counts: Counts::default() }
     }
 
     /// Reads all keys, and returns their number.
@@ -73,7 +82,8 @@ impl<'a> Restored<'a> {
     ) -> Result<Option<Mismatch>, Failure> {
         let mut from = Vec::new();
         loop {
-            let page = reference.read(&from, witness).await?;
+            let until = self.end_of_range().await?;
+            let page = reference.read(&from, until.as_deref(), witness).await?;
             for live in &page.keys {
                 while let Some(own) = self.next_if(|own| own.key < live.key).await? {
                     if let Some(found) = self.judge(reference, &page, Some(own), None) {
@@ -85,34 +95,59 @@ impl<'a> Restored<'a> {
                     return Ok(Some(found));
                 }
             }
-            if let Some(last) = page.keys.last().filter(|_| page.more) {
-                from = [&last.key[..], &[0]].concat();
-                continue;
+            if let Some(last) = page.keys.last() {
+                from = after(&last.key);
+                if page.more {
+                    continue;
+                }
             }
-            while let Some(own) = self.next_if(|_| true).await? {
+            let is_in_range = |own: &Fingerprint| until.as_ref().is_none_or(|end| own.key < *end);
+            while let Some(own) = self.next_if(is_in_range).await? {
                 if let Some(found) = self.judge(reference, &page, Some(own), None) {
                     return Ok(Some(found));
                 }
             }
-            return Ok(None);
+            let Some(until) = until else { return Ok(None) };
+            from = from.max(until);
         }
+    }
+
+    /// A key after the next one to compare. `None` if the range reaches to the end.
+    async fn end_of_range(&mut self) -> Result<Option<Vec<u8>>, Failure> {
+        loop {
+            let bytes: usize = self.ahead.iter().map(|(_, size)| size).sum();
+            if bytes >= RANGE_BYTES || self.ahead.len() >= RANGE_KEYS {
+                let last = self.ahead.back().filter(|(last, _)| last.key.len() <= LONGEST_END);
+                return Ok(last.map(|(last, _)| after(&last.key)));
+            }
+            if !self.read_page().await? {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Returns false after the last page.
+    async fn read_page(&mut self) -> Result<bool, Failure> {
+        let page = self.pages.next().await;
+        let page = page.map_err(Failure::undecided("cannot read the restored etcd"))?;
+        let Some(page) = page else { return Ok(false) };
+        for one in page {
+            let size = one.key.len() + one.value.len();
+            self.ahead.push_back((one.into(), size));
+        }
+        Ok(true)
     }
 
     async fn next_if(
         &mut self,
         is_due: impl FnOnce(&Fingerprint) -> bool,
     ) -> Result<Option<Fingerprint>, Failure> {
-        if self.page.is_empty() {
-            let page = self
-                .pages
-                .next()
-                .await
-                .map_err(Failure::undecided("cannot read the restored etcd"))?;
-            self.page = page.into_iter().flatten().map(Fingerprint::from).collect();
+        if self.ahead.is_empty() {
+            self.read_page().await?;
         }
-        let next = self.page.pop_front_if(|own| is_due(own));
+        let next = self.ahead.pop_front_if(|(own, _)| is_due(own));
         self.counts.keys += u64::from(next.is_some());
-        Ok(next)
+        Ok(next.map(|(own, _)| own))
     }
 
     fn judge(
@@ -159,8 +194,9 @@ impl Reference<'_> {
         report: &mut DrillReport,
     ) -> Result<Failure, Failure> {
         let mut votes = Vec::new();
+        let until = (mismatch.key.len() <= LONGEST_END).then(|| after(&mismatch.key));
         for witness in witnesses {
-            let page = self.read(&mismatch.key, witness).await?;
+            let page = self.read(&mismatch.key, until.as_deref(), witness).await?;
             let key = page.keys.into_iter().next().filter(|it| it.key == mismatch.key);
             let found =
                 finding(mismatch.own.as_ref(), key.as_ref(), page.is_present, self.revision);
@@ -177,8 +213,13 @@ impl Reference<'_> {
         Ok(votes::count(&difference, &votes, witnesses.len(), report))
     }
 
-    async fn read(&self, from: &[u8], witness: &Witness) -> Result<Fingerprints, Failure> {
-        let page = Box::pin(self.live.read(from, self.revision, witness)).await?;
+    async fn read(
+        &self,
+        from: &[u8],
+        until: Option<&[u8]>,
+        witness: &Witness,
+    ) -> Result<Fingerprints, Failure> {
+        let page = Box::pin(self.live.read(from, until, self.revision, witness)).await?;
         if page.cluster_id == self.cluster_id {
             return Ok(page);
         }
@@ -188,6 +229,11 @@ impl Reference<'_> {
             self.cluster_id, page.cluster_id
         )))
     }
+}
+
+/// The first possible key after this one.
+fn after(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
 }
 
 /// `is_present`: `live` was read in the present, and not at `revision`.

@@ -125,10 +125,11 @@ impl Live {
         None
     }
 
-    /// The keys from `from` on.
+    /// The first keys from `from` on. They are before `until`, unless the sidecar is of an earlier release.
     pub(super) async fn read(
         &self,
         from: &[u8],
+        until: Option<&[u8]>,
         revision: u64,
         witness: &Witness,
     ) -> Result<Fingerprints, Failure> {
@@ -137,11 +138,14 @@ impl Live {
                 Box::pin(retry(|| client.live(from, revision, *is_leader))).await
             }
             (Self::Sidecar(client), Address::Id | Address::Url(_)) => {
-                Box::pin(retry(|| client.live_of(from, revision, &witness.member))).await
+                let member = &witness.member;
+                Box::pin(retry(|| client.live_of_before(from, until, revision, member))).await
             }
             (Self::Members { .. }, Address::Url(url)) => {
                 let revision = i64::try_from(revision).unwrap_or(i64::MAX);
-                let reading = async { self.connect(url).await?.fingerprints(from, revision).await };
+                let reading = async {
+                    self.connect(url).await?.fingerprints_before(from, until, revision).await
+                };
                 Box::pin(reading).await.map_err(Failure::undecided(DOING))
             }
             (Self::Members { .. }, Address::Id | Address::Role { .. }) => {

@@ -15,6 +15,7 @@ mod backup;
 mod brought_files;
 mod clients;
 mod direct;
+mod drill_ranges;
 mod drills;
 mod etcdutls;
 mod file_alarms;
