@@ -7,10 +7,16 @@ use etcd::MemberClient;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use planner::{PodState, Restore, RestoreStage};
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::observe::pods::state::pod_state;
 use crate::observe::state::ClusterState;
+
+/// The members of deleted clusters that get their signals at a time. The calls to one member take 2 MB, which the
+/// allocator does not return, so deleting many clusters at once would otherwise raise the operator's memory for good.
+const MOST_ENDING: usize = 4;
+static ENDING: Semaphore = Semaphore::const_new(MOST_ENDING);
 
 /// Lets a member end whose pod was deleted or whose container is being restarted. Without this call
 /// its etcd would wait for some seconds. The survivor of a lost quorum ends at once: the restore waits for it, and its
@@ -35,11 +41,24 @@ fn is_saved_survivor(restore: Option<&Restore>, number: u32) -> bool {
 /// namespace again only after half of a grace period.
 pub async fn end_all(current: &ClusterState) {
     let answers = current.etcd.answers.values();
-    join_all(answers.filter_map(|answer| answer.client.as_ref()).map(end_at_once)).await;
+    join_all(answers.filter_map(|answer| answer.client.as_ref()).map(end_in_turn)).await;
+}
+
+/// Like [`end_at_once`], for a member of a deleted cluster. If its turn does not come, it is called again, or ends some
+/// seconds later by itself.
+pub async fn end_in_turn(client: &MemberClient) {
+    in_turn(|| end_at_once(client)).await;
+}
+
+/// The wait is limited, because the signals that keep other members running come after it.
+async fn in_turn<F: Future<Output = ()>>(work: impl FnOnce() -> F) {
+    if let Ok(Ok(_turn)) = timeout(TIMEOUT, ENDING.acquire()).await {
+        work().await;
+    }
 }
 
 /// Ends a member without the seconds in which etcd waits for clients and for a successor.
-pub async fn end_at_once(client: &MemberClient) {
+async fn end_at_once(client: &MemberClient) {
     join_all((0..leaving::AT_ONCE).map(|_| send(client, leaving::END))).await;
 }
 
@@ -60,7 +79,10 @@ pub const TIMEOUT: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use planner::{BackupRef, RestoreCause};
+    use tokio::time::{Instant, sleep};
 
     use super::*;
 
@@ -91,5 +113,21 @@ mod tests {
         ] {
             assert_eq!(is_saved_survivor(restore.as_ref(), number), expected, "{restore:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn few_members_are_ended_at_a_time_and_none_waits_long() {
+        let (running, most, ended) = (Cell::new(0), Cell::new(0), Cell::new(0));
+        let end = || async {
+            running.set(running.get() + 1);
+            most.set(most.get().max(running.get()));
+            sleep(TIMEOUT / 10).await;
+            running.set(running.get() - 1);
+            ended.set(ended.get() + 1);
+        };
+        let start = Instant::now();
+        join_all((0..3000).map(|_| in_turn(end))).await;
+        assert_eq!(most.get(), MOST_ENDING);
+        assert!(ended.get() > MOST_ENDING && start.elapsed() < TIMEOUT * 2);
     }
 }

@@ -20,7 +20,7 @@ use kube::runtime::reflector::ObjectRef;
 use kube::{Resource, ResourceExt};
 use planner::names::ClusterName;
 
-use crate::apply::end_members::{TIMEOUT, end_at_once, runs, send};
+use crate::apply::end_members::{TIMEOUT, end_in_turn, runs, send};
 use crate::clock;
 use crate::controllers::context::Context;
 use crate::controllers::other_operator::OtherOperators;
@@ -117,7 +117,7 @@ async fn end_remaining(ctx: &Context, uid: &str) {
     pods.retain(|pod| runs(pod));
     join_all(pods.iter().map(async |pod| {
         if let Some(client) = connect(ctx, pod).await {
-            end_at_once(&client).await;
+            end_in_turn(&client).await;
         }
     }))
     .await;
