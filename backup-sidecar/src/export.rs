@@ -6,13 +6,14 @@ mod args;
 mod choice;
 mod key_ring;
 mod manifests;
+mod namesakes;
 mod references;
 mod saved;
 mod silence;
 mod sink;
 mod store;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use api::v1beta1::{RestorePolicy, RestoreTarget};
 use api::{objects, restored};
 use archive::layout::OUTSIDE_KUBERNETES;
@@ -32,13 +33,14 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     let sink = Sink::of(&args)?;
     let url = config::location(&args.store)?;
     let access_key = args.with_store_credentials.then(|| store::access_key(&url)).transpose()?;
-    let chosen = Box::pin(choice::choose(&args, &url)).await?;
+    let chosen = Box::pin(choice::choose(&args, &url)).await.map_err(for_reader)?;
     let plan = &chosen.plan;
     let silence = Silence::of(&chosen).await?;
     if args.wants_cluster() && !args.check {
         silence.check(args.allow_running_source)?;
     }
-    let mut notes = vec![summary(plan, &silence), format!("using {plan}")];
+    let mut notes = vec![summary(plan, &silence)];
+    notes.extend(chosen.namesakes.notes());
     notes.extend(chosen.warnings.iter().map(|warning| format!("warning: {warning}")));
     if args.namespace == OUTSIDE_KUBERNETES {
         if !args.check {
@@ -60,6 +62,16 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
         notes.push(removal_of_restore(&args));
     }
     sink.write(&manifests.to_yaml()?, || print(&notes))
+}
+
+/// The usual advice to create a missing bucket is meant for commands that write.
+fn for_reader(error: anyhow::Error) -> anyhow::Error {
+    match error.downcast_ref() {
+        Some(archive::Error::NoBucket(name)) => {
+            anyhow!("{name} does not exist; check the name and the endpoint in --store")
+        }
+        _ => error,
+    }
 }
 
 /// Adds to `notes` what the user must know or create.
@@ -126,8 +138,7 @@ fn build(
 
 fn summary(plan: &RestorePlan, silence: &Silence) -> String {
     let (namespace, cluster) = (plan.archive.namespace(), plan.archive.cluster());
-    let time = plan.time.map(|time| format!(" as of {}", output::time(time))).unwrap_or_default();
-    format!("{namespace}/{cluster}: revision {}{time}; {silence}", plan.revision)
+    format!("{namespace}/{cluster}: {plan}; {silence}")
 }
 
 fn passed(chosen: &Chosen, objects: &[String]) -> String {

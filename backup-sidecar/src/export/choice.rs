@@ -14,12 +14,10 @@ use encryption::Keys;
 
 use super::args::ExportArgs;
 use super::key_ring::{Flags, KeyRing};
+use super::namesakes::{NEVER_WRITTEN, Namesakes};
 use crate::flags::config;
 use crate::reading::moment::ChoiceArgs;
 use crate::reading::opened::with_keys;
-
-/// The revision of an etcd that has no keys yet.
-const NEVER_WRITTEN: u64 = 1;
 
 /// The data that the new cluster starts with.
 pub(super) struct Chosen {
@@ -32,6 +30,7 @@ pub(super) struct Chosen {
     pub reader: Reader,
     /// Of all UIDs of the name.
     pub listing: Listing,
+    pub namesakes: Namesakes,
     pub plan: RestorePlan,
     pub warnings: Vec<String>,
 }
@@ -52,7 +51,10 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     let listing = unkeyed.names().await?.unwrap_or_default();
     let archives = listing.backups.iter().map(|one| &one.archive);
     let archives: BTreeSet<_> = archives.filter(|archive| unkeyed.selects(archive)).collect();
-    let Some(first) = archives.first() else { bail!("{}", unkeyed.why_empty().await) };
+    let Some(first) = archives.first() else {
+        let why = unkeyed.why_empty().await;
+        bail!("{why}; to see which clusters it holds, run `list` with only --store");
+    };
     let mut ring = KeyRing::new(&flags, &args.key_id, &*search.store, &listing).await?;
     if !target.is_latest() {
         ring.add_removed(&flags, &args.key_id, &*search.store, &Reader::new(unkeyed)).await?;
@@ -75,21 +77,25 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     if let Some(problem) = problem.as_ref().filter(|_| args.check) {
         bail!("{problem}; it opens only that of an older backup");
     }
-    let warnings = plan.warnings.iter().filter_map(|warning| reworded(&plan, warning));
+    let with_all_keys = search.keyed(ring.all()?);
+    let namesakes = Box::pin(Namesakes::of(&archive, &*with_all_keys, &listing)).await;
+    let warnings = plan.warnings.iter().filter_map(|warning| reworded(&plan, &namesakes, warning));
     let warnings = warnings.chain(plan.inexact.clone()).chain(problem).collect();
     let is_pinned = target.backup.is_none() && matches!(target.moment, Some(Moment::Revision(_)));
     if args.wants_cluster() && !target.is_latest() && !is_pinned {
         use_backup_of_revision(&reader, &mut plan).await?;
     }
-    Ok(Chosen { url: url.clone(), store, keys, reader, listing, plan, warnings })
+    Ok(Chosen { url: url.clone(), store, keys, reader, listing, namesakes, plan, warnings })
 }
 
 /// Git may have created another cluster since the loss. The usual advice to add its key would be wrong, and if it never
 /// had data there is nothing to say.
-fn reworded(plan: &RestorePlan, warning: &str) -> Option<String> {
+fn reworded(plan: &RestorePlan, namesakes: &Namesakes, warning: &str) -> Option<String> {
     let mut others = plan.later.iter().filter(|it| it.archive != plan.archive);
     match others.find(|it| it.to_string() == warning) {
-        Some(other) if other.revision == NEVER_WRITTEN => None,
+        Some(other) if other.revision == NEVER_WRITTEN || namesakes.is_newer(&other.archive) => {
+            None
+        }
         Some(other) if other.flaw.is_some() => Some(format!(
             "another cluster of this name (UID {}, revision {}) has a backup that may be later, but is damaged or has \
              another key; its data is left out",

@@ -170,6 +170,7 @@ async fn the_copy_and_the_escrow_key_give_the_cluster_and_its_secrets() {
     });
     assert_eq!(all[5]["spec"], wanted);
     assert!(run.stderr.starts_with("shop/kv: revision 2 as of "), "{run:?}");
+    assert_eq!(run.stderr.matches("revision 2 ").count(), 1, "{run:?}");
     let notes = [": ServiceAccount etcd\n", "volume kv-pvc", "is stopped", "remove spec.restore"];
     assert!(notes.iter().all(|note| run.stderr.contains(note)), "{run:?}");
 }
@@ -242,7 +243,16 @@ async fn a_running_source_is_refused_and_the_log_gives_the_revision() {
     stop(child).await;
     archive.age(1);
     assert_eq!(revision(&[]).await, Some(last.into()));
-    assert_eq!(revision(&["--at", &(last - 1).to_string()]).await, Some((last - 1).into()));
+    let earlier = (last - 1).to_string();
+    assert_eq!(revision(&["--at", &earlier]).await, Some((last - 1).into()));
+
+    // A cluster that was rebuilt from it has the same key.
+    let rebuilt = site.log.command().envs(site.variables("u-2")).spawn().unwrap();
+    let chosen = ["--uid=u-1", "--at", &earlier];
+    let is_refused = async || Some(site.export(&id, &chosen).await).filter(|it| it.code != Some(0));
+    let run = testbed::until("the rebuilt cluster has a change log", is_refused).await;
+    assert_refused(&run, 1, "the cluster with UID u-2 may still be running");
+    stop(rebuilt).await;
 }
 
 #[tokio::test]
@@ -290,6 +300,11 @@ async fn the_key_id_tells_the_lost_cluster_from_an_empty_one() {
     testbed::until("the empty cluster has a later backup", is_later).await;
     let run = site.export(&id, &[]).await;
     assert!(run.stderr.contains("UID u-2") && !run.stderr.contains("add that key"), "{run:?}");
+    assert_eq!(run.stderr.matches("warning: ").count(), 1, "{run:?}");
+    for run in [&run, &site.export(&id, &["--at", &lost.id.to_string()]).await] {
+        let notes = ["(UID u-2, with another key)", "do not pass --force-conflicts", "not empty"];
+        assert!(notes.iter().all(|note| run.stderr.contains(note)), "{run:?}");
+    }
     let all = objects(&run);
     assert_eq!(restore(&all)["location"]["uid"], "u-1");
     assert_eq!(key_ids(&all), [id.as_str()]);
@@ -373,6 +388,15 @@ async fn a_cluster_that_has_ended_with_a_backup_needs_no_wait() {
     assert_refused(&export_after(-1).await, 1, "may still be running");
     let run = export_after(2).await;
     assert!(objects(&run).is_empty() && !run.stderr.contains("is stopped"), "{run:?}");
+}
+
+#[tokio::test]
+async fn a_wrong_name_or_store_gets_advice_for_reading() {
+    let archive = Archive::in_a_folder();
+    let key = format!("--key-file={GOLDEN}/escrow.txt");
+    assert_refused(&export(&archive, &[&key]).await, 1, "run `list` with only --store");
+    let missing = format!("--store={}", archive.scratch("missing").display());
+    assert_refused(&export(&archive, &[&key, &missing]).await, 1, "does not exist; check the name");
 }
 
 #[tokio::test]
