@@ -8,7 +8,7 @@ use api::{annotations, quantity};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use crate::spec::{SpecProblem, restore};
+use crate::spec::{SpecProblem, origin, restore};
 
 /// Below this size the unit is missing or mistyped, as in `8` or `512m`.
 const SMALLEST_VOLUME: u128 = 1 << 20;
@@ -102,10 +102,16 @@ fn started_empty(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> O
         || cluster.spec.adoption().is_some()
         || cluster.annotations().contains_key(annotations::TAKE_OVER);
     let is_young = now.duration_since(cluster.creation_timestamp()?.0) < EMPTY_WARNING;
+    let name = cluster.name_any();
+    // Only that condition knows whether a restore can read the data.
+    let advice = if origin::open_condition(cluster).is_some() {
+        format!("run `kubectl etcd status {name}` and follow the condition LaterData")
+    } else {
+        "create a cluster with spec.restore (docs/restore.md#several-clusters-had-the-name)".into()
+    };
     let message = format!(
-        "this cluster started empty, although its store holds backups of an earlier cluster named {}: if you need that \
-         data, create a cluster with spec.restore (`kubectl get etcdbackup` lists the backups)",
-        cluster.name_any()
+        "this cluster started empty, although its store holds backups of an earlier cluster named {name}: if you need \
+         that data, {advice}"
     );
     (earlier > 0 && is_young && !has_source)
         .then(|| warning(condition::STARTED_EMPTY, reason::EARLIER_BACKUPS, message))
@@ -202,6 +208,17 @@ mod tests {
         assert!(reasons_after(25, &beside(empty.clone(), 2)).is_empty());
         assert!(reasons_after(1, &beside(empty, 0)).is_empty());
         assert!(reasons_after(1, &beside(restored("Manual", None), 2)).is_empty());
+    }
+
+    #[test]
+    fn an_empty_cluster_leaves_the_advice_to_the_condition_about_later_data() {
+        let later = json!({"type": "LaterData", "status": "True", "reason": "LaterBackups", "message": "",
+                           "lastTransitionTime": CREATED});
+        let service = json!({"backups": 1, "backupSize": 0.1, "earlierBackups": 2});
+        let status = json!({"served": true, "conditions": [later], "backupServiceStatus": service});
+        let found = find(&cluster(json!({}), &status), CREATED.parse().unwrap());
+        let message = &found[0].message;
+        assert!(message.contains("LaterData") && !message.contains("spec.restore"), "{message}");
     }
 
     #[test]

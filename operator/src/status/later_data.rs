@@ -28,6 +28,9 @@ const NOT_COMPARED: &str =
     "it is not known yet whether an earlier cluster of this name has left later data";
 /// Keeps the message short if a name had many clusters.
 const MOST_NAMED: usize = 3;
+/// The sidecar reports an obstacle only as a sentence. These are the words of `archive::Error::key_missing`.
+const KEY_MISSING: &str = "it needs the key";
+const RUNBOOK: &str = "docs/runbook.md#if-git-has-created-an-empty-cluster";
 
 /// Status, reason and message.
 type Finding = (&'static str, &'static str, String);
@@ -150,20 +153,35 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
         let store = if it.store == drill::COPY { "the copy" } else { "the store" };
         format!("(UID {}, revision {}, in {store})", it.cluster_uid, it.revision)
     };
-    let (name, command) = (cluster.name_any(), restore_command(cluster, newest));
-    let mut parts = vec![
-        format!("{start}, but an earlier cluster {name} has left later data {}", describe(newest)),
-        format!("to replace the present data with it: `{command}`"),
-        how_to_ignore(cluster),
-    ];
-    parts.extend(newest.obstacle.iter().map(|why| format!("it cannot be read as it is: {why}")));
-    parts.extend(how_to_rebuild(cluster, found, newest));
+    let name = cluster.name_any();
+    let mut parts = vec![format!(
+        "{start}, but an earlier cluster {name} has left later data {}",
+        describe(newest)
+    )];
+    parts.extend(advice(cluster, found, newest));
     let others = later.iter().take(MOST_NAMED).skip(1);
     parts.extend(others.map(|it| format!("so has another cluster {}", describe(it))));
     let volumes = found.volumes.iter();
     let volumes = volumes.filter(|(uid, _)| later.iter().any(|it| it.cluster_uid == *uid));
     parts.extend(volumes.map(|(_, names)| format!("{names} may hold even later data")));
     Some(parts.join("; "))
+}
+
+/// Without the earlier key a restore in place cannot work, so only the rebuild is offered then.
+fn advice(cluster: &Cluster, found: &LaterData, later: &LaterArchive) -> Vec<String> {
+    let rebuild = how_to_rebuild(cluster, found, later);
+    let needs_key = later.obstacle.as_ref().is_some_and(|why| why.contains(KEY_MISSING));
+    if let Some(how) = rebuild.as_ref().filter(|_| needs_key) {
+        return vec![format!("it needs another key, so rebuild it: {how}"), how_to_ignore(cluster)];
+    }
+    let command = restore_command(cluster, later);
+    let mut parts =
+        vec![format!("to replace the present data with it: `{command}`"), how_to_ignore(cluster)];
+    parts.extend(later.obstacle.iter().map(|why| format!("it cannot be read as it is: {why}")));
+    parts.extend(
+        rebuild.map(|how| format!("if that cluster's Secrets are lost, rebuild it instead: {how}")),
+    );
+    parts
 }
 
 /// Creates an `EtcdRestore` of the archive's newest data, with its change log.
@@ -210,10 +228,12 @@ fn how_to_rebuild(cluster: &Cluster, found: &LaterData, later: &LaterArchive) ->
     let (namespace, uid) = (cluster.namespace()?, Some(later.cluster_uid.as_str()));
     let command =
         export_command(&namespace, &cluster.name_any(), uid, policy, &later.store, NOTED_KEY_ID)?;
-    Some(format!(
-        "if that cluster's Secrets are lost, rebuild it instead, after the steps in \
-         docs/runbook.md#if-git-has-created-an-empty-cluster: `{command}`"
-    ))
+    let key_id = if command.contains(NOTED_KEY_ID) {
+        " with the key ID from your notes, since one from the store may be forged"
+    } else {
+        ""
+    };
+    Some(format!("follow {RUNBOOK}, and run `{command}`{key_id}"))
 }
 
 fn how_to_ignore(cluster: &Cluster) -> String {

@@ -1,5 +1,6 @@
 //! What to keep with the escrow key: the ID of the backup key, and the command that rebuilds the cluster.
 
+use api::condition::{LATER_DATA, status};
 use api::drill::{COPY, FIRST};
 use api::export_command::export_command;
 use api::v1beta1::Cluster;
@@ -17,7 +18,11 @@ pub(super) fn facts(cluster: &Cluster) -> Vec<Fact> {
         "backups lack the CA and the passwords (includeSecrets)"
     };
     let Some(command) = command(cluster) else {
-        let advice = "needs backups outside this Kubernetes; set spec.backup.copy";
+        let advice = if has_later_data(cluster) {
+            "not shown while LaterData is True; keep the line that you noted for the earlier cluster"
+        } else {
+            "needs backups outside this Kubernetes; set spec.backup.copy"
+        };
         return vec![("Encryption", format!("key {id}; {secrets}")), ("Rebuild", advice.into())];
     };
     let key = if encryption.escrow.is_empty() { "a copy of that key" } else { "your escrow key" };
@@ -27,10 +32,19 @@ pub(super) fn facts(cluster: &Cluster) -> Vec<Fact> {
 
 /// The copy is preferred, because it is meant to survive the site.
 pub(super) fn command(cluster: &Cluster) -> Option<String> {
+    if has_later_data(cluster) {
+        return None;
+    }
     let policy = cluster.spec.backup.as_ref()?;
     let store = if policy.copy.is_some() { COPY } else { FIRST };
     let id = key_id(cluster)?;
     export_command(&cluster.namespace()?, &cluster.name_any(), None, policy, store, id)
+}
+
+/// This cluster's command must not replace the noted one, which may have the only trusted ID of the earlier key.
+fn has_later_data(cluster: &Cluster) -> bool {
+    let mut conditions = cluster.status.iter().flat_map(|it| &it.conditions);
+    conditions.any(|it| it.type_ == LATER_DATA && it.status == status::TRUE)
 }
 
 /// The key that encrypts is the last one in the key file.

@@ -113,4 +113,9 @@ Rebuild      etcd-backup-sidecar export --store s3://far --namespace shop --clus
 --key-id new | kubectl apply --server-side -f -
 ";
     assert!(shown(&cluster).contains(expected), "{}", shown(&cluster));
+
+    cluster["status"]["conditions"] = json!([condition("LaterData", "True", "details")]);
+    let beside_later_data = shown(&cluster);
+    assert!(beside_later_data.contains("keep the line that you noted"), "{beside_later_data}");
+    assert!(!beside_later_data.contains("--key-id"), "{beside_later_data}");
 }

@@ -207,3 +207,21 @@ fn an_empty_cluster_without_the_earlier_key_gets_the_command_that_rebuilds() {
         assert_eq!(first_named(message), Some(("old", 23)));
     }
 }
+
+#[test]
+fn data_that_needs_another_key_leads_with_the_runbook_and_offers_no_restore_in_place() {
+    let backup = json!({"pv": {"volumeSizeInMB": 64}, "encryption": {"escrow": ["age1"]},
+                        "copy": {"s3": {"bucket": "far"}}});
+    let mut cluster = started(&json!({"backup": backup}));
+    let mut comparison = later_in("copy");
+    comparison["later"][0]["obstacle"] =
+        json!("decrypting b failed: it needs the key e9be; age -d");
+    let found = answer(&cluster, comparison);
+    reconcile(&mut cluster, &found);
+    let message = message_of(&cluster);
+    let (before, after) = message.split_once("`etcd-backup-sidecar export ").unwrap();
+    assert!(before.contains(RUNBOOK) && !before.contains('`'), "{message}");
+    assert!(after.contains("the key ID from your notes"), "{message}");
+    assert!(["EtcdRestore", "age -d", "e9be"].iter().all(|it| !message.contains(it)), "{message}");
+    assert_eq!(first_named(message), Some(("old", 23)));
+}
