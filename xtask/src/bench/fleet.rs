@@ -39,9 +39,15 @@ pub(crate) struct Options {
     /// All clusters in one namespace, instead of each in its own
     #[arg(long)]
     one_namespace: bool,
-    /// Afterwards, create and delete a fifth as many clusters five times, to find leaks
+    /// Afterwards, create and delete a fifth as many clusters again and again, to find leaks
     #[arg(long)]
     churn: bool,
+    /// Like --churn, without the other measurements
+    #[arg(long)]
+    only_churn: bool,
+    /// How often clusters are created and deleted
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(2..=25))]
+    rounds: u16,
     /// Measure this binary of the operator, such as an earlier release
     #[arg(long, value_name = "FILE")]
     operator: Option<std::path::PathBuf>,
@@ -62,6 +68,8 @@ pub(super) async fn run(options: &Options) -> Result<()> {
         let report = unless_interrupted(Box::pin(measure::all(options, &progress))).await?;
         if options.json {
             println!("{}", serde_json::to_string_pretty(&report)?);
+        } else if options.only_churn {
+            print!("{}", report.churn);
         } else {
             print!("{report}");
         }

@@ -1,8 +1,11 @@
-//! `cargo xtask bench protection`: measures encryption and `copy` without Kubernetes, with a bucket on this machine.
+//! `cargo xtask bench protection`: measures encryption, `copy` and drills without Kubernetes, with a bucket on this machine.
 //! `bench restore` compares a drill with a recovery.
 
+mod drill;
+mod listings;
 mod sidecar;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use ::tests::command::{command, run as run_command};
@@ -21,6 +24,18 @@ const VERSION: Version = Version::V3_6;
 const BUCKET: &str = "bench";
 const LIMIT: Duration = Duration::from_mins(20);
 
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Part {
+    /// How often an idle sidecar lists its stores, with a copy and without
+    Listings,
+    /// Encrypted backups and restores beside plain ones, and `copy` beside rclone
+    Commands,
+    /// A sidecar with keys, a copy and a drill, under writes
+    Sidecar,
+    /// The latency of puts during a drill and during a backup
+    Drill,
+}
+
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// Size of the database in MB
@@ -29,6 +44,15 @@ pub(crate) struct Options {
     /// How often each pair is measured; the median is printed
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..=20))]
     runs: u8,
+    /// Only this part
+    #[arg(long)]
+    only: Option<Part>,
+    /// How long listings are counted. Without a copy, there are some only every five minutes
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..))]
+    minutes: u8,
+    /// Also measure the listings and drills of the binaries in this folder, such as an earlier release
+    #[arg(long, value_name = "DIR")]
+    older: Option<PathBuf>,
     /// Measure the programs that were built last, and build none
     #[arg(long)]
     as_built: bool,
@@ -37,8 +61,17 @@ pub(crate) struct Options {
     json: bool,
 }
 
+/// The binaries of one release.
+struct Release {
+    name: &'static str,
+    sidecar: PathBuf,
+    restore_init: PathBuf,
+}
+
 struct Bench {
     programs: Programs,
+    current: Release,
+    older: Option<Release>,
     s3: s3::Server,
     etcd_url: String,
     folder: tempfile::TempDir,
@@ -60,25 +93,20 @@ pub(super) async fn run(options: &Options) -> Result<()> {
     let quota = ["--quota-backend-bytes=8589934592"];
     let etcd = Box::pin(servers::started(Cluster::start_with(VERSION, 1, &quota))).await?;
     let etcd_url = etcd.members.first().context("no member")?.place.client_url.clone();
-    let filling = Box::pin(data::fill(&etcd_url, options.megabytes * 1_000_000));
-    progress
-        .step("fill the database", Duration::from_secs(options.megabytes / 12), filling)
-        .await?;
     // Not below /tmp, which may be in memory.
     let folder = tempfile::tempdir_in(workspace().join("target"))?;
     std::fs::write(folder.path().join("key.txt"), encryption::Keys::generate())?;
-    let (bench, mut all) = (Bench { programs, s3, etcd_url, folder }, Vec::new());
-    for run in 0..options.runs {
-        let expected = Duration::from_secs(options.megabytes / 20);
-        all.push(
-            progress
-                .step("back up, restore and copy", expected, Box::pin(bench.pairs(run)))
-                .await?,
-        );
-    }
-    let mut figures = Figures { runs: options.runs, figures: figures(&all) };
-    let served = Box::pin(bench.sidecar());
-    figures.figures.extend(progress.step("run a sidecar", Duration::from_mins(4), served).await?);
+    sidecar::write_certificates(folder.path())?;
+    let (sidecar, restore_init) = (programs.sidecar.clone(), programs.restore_init.clone());
+    let current = Release { name: "current", sidecar, restore_init };
+    let older = options.older.as_ref().map(|folder| Release {
+        name: "older",
+        sidecar: folder.join("etcd-backup-sidecar"),
+        restore_init: folder.join("etcd-restore-init"),
+    });
+    let bench = Bench { programs, current, older, s3, etcd_url, folder };
+    let figures = Box::pin(bench.parts(options, &progress)).await?;
+    let figures = Figures { runs: options.runs, figures };
     if options.json {
         println!("{}", serde_json::to_string_pretty(&figures)?);
     } else {
@@ -88,6 +116,38 @@ pub(super) async fn run(options: &Options) -> Result<()> {
 }
 
 impl Bench {
+    async fn parts(&self, options: &Options, progress: &Progress) -> Result<Vec<Figure>> {
+        let is_wanted = |part| options.only.is_none_or(|only| only == part);
+        let (minute, mut all) = (Duration::from_mins(1), Vec::new());
+        if is_wanted(Part::Listings) {
+            let window = minute * options.minutes.into();
+            let counting = Box::pin(self.listings(window));
+            all.extend(progress.step("count listings", window + minute, counting).await?);
+        }
+        if options.only == Some(Part::Listings) {
+            return Ok(all);
+        }
+        let filling = Box::pin(data::fill(&self.etcd_url, options.megabytes * 1_000_000));
+        let expected = Duration::from_secs(options.megabytes / 12);
+        progress.step("fill the database", expected, filling).await?;
+        if is_wanted(Part::Commands) {
+            let (expected, mut pairs) = (Duration::from_secs(options.megabytes / 20), Vec::new());
+            for run in 0..options.runs {
+                let measuring = Box::pin(self.pairs(run));
+                pairs.push(progress.step("back up, restore and copy", expected, measuring).await?);
+            }
+            all.extend(figures(&pairs));
+        }
+        if is_wanted(Part::Sidecar) {
+            all.extend(progress.step("run a sidecar", minute * 4, Box::pin(self.sidecar())).await?);
+        }
+        if is_wanted(Part::Drill) {
+            let drilling = Box::pin(self.drills(options.runs));
+            all.extend(progress.step("run drills", minute * options.runs.into(), drilling).await?);
+        }
+        Ok(all)
+    }
+
     async fn pairs(&self, run: u8) -> Result<Pairs> {
         let (own, plain) = (format!("encrypted-{run}"), format!("plain-{run}"));
         // The order alternates, because the store is still busy with the step before.
@@ -126,7 +186,7 @@ impl Bench {
     }
 
     fn store(&self, prefix: &str) -> String {
-        format!("s3://{BUCKET}/{prefix}?endpoint={}", self.s3.endpoint())
+        store_at(&self.s3.endpoint(), prefix)
     }
 
     /// A command for the store with this prefix, once the disk is idle.
@@ -167,6 +227,10 @@ impl Bench {
             .and_then(serde_json::Value::as_f64)
             .context("the manifest has no size")
     }
+}
+
+fn store_at(endpoint: &str, prefix: &str) -> String {
+    format!("s3://{BUCKET}/{prefix}?endpoint={endpoint}")
 }
 
 fn figures(all: &[Pairs]) -> Vec<Figure> {

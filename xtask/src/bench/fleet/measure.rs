@@ -17,7 +17,9 @@ use crate::bench::log::load::p99;
 const SETTLE: Duration = Duration::from_secs(20);
 /// The operator spreads its first reconciles over this time for each cluster.
 const START_EACH: Duration = Duration::from_millis(90);
-const ROUNDS: u16 = 5;
+/// For the operator to forget deleted clusters, which takes twelve seconds in a fleet of a thousand.
+const FORGET: Duration = Duration::from_secs(3);
+const FORGET_EACH: Duration = Duration::from_millis(17);
 
 struct Run<'a> {
     rig: Rig,
@@ -53,6 +55,11 @@ pub(super) async fn all(options: &Options, progress: &Progress) -> Result<Report
             Box::pin(run.start(starting)),
         )
         .await?;
+    if options.only_churn {
+        let churning = Box::pin(run.churn());
+        progress.step("create and delete clusters", minute * 4, churning).await?;
+        return Ok(run.report);
+    }
     let rest = minute * options.minutes.into();
     progress.step("at rest", rest, Box::pin(run.rest(rest))).await?;
     progress.step("restart the API server", minute, Box::pin(run.list_again())).await?;
@@ -128,15 +135,14 @@ impl Run<'_> {
     }
 
     async fn churn(&mut self) -> Result<()> {
-        let (count, mut first) = (self.report.clusters, None);
-        let size = count.div_ceil(ROUNDS);
-        for round in 0..ROUNDS {
+        let count = self.report.clusters;
+        let size = count.div_ceil(5);
+        for round in 0..self.fleet.options.rounds {
             let numbers = count + round * size..count + (round + 1) * size;
             Box::pin(self.fleet.create(numbers.clone(), count, &mut self.operator)).await?;
             Box::pin(self.fleet.delete(numbers, &self.rig.server)).await?;
-            sleep(SETTLE).await;
-            let now = self.operator.bytes("VmRSS:")?;
-            self.report.churn_memory_ratio = Some(now / *first.get_or_insert(now));
+            sleep(FORGET + FORGET_EACH * count.into()).await;
+            self.report.churn.add(self.operator.bytes("VmRSS:")?);
         }
         Ok(())
     }

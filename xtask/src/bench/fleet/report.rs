@@ -26,9 +26,36 @@ pub(super) struct Report {
     pub(super) last_first_step_after_one_node_seconds: f64,
     pub(super) last_first_step_after_third_of_nodes_seconds: f64,
     pub(super) peak_memory_after_losses_bytes: f64,
-    /// The memory after the last round of creating and deleting, relative to after the first.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) churn_memory_ratio: Option<f64>,
+    #[serde(flatten)]
+    pub(super) churn: Churn,
+}
+
+/// The memory after each round of creating and deleting clusters.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Churn {
+    #[serde(rename = "churnMemoryBytes", skip_serializing_if = "Vec::is_empty")]
+    bytes: Vec<f64>,
+    /// After the last round, relative to after the first.
+    #[serde(rename = "churnMemoryRatio", skip_serializing_if = "Option::is_none")]
+    ratio: Option<f64>,
+}
+
+impl Churn {
+    pub(super) fn add(&mut self, bytes: f64) {
+        self.bytes.push(bytes);
+        self.ratio = self.bytes.first().map(|first| bytes / first);
+    }
+}
+
+impl fmt::Display for Churn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(first) = self.bytes.first() else { return Ok(()) };
+        for (bytes, round) in self.bytes.iter().zip(1..) {
+            let name = format!("memory after round {round} of creating and deleting clusters");
+            writeln!(f, "{name:<58}  {:>8.2} MB  {:.2} × the first", bytes / 1e6, bytes / first)?;
+        }
+        Ok(())
+    }
 }
 
 impl fmt::Display for Report {
@@ -73,13 +100,10 @@ impl fmt::Display for Report {
             ),
             ("  peak memory", self.peak_memory_after_losses_bytes / 1e6, "MB", "268"),
         ];
-        let churn = self
-            .churn_memory_ratio
-            .map(|it| ("memory after five rounds of churn, to one", it, "×", "1.05"));
         writeln!(f, "{:<58}  {:>8}     goal", format!("{} clusters", self.clusters), "measured")?;
-        for (name, value, unit, goal) in rows.into_iter().chain(churn) {
+        for (name, value, unit, goal) in rows {
             writeln!(f, "{name:<58}  {value:>8.2} {unit:<2}  {goal}")?;
         }
-        Ok(())
+        write!(f, "{}", self.churn)
     }
 }

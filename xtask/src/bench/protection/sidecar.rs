@@ -1,58 +1,54 @@
 //! Measures a running sidecar under writes: plain, with a key and a copy that hangs, and with key, copy and a drill.
 
-use std::cell::Cell;
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
 use ::tests::command::run as run_command;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use jiff::Timestamp;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{BUCKET, Bench, LIMIT, VERSION};
+use super::{BUCKET, Bench, LIMIT, Release, store_at};
 use crate::bench::figure::Figure;
 use crate::bench::log::follow::Follow;
-use crate::bench::log::load::{Load, Put, latency, p99};
+use crate::bench::log::load::{Load, Put, p99};
 
 /// Puts a second.
-const RATE: u32 = 1000;
+pub(super) const RATE: u32 = 1000;
 /// The time between two rounds of the copy.
 const ROUND: Duration = Duration::from_secs(30);
 const COPY: &str = "encrypted-copy";
 
 impl Bench {
     pub(super) async fn sidecar(&self) -> Result<Vec<Figure>> {
-        write_certificates(self.folder.path())?;
         let mut load = Load::connect(&self.etcd_url).await?;
 
-        let (mut plain, _) = self.serve("plain-served", None).await?;
+        let (mut plain, _) = self.serve(&self.current, "plain-served", None).await?;
         let plain_age = p99(plain.ages(&load.run(RATE, |count| count < RATE * 20).await?).await?);
-        let during_backup = self.during_a_backup(&mut load).await?;
         let plain_mib = plain.peak_mib()?;
         plain.stop().await?;
 
         // The kernel accepts connections, and nobody answers.
         let mute = TcpListener::bind("127.0.0.1:0")?;
         let hanging = format!("s3://{BUCKET}?endpoint=http://{}", mute.local_addr()?);
-        let (mut waiting, _) = self.serve("encrypted-hanging", Some(&hanging)).await?;
+        let (mut waiting, _) =
+            self.serve(&self.current, "encrypted-hanging", Some(&hanging)).await?;
         let age = p99(waiting.ages(&load.run(RATE, |count| count < RATE * 20).await?).await?);
         waiting.stop().await?;
 
-        let (all, url) = self.serve("encrypted-served", Some(&self.store(COPY))).await?;
+        let (all, url) =
+            self.serve(&self.current, "encrypted-served", Some(&self.store(COPY))).await?;
         let puts = load.run(RATE, |count| count < RATE * 75).await?;
-        let during_comparison = self.during_a_comparison(&mut load, &url).await?;
+        Box::pin(self.drill(&self.current, &url, &mut load)).await?;
         let (rounds, mib) = (self.lag(&puts).await? / ROUND.as_secs_f64(), all.peak_mib()?);
         all.stop().await?;
 
         let percent = |name, goal, ours: f64, other: f64| {
             Figure::new(name, "%", Some(goal), vec![100.0 * ours / other])
         };
-        let (comparing, backing_up) = (latency(&during_comparison), latency(&during_backup));
         Ok(vec![
             percent(
                 "time to store a put, p99: key and hanging copy by plain",
@@ -63,22 +59,37 @@ impl Bench {
             Figure::new("lag of the log in the copy, p99", "rounds", Some(2.0), vec![rounds]),
             Figure::new("the sidecar's memory with all three (goal 1.7 ×)", "MiB", None, vec![mib])
                 .beside("plain", vec![plain_mib]),
-            Figure::new("put during a comparison, p99 (goal 1 ×)", "ms", None, vec![comparing])
-                .beside("during a backup", vec![backing_up]),
         ])
     }
 
     /// Starts a sidecar, and waits for its first backup. Also returns the URL of its API.
-    async fn serve(&self, prefix: &str, copy: Option<&str>) -> Result<(Follow, String)> {
-        let (folder, file) = (self.folder.path(), self.folder.path().join("config.json"));
+    pub(super) async fn serve(
+        &self,
+        release: &Release,
+        prefix: &str,
+        copy: Option<&str>,
+    ) -> Result<(Follow, String)> {
+        Box::pin(self.serve_at(&self.s3.endpoint(), release, prefix, copy)).await
+    }
+
+    /// The same with another address of the first store.
+    pub(super) async fn serve_at(
+        &self,
+        endpoint: &str,
+        release: &Release,
+        prefix: &str,
+        copy: Option<&str>,
+    ) -> Result<(Follow, String)> {
+        let folder = self.folder.path();
+        let file = folder.join(format!("{prefix}.json"));
         let config = json!({
             "cluster": {"namespace": "bench", "name": "kv", "uid": "1"},
             "policy": {"backupIntervalInSecond": 3600, "maxBackups": 5, "changeLog": {}},
-            "store": self.store(prefix), "endpoints": [self.etcd_url], "clientName": "localhost", "spec": {},
+            "store": store_at(endpoint, prefix), "endpoints": [self.etcd_url], "clientName": "localhost", "spec": {},
         });
         std::fs::write(&file, config.to_string())?;
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-        let mut serve = self.ours(&self.programs.sidecar, prefix).await?;
+        let mut serve = self.ours(&release.sidecar, prefix).await?;
         serve.args(["serve", "--health-listen=127.0.0.1:0", &format!("--listen={address}")]);
         serve.arg("--config").arg(file).arg("--tls-dir").arg(folder).env("TMPDIR", folder);
         serve.args(copy.map(|url| format!("--copy-to={url}")));
@@ -93,46 +104,6 @@ impl Bench {
         };
         timeout(LIMIT, listing).await.context("the sidecar takes no backup")??;
         Ok((running, format!("https://localhost:{}", address.port())))
-    }
-
-    async fn during_a_backup(&self, load: &mut Load) -> Result<Vec<Put>> {
-        let mut once = self.ours(&self.programs.sidecar, "plain-loaded").await?;
-        // The rate is that of `serve`.
-        once.args(["once", "--cluster=bench", "--rate=100", "--endpoints", &self.etcd_url]);
-        let is_running = Cell::new(true);
-        let backup = async {
-            run_command(&mut once, LIMIT).await?;
-            is_running.set(false);
-            anyhow::Ok(())
-        };
-        Ok(tokio::try_join!(backup, load.run(RATE, |_| is_running.get()))?.1)
-    }
-
-    async fn during_a_comparison(&self, load: &mut Load, sidecar: &str) -> Result<Vec<Put>> {
-        let mut drill = self.ours(&self.programs.restore_init, "encrypted-served").await?;
-        drill.args(["drill", "--only=first", "--from", sidecar]);
-        drill.arg("--tls-dir").arg(self.folder.path()).arg("--work-dir").arg(self.folder.path());
-        drill.arg("--etcd").arg(VERSION.program("etcd"));
-        let mut child = drill.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
-        let mut lines = BufReader::new(child.stdout.take().context("no output")?).lines();
-        let mut read_until = async |words: &str| {
-            while let Some(line) = timeout(LIMIT, lines.next_line()).await?? {
-                if line.contains(words) {
-                    return Ok(());
-                }
-            }
-            anyhow::bail!("the drill has ended before {words:?}")
-        };
-        read_until("accepted a write").await?;
-        let is_running = Cell::new(true);
-        let comparing = async {
-            read_until("keys match").await?;
-            is_running.set(false);
-            anyhow::Ok(())
-        };
-        let ((), puts) = tokio::try_join!(comparing, load.run(RATE, |_| is_running.get()))?;
-        ensure!(timeout(LIMIT, child.wait()).await??.success(), "the drill has failed");
-        Ok(puts)
     }
 
     /// The 99th percentile of the seconds until the copy has a put. The store's times are in whole seconds.
@@ -170,7 +141,7 @@ fn piece(object: &Value) -> Option<(std::ops::RangeInclusive<u64>, Timestamp)> {
 }
 
 /// One certificate for the sidecar and its client.
-fn write_certificates(folder: &Path) -> Result<()> {
+pub(super) fn write_certificates(folder: &Path) -> Result<()> {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let (ca, key) =
