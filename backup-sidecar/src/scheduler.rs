@@ -8,9 +8,11 @@
 mod backoff;
 mod commands;
 mod failures;
+mod hurry;
 mod messages;
 mod presence;
 mod queue;
+mod restored;
 mod results;
 mod run;
 mod running;

@@ -41,7 +41,7 @@ use crate::backup::attachments::Attachments;
 use crate::backup::{EtcdBackup, Owner, job::BackupRunner, pipeline::Rate};
 use crate::change_log::{self, ChangeLog};
 use crate::error::Usage;
-use crate::members::{EtcdConnection, cluster_info::ClusterInfoSource};
+use crate::members::{EtcdConnection, announced::Announced, cluster_info::ClusterInfoSource};
 use crate::metrics::{self, Metrics};
 use crate::scheduler::SharedLog;
 use crate::scheduler::{Scheduler, SchedulerContext, SharedState, Spread};
@@ -91,10 +91,15 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         Protection::new(args.keys.clone(), args.copy_to.as_ref(), args.read_only, &settings)?;
     let secrets = secret_watch(&args, &settings)?;
     let initial = (&settings.config).into();
+    let announced = Announced::default();
     let backup = EtcdBackup {
         members: EtcdConnection::of_sidecar(&settings.config, args.user.clone()),
         owner: Owner::Known(settings.archive.clone()),
-        cluster_info: ClusterInfoSource::ConfigFile { path: args.config.clone(), initial },
+        cluster_info: ClusterInfoSource::ConfigFile {
+            path: args.config.clone(),
+            initial,
+            announced: announced.clone(),
+        },
         copy: protection.copy_archive(),
         lock: settings.config.store.parse::<archive::location::StoreUrl>()?.lock(),
         rate: args.rate,
@@ -114,7 +119,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     let spread = Spread::new(args.spread.unwrap_or_default(), &settings.config.cluster.uid);
     let client = settings.client.take();
     let context = settings.into_context(protection.keys.clone(), spread, runner, metrics);
-    let parts = Parts { log, protection, secrets, copy_runner, live, client };
+    let parts = Parts { log, protection, secrets, copy_runner, live, client, announced };
     Box::pin(serve(&args, context, parts, registry, stop)).await
 }
 
@@ -145,12 +150,13 @@ struct Parts {
     copy_runner: Arc<dyn BackupRunner>,
     live: Option<LiveEtcd>,
     client: Option<ClientName>,
+    announced: Announced,
 }
 
 async fn serve(
     args: &Options,
     context: SchedulerContext,
-    Parts { log, protection, secrets, copy_runner, live, client }: Parts,
+    Parts { log, protection, secrets, copy_runner, live, client, announced }: Parts,
     mut registry: telemetry::Metrics,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -164,6 +170,7 @@ async fn serve(
     let mut shared = SharedState::new(clock.now());
     let (send, commands) = mpsc::channel(MAX_COMMANDS);
     shared.copy = protection.copy_archive();
+    shared.announced = announced;
     let watching = secrets.map(|watch| Box::pin(watch.run(shared.clone(), send.clone())));
     let writing = log.map(|settings| {
         metrics.log.register(registry.registry());

@@ -35,6 +35,9 @@ use crate::members::source::{self, ReachableMember, SourceError};
 
 /// How long etcd may send nothing.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the backup of a survivor waits for other members. The operator has already compared all that answer, and
+/// clients wait.
+const OTHER_SURVIVORS: Duration = Duration::from_millis(300);
 
 /// Takes backups of one cluster.
 #[derive(Clone, Debug)]
@@ -198,12 +201,15 @@ impl EtcdBackup {
         job: &BackupJob,
         failed: &[MemberId],
     ) -> Result<(Vec<ReachableMember>, ReachableMember), BackupError> {
-        let mut members = self.members.clone();
+        let mut members = self.cluster_info.with_announced_endpoints(&self.members);
         if let Some(url) = &job.member {
             (members.endpoints, members.server_name) = (vec![url.clone()], None);
         }
         let window = if self.rate(job).is_some() { Window::Small } else { Window::Large };
-        let found = members.find(self.expected_cluster(job).await, window).await;
+        let is_chosen_by_operator =
+            job.reason == Reason::BeforeRecovery && job.member.is_some() && job.cluster.is_some();
+        let others = is_chosen_by_operator.then_some(OTHER_SURVIVORS);
+        let found = members.find_within(self.expected_cluster(job).await, window, others).await;
         let mut all = found.map_err(|problem| {
             // The caller has named a member of another cluster.
             let is_final = problem.reason == "OtherCluster" && job.member.is_some();
@@ -231,7 +237,7 @@ impl EtcdBackup {
         let mut follows = Follows::of(before);
         let copied = self.copy.as_ref().and_then(|copy| copy.last_listed()).unwrap_or_default();
         for backup in copied.backups.iter().filter(|one| one.archive != *archive) {
-            follows.add_backup(&backup.archive, backup.id);
+            follows.add_copied_backup(&backup.archive, backup.id);
         }
         follows
     }

@@ -45,6 +45,11 @@ impl Leases {
         self.asked.clone()
     }
 
+    /// After a restore, a known ID may be granted again with another TTL.
+    pub(super) fn forget(&mut self) {
+        self.known.clear();
+    }
+
     /// Requests the TTL of this lease, unless the lease is known.
     pub(super) fn see(&mut self, client: &MemberClient, lease: i64) {
         if lease == 0 || self.known.contains(&lease) {

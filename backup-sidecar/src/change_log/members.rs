@@ -18,12 +18,20 @@ const SIGN_IN_INTERVAL: Duration = Duration::from_mins(1);
 /// Timeout for the first read.
 const PRESENT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// All members that answer.
+/// All members that answer. Starts over when another cluster is announced, instead of waiting for the old addresses.
 pub(crate) async fn find(
     members: &EtcdConnection,
     cluster_info: &ClusterInfoSource,
 ) -> Result<Vec<ReachableMember>, BackupError> {
-    members.find(cluster_info.read().await.etcd_cluster_id, Window::default()).await
+    loop {
+        let replaced = cluster_info.announced().next();
+        let expected = cluster_info.read().await.etcd_cluster_id;
+        let members = cluster_info.with_announced_endpoints(members);
+        tokio::select! {
+            found = members.find(expected, Window::default()) => return found,
+            () = replaced => {}
+        }
+    }
 }
 
 /// Sends a read to every member periodically, because etcd expires an unused auth token after five minutes.

@@ -151,6 +151,11 @@ impl State {
         self.metrics.set_since(reach.since);
     }
 
+    /// The log of a new etcd cluster is not restorable before its first backup.
+    pub(super) fn forget_reach(&self) {
+        self.set_reach(&Reach::default());
+    }
+
     pub(super) fn set_conflict(&self, conflict: Option<Conflict>) {
         self.lock().conflict = conflict.map(|conflict| conflict.to_string());
     }

@@ -11,7 +11,7 @@ use archive::{
     log::{Auth, UsersChanged},
     store::Store,
 };
-use etcd::MemberClient;
+use etcd::{ClusterId, MemberClient};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -37,6 +37,7 @@ pub(super) struct Users {
 
 /// The result of one poll.
 struct Observed {
+    cluster: ClusterId,
     auth: Auth,
     revision: u64,
     /// The applied index that the member has if no Raft entry follows the request for `auth`.
@@ -46,11 +47,15 @@ struct Observed {
 
 impl Users {
     pub(super) async fn run(mut self) {
-        let (mut last, mut due, mut ordered) = (None, None, None::<Instant>);
+        let (mut last, mut due, mut ordered) = (None::<Observed>, None, None::<Instant>);
         while !matches!(timeout(INTERVAL, self.watched.changed()).await, Ok(Err(_))) {
             let Some(client) = self.watched.borrow().clone() else { continue };
             match observe(&client, last.as_ref()).await {
                 Ok(observed) => {
+                    // The log of a restored cluster starts with a backup anyway.
+                    if last.take_if(|last| last.cluster != observed.cluster).is_some() {
+                        ordered = None;
+                    }
                     // Send after every poll, because a rebuild skips pieces without changes. Sending fails only when
                     // the log ends.
                     drop(self.events.send(Event::Auth(observed.auth)).await);
@@ -106,14 +111,16 @@ fn one_order(earlier: Option<String>, later: Option<String>) -> Option<String> {
 async fn observe(client: &MemberClient, last: Option<&Observed>) -> Result<Observed, etcd::Error> {
     let status = client.status().await?;
     let index = status.raft_applied_index;
-    let (auth, idle_index) = if let Some(last) = last.filter(|last| last.idle_index == index) {
+    let cluster = status.cluster_id;
+    let unchanged = last.filter(|last| last.cluster == cluster && last.idle_index == index);
+    let (auth, idle_index) = if let Some(last) = unchanged {
         (last.auth, index)
     } else {
         let state = client.auth_state().await?;
         (Auth { revision: state.revision, enabled: state.is_enabled }, index.saturating_add(1))
     };
     let (revision, storage_version) = (status.revision.unsigned_abs(), status.storage_version);
-    Ok(Observed { auth, revision, idle_index, storage_version })
+    Ok(Observed { cluster, auth, revision, idle_index, storage_version })
 }
 
 impl Observed {

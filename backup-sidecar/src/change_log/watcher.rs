@@ -128,6 +128,7 @@ impl Watcher {
         let mut pause = FIRST_PAUSE;
         loop {
             let since = Instant::now();
+            let replaced = self.cluster_info.announced().next();
             let Err(interruption) = Box::pin(self.watch()).await;
             // A login that has worked before may work again, for instance after the user is recreated.
             let is_first_login = self.owner.is_some() && self.memory.run.is_none();
@@ -160,8 +161,10 @@ impl Watcher {
             if since.elapsed() > LONGEST_PAUSE {
                 pause = FIRST_PAUSE;
             }
-            sleep(pause).await;
-            pause = LONGEST_PAUSE.min(pause * 2);
+            tokio::select! {
+                () = sleep(pause) => pause = LONGEST_PAUSE.min(pause * 2),
+                () = replaced => pause = FIRST_PAUSE,
+            }
         }
     }
 
@@ -340,6 +343,11 @@ impl Watcher {
         self.memory.was_interrupted = false;
         if why.is_overload() {
             self.memory.overloads.record();
+        }
+        self.output.leases.forget();
+        // Without an operator, only the next round of maintenance would report the new start.
+        if why == RestartReason::OtherCluster && self.owner.is_none() {
+            self.output.state.forget_reach();
         }
         self.output.state.restart();
         if why != RestartReason::First {

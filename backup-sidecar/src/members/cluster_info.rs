@@ -2,12 +2,16 @@
 //!
 //! The kubelet updates the file when its `ConfigMap` changes. A change of the other settings restarts the sidecar.
 //! These two change more often, for instance when the cluster is resized, and must not restart it.
+//! After a restore the operator announces the new ID, because the kubelet takes up to a minute.
 
 use std::path::{Path, PathBuf};
 
 use api::sidecar::SidecarConfig;
 use etcd::ClusterId;
 use serde_json::Value;
+
+use super::announced::Announced;
+use super::connection::EtcdConnection;
 
 #[derive(Clone, Debug)]
 pub(crate) enum ClusterInfoSource {
@@ -17,6 +21,7 @@ pub(crate) enum ClusterInfoSource {
         path: PathBuf,
         /// The content when the process started.
         initial: ClusterInfo,
+        announced: Announced,
     },
 }
 
@@ -31,8 +36,10 @@ pub(crate) struct ClusterInfo {
 impl ClusterInfoSource {
     /// Reads the file. If that fails, gives the content that it had when the process started.
     pub async fn read(&self) -> ClusterInfo {
-        let Self::ConfigFile { path, initial } = self else { return ClusterInfo::default() };
-        match read(path).await {
+        let Self::ConfigFile { path, initial, announced } = self else {
+            return ClusterInfo::default();
+        };
+        let mut info = match read(path).await {
             Ok(config) => ClusterInfo::from(&config),
             Err(error) => {
                 let file = path.display();
@@ -41,7 +48,27 @@ impl ClusterInfoSource {
                 );
                 initial.clone()
             }
+        };
+        if let Some(cluster) = announced.current() {
+            info.etcd_cluster_id = Some(cluster.id);
         }
+        info
+    }
+
+    /// Without an operator nothing is ever announced.
+    pub fn announced(&self) -> Announced {
+        match self {
+            Self::None => Announced::default(),
+            Self::ConfigFile { announced, .. } => announced.clone(),
+        }
+    }
+
+    /// Adds the announced endpoints: after a restore, DNS answers for 30 seconds with the addresses of the old members.
+    pub fn with_announced_endpoints(&self, members: &EtcdConnection) -> EtcdConnection {
+        let mut members = members.clone();
+        let announced = self.announced().current();
+        members.endpoints.extend(announced.into_iter().flat_map(|cluster| cluster.endpoints));
+        members
     }
 }
 

@@ -1,6 +1,7 @@
 //! The addresses and credentials of etcd's members.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use api::sidecar::{SidecarConfig, paths};
 use etcd::{ClusterId, Tls, TlsError, User, Window};
@@ -49,11 +50,21 @@ impl EtcdConnection {
         expected: Option<ClusterId>,
         window: Window,
     ) -> Result<Vec<ReachableMember>, BackupError> {
+        Box::pin(self.find_within(expected, window, None)).await
+    }
+
+    /// Like [`Self::find`], and waits at most for `others` for the members that are not at the endpoints.
+    pub async fn find_within(
+        &self,
+        expected: Option<ClusterId>,
+        window: Window,
+        others: Option<Duration>,
+    ) -> Result<Vec<ReachableMember>, BackupError> {
         let tls = self.tls.as_ref().map(TlsFiles::read).transpose();
         let tls = tls.map_err(|error| BackupError::new(error.reason(), error))?;
         let (user, server_name) = (self.user()?, self.server_name.as_deref());
         let options =
-            ConnectOptions { tls: tls.as_ref(), user: user.as_ref(), server_name, window };
+            ConnectOptions { tls: tls.as_ref(), user: user.as_ref(), server_name, window, others };
         let found = match source::find_members(&self.endpoints, &options, expected).await {
             Err(error @ SourceError::Unreachable(_)) => {
                 Box::pin(self.find_known(&options, expected)).await.ok_or(error)?

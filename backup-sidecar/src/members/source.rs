@@ -7,12 +7,16 @@
 //! Only calls that write nothing into etcd's log are made: each entry would count as a change since the last backup.
 //! Listing the alarms, for instance, writes an entry.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use etcd::{
     ClusterId, Endpoint, Error, Member, MemberClient, MemberStatus, Timeouts, Tls, User, Window,
 };
-use futures::future::join_all;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use tokio::time::timeout;
 
 use crate::error::BackupError;
 
@@ -118,6 +122,8 @@ pub(crate) struct ConnectOptions<'a> {
     pub server_name: Option<&'a str>,
     /// The size of the HTTP/2 window: how much a member sends before it is read.
     pub window: Window,
+    /// How long to wait for the members that are not at the endpoints. Default: until each answers or fails.
+    pub others: Option<Duration>,
 }
 
 /// Finds all members that can be reached, starting from the endpoints. With `expected`, members of other clusters are
@@ -127,8 +133,15 @@ pub(crate) async fn find_members(
     options: &ConnectOptions<'_>,
     expected: Option<ClusterId>,
 ) -> Result<Vec<ReachableMember>, SourceError> {
-    let mut errors = Vec::new();
-    let mut found = connect_all(endpoints, options, &mut errors).await;
+    let mut search = Search::default();
+    search.add(endpoints, *options);
+    // Without an ID, every endpoint has to show that it belongs to the same cluster.
+    let knows_members = |one: &ReachableMember| {
+        let status = &one.status;
+        Some(status.cluster_id) == expected && status.leader.is_some() && !status.is_learner
+    };
+    search.wait_until(|found| found.values().any(knows_members)).await;
+    let mut found: Vec<_> = search.found.values().cloned().collect();
     if let Some(expected) = expected {
         let of_others: Vec<_> =
             found.extract_if(.., |one| one.status.cluster_id != expected).collect();
@@ -138,6 +151,7 @@ pub(crate) async fn find_members(
         }
     }
     let Some(first) = found.first() else {
+        let errors: Vec<_> = search.errors.into_values().collect();
         return Err(match errors.iter().find_map(refusal) {
             Some(why) => SourceError::LoginRefused(why.to_owned()),
             None => SourceError::Unreachable(most_useful(errors)),
@@ -148,13 +162,21 @@ pub(crate) async fn find_members(
         return Err(SourceError::SeveralClusters { one, other });
     }
     let cluster = first.status.cluster_id;
-    let members = member_list(&found).await;
+    let members = search.during(Box::pin(member_list(&found))).await;
     let is_found = |member: &&Member| found.iter().any(|one| one.status.member_id == member.id);
     let rest: Vec<_> = members.iter().filter(|member| !is_found(member)).cloned().collect();
     let urls: Vec<_> = rest.iter().flat_map(|member| member.client_urls.clone()).collect();
     // `server_name` is for the endpoints only: these URLs have the names of the members.
-    let by_url = ConnectOptions { server_name: None, ..*options };
-    found.extend(connect_all(&urls, &by_url, &mut errors).await);
+    search.add(&urls, ConnectOptions { server_name: None, ..*options });
+    // Once every member has answered, the remaining addresses lead to nothing new. One without a URL has never run.
+    let waiting = search.wait_until(|found| {
+        let ours = || found.values().filter(|one| one.status.cluster_id == cluster);
+        let mut started = members.iter().filter(|member| !member.client_urls.is_empty());
+        !members.is_empty()
+            && started.all(|member| ours().any(|one| one.status.member_id == member.id))
+    });
+    timeout(options.others.unwrap_or(Duration::MAX), waiting).await.ok();
+    let mut found: Vec<_> = search.found.into_values().collect();
     // A client URL such as 127.0.0.1 may lead to another cluster from here.
     found.retain(|one| one.status.cluster_id == cluster);
     for one in &mut found {
@@ -190,19 +212,41 @@ fn most_useful(mut errors: Vec<Error>) -> Vec<Error> {
     errors
 }
 
-async fn connect_all(
-    urls: &[String],
-    options: &ConnectOptions<'_>,
-    errors: &mut Vec<Error>,
-) -> Vec<ReachableMember> {
-    let mut found = Vec::new();
-    for answer in join_all(urls.iter().map(|url| connect(url, options))).await {
-        match answer {
-            Ok(one) => found.push(one),
-            Err(error) => errors.push(error),
+/// Connects to several URLs at once. The results are numbered in the order in which the URLs were added.
+#[derive(Default)]
+struct Search<'a> {
+    pending: FuturesUnordered<BoxFuture<'a, (usize, Result<ReachableMember, Error>)>>,
+    found: BTreeMap<usize, ReachableMember>,
+    errors: BTreeMap<usize, Error>,
+}
+
+impl<'a> Search<'a> {
+    fn add(&mut self, urls: &[String], options: ConnectOptions<'a>) {
+        let first = self.pending.len() + self.found.len() + self.errors.len();
+        for (number, url) in (first..).zip(urls.iter().cloned()) {
+            let answer = async move { (number, Box::pin(connect(&url, &options)).await) };
+            self.pending.push(answer.boxed());
         }
     }
-    found
+
+    /// Also returns when every URL has answered or failed.
+    async fn wait_until(&mut self, is_enough: impl Fn(&BTreeMap<usize, ReachableMember>) -> bool) {
+        while !is_enough(&self.found) {
+            match self.pending.next().await {
+                Some((number, Ok(one))) => drop(self.found.insert(number, one)),
+                Some((number, Err(error))) => drop(self.errors.insert(number, error)),
+                None => return,
+            }
+        }
+    }
+
+    /// Keeps connecting during other work, which would otherwise use up the timeouts.
+    async fn during<T>(&mut self, mut work: BoxFuture<'_, T>) -> T {
+        tokio::select! {
+            done = &mut work => done,
+            () = self.wait_until(|_| false) => work.await,
+        }
+    }
 }
 
 async fn connect(url: &str, options: &ConnectOptions<'_>) -> Result<ReachableMember, Error> {

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::failures::Work;
 use super::messages::{Command, MAX_ORDERS, NowReply, Refusal};
 use super::queue::{Origin, QueuedBackup, order_status, parse_reason};
+use super::restored::{first_of, is_of};
 use super::running::Running;
 use super::state::Scheduler;
 use crate::backup::handling::Handling;
@@ -19,6 +20,9 @@ impl Scheduler {
     pub(super) fn handle_command(&mut self, command: Command) {
         match command {
             Command::Order { id, order, reply } => drop(reply.send(self.order(&id, &order))),
+            Command::Announce { announcement, reply } => {
+                drop(reply.send(self.announce(&announcement)));
+            }
             Command::BackupNow { reply } => self.backup_now(reply),
             Command::DeleteArchive { reply } => self.begin_archive_deletion(reply),
             Command::BackupsChanged => {
@@ -51,7 +55,10 @@ impl Scheduler {
         if let Some(stored) = self.find_stored_order(id) {
             return Ok(stored);
         }
-        let backup = QueuedBackup::ordered(id, order)?;
+        let mut backup = QueuedBackup::ordered(id, order)?;
+        if let Some(cluster) = first_of(id) {
+            backup.not_before = self.first_backup_at(cluster);
+        }
         self.check_may_order()?;
         let status = order_status(id, RequestState::Pending, None);
         self.shared.status.set_order(status.clone(), None);
@@ -68,16 +75,20 @@ impl Scheduler {
                 parse_reason(&backup.reason).is_ok_and(|reason| Handling::of(reason).is_read_back);
             !is_read_back || backup.verified.is_some()
         };
+        let fulfills = |backup: &StoredBackup| match first_of(id) {
+            Some(cluster) => is_of(backup, cluster),
+            None => backup.request.as_deref() == Some(id),
+        };
         let known = own.iter().find(|known| {
             let backup = &known.stored;
             let is_complete = backup.damaged.is_none() && is_verified(backup);
-            backup.request.as_deref() == Some(id) && is_complete
+            fulfills(backup) && is_complete
         })?;
         let status = order_status(id, RequestState::Stored, None);
         Some(BackupRequest { backup: Some(known.stored.clone()), ..status })
     }
 
-    /// Removes orders from the queue whose backups are found in the first listing.
+    /// Removes orders from the queue whose backups are stored.
     pub(super) fn remove_stored_orders(&mut self) {
         let ids = self.queue.iter().filter_map(|backup| backup.job.request.clone());
         let stored: Vec<_> = ids.filter_map(|id| self.find_stored_order(&id)).collect();

@@ -1,6 +1,6 @@
 //! What the API asks of the scheduler, and why it may refuse.
 
-use api::sidecar::{BackupOrder, BackupRequest};
+use api::sidecar::{Announcement, BackupOrder, BackupRequest};
 use archive::layout::BackupId;
 use tokio::sync::oneshot;
 
@@ -21,6 +21,8 @@ pub(crate) enum Command {
         order: BackupOrder,
         reply: oneshot::Sender<Result<BackupRequest, Refusal>>,
     },
+    /// Back up this etcd cluster from now on.
+    Announce { announcement: Announcement, reply: oneshot::Sender<Result<(), Refusal>> },
     /// Take a backup now; the reply comes when the backup is stored or has failed.
     BackupNow { reply: NowReply },
     /// Delete all backups of the cluster. No backup is taken after that.

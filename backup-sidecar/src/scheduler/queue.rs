@@ -78,7 +78,7 @@ pub(super) fn parse_reason(text: &str) -> Result<Reason, Refusal> {
     }
 }
 
-fn check_member_url(text: &str) -> Result<String, Refusal> {
+pub(super) fn check_member_url(text: &str) -> Result<String, Refusal> {
     let url = url::Url::parse(text).ok();
     let is_good = url.is_some_and(|url| matches!(url.scheme(), "http" | "https") && url.has_host());
     is_good.then(|| text.to_owned()).ok_or_else(|| {
@@ -87,7 +87,7 @@ fn check_member_url(text: &str) -> Result<String, Refusal> {
     })
 }
 
-fn parse_cluster_id(text: &str) -> Result<ClusterId, Refusal> {
+pub(super) fn parse_cluster_id(text: &str) -> Result<ClusterId, Refusal> {
     cluster_info::parse_cluster_id(text).map_err(Refusal::BadOrder)
 }
 

@@ -32,6 +32,7 @@ use super::timer::Timer;
 use crate::backup::job::BackupRunner;
 use crate::clock::Clock;
 use crate::cluster_archive::{ClusterArchive, Listing, both::CopyArchive};
+use crate::members::announced::Announced;
 use crate::metrics::Metrics;
 
 /// How often a read-only sidecar lists the backups, which is how it learns of new ones.
@@ -72,13 +73,22 @@ pub(crate) struct SharedState {
     pub(crate) ready: CancellationToken,
     /// The change log, if one is written.
     pub(crate) log: SharedLog,
+    /// The etcd cluster that the operator has announced.
+    pub(crate) announced: Announced,
 }
 
 impl SharedState {
     pub(crate) fn new(now: Timestamp) -> Self {
         let status = Arc::new(PublishedStatus::new(now));
         let (ready, log) = (CancellationToken::new(), SharedLog::default());
-        Self { status, archive: Arc::default(), copy: None, ready, log }
+        Self {
+            status,
+            archive: Arc::default(),
+            copy: None,
+            ready,
+            log,
+            announced: Announced::default(),
+        }
     }
 
     /// Tells the copy of a change that the status does not show, such as a mark on a backup.

@@ -7,6 +7,7 @@ mod failures;
 pub(crate) mod hooked;
 mod loss;
 mod orders;
+mod restored;
 mod stop;
 mod times;
 pub(crate) mod world;

@@ -2,6 +2,7 @@
 //!
 //! Handlers read the published status and the archive, and send commands to the scheduler.
 
+mod announcements;
 mod answers;
 mod backups;
 mod drills;
@@ -45,6 +46,7 @@ impl Api {
             .route("/v1/backups/{id}/manifest", get(backups::manifest))
             .route("/v1/backups/{id}/keep", put(backups::keep).delete(backups::keep))
             .route("/v1/backups/{id}/drill", put(drills::record))
+            .route("/v1/etcd", put(announcements::put))
             .route("/v1/later", post(later::post))
             .route("/v1/live", get(drills::live))
             .route("/v1/live/members", get(drills::members))

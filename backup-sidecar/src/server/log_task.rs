@@ -81,6 +81,9 @@ async fn order(
             }
         };
         let Some(id) = id else { return };
+        if awaited.as_ref().is_some_and(|awaited| is_reminder(&id, awaited, shared)) {
+            continue;
+        }
         let order = BackupOrder { reason: "on-demand".to_owned(), ..BackupOrder::default() };
         let (reply, answer) = oneshot::channel();
         if commands.send(Command::Order { id: id.clone(), order, reply }).await.is_err() {
@@ -93,6 +96,14 @@ async fn order(
             _ => awaited = Some(id),
         }
     }
+}
+
+/// Whether maintenance orders a backup for a run whose first backup is still under way. That takes minutes for a large
+/// database. The ID of such an order extends the ID of the first.
+fn is_reminder(id: &str, awaited: &str, shared: &SharedState) -> bool {
+    let state = shared.status.order(awaited).map(|order| order.state);
+    id.strip_prefix(awaited).is_some_and(|rest| rest.starts_with('-'))
+        && matches!(state, Some(RequestState::Pending | RequestState::Uploading))
 }
 
 /// Shows the failure of this order in the status of the log. Returns whether the backup is still missing.

@@ -11,6 +11,7 @@
 )]
 
 mod alone;
+mod announced;
 mod failures;
 mod following;
 mod large;

@@ -85,6 +85,9 @@ pub const MOVE_FAILED: &str = "etcd.coreos.com/move-failed";
 /// On the sidecar's pod template: a hash of its configuration, so that a change restarts it.
 pub const CONFIG_HASH: &str = "etcd.coreos.com/config-hash";
 
+/// On the pod template of a sidecar of an earlier release: the ID of the restored etcd cluster that it was restarted for.
+pub const RESTARTED_FOR: &str = "etcd.coreos.com/restarted-for";
+
 /// On the pod template of the sidecar: the resource version of the Secret with the credentials.
 pub const CREDENTIALS_VERSION: &str = "etcd.coreos.com/credentials-version";
 

@@ -312,6 +312,31 @@ pub struct BackupOrder {
     pub etcd_cluster_id: Option<String>,
 }
 
+impl BackupOrder {
+    /// Followed by etcd's cluster ID, this is the ID of an order that any good backup of that etcd cluster fulfills.
+    pub const FIRST_OF: &str = "first-of-";
+}
+
+/// The body of `PUT /v1/etcd`, which tells the sidecar that a restore has replaced the etcd cluster. The mounted
+/// configuration and DNS take up to a minute to show that.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Announcement {
+    /// The hexadecimal ID that etcd has for the new cluster. It replaces the one in the configuration.
+    pub etcd_cluster_id: String,
+    /// Client URLs of its members, which are tried together with the configured endpoints.
+    #[serde(default)]
+    pub endpoints: Vec<String>,
+}
+
+impl Announcement {
+    /// The announcement of this cluster.
+    pub fn new(etcd_cluster_id: String, endpoints: Vec<String>) -> Self {
+        Self { etcd_cluster_id, endpoints }
+    }
+}
+
 /// The status of an order: the answer to `PUT` and `GET /v1/requests/ID[?wait=30s]`. With `wait` the answer comes
 /// when the order has finished.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

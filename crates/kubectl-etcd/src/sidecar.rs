@@ -22,7 +22,7 @@ use crate::streams::{self, Input, Reader};
 
 const PROGRAM: &str = "/usr/local/bin/etcd-backup-sidecar";
 const CONTAINER: &str = "backup-sidecar";
-/// The sidecar is replaced after a restore and after a change of its policy.
+/// The sidecar is replaced after a change of its policy.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// `ui` opens the store before it prints its address.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_mins(1);

@@ -8,7 +8,8 @@ use api::drill::Verdict;
 use api::later::{Comparison, Origin};
 use api::selection::{Purpose, Selection};
 use api::sidecar::{
-    BackupList, BackupOrder, BackupRequest, CheckedPoint, RestorePoint, SidecarStatus, StoredBackup,
+    Announcement, BackupList, BackupOrder, BackupRequest, CheckedPoint, RestorePoint,
+    SidecarStatus, StoredBackup,
 };
 use reqwest::{Method, StatusCode};
 use serde::de::DeserializeOwned;
@@ -18,6 +19,8 @@ use crate::error::SidecarError;
 
 /// For an answer that the sidecar has at once.
 const ANSWER: Duration = Duration::from_secs(10);
+/// The clients of a restored cluster wait meanwhile, and the caller repeats an announcement.
+const ANNOUNCEMENT: Duration = Duration::from_secs(1);
 /// How long the sidecar may wait for a new status.
 pub(crate) const WAIT: Duration = Duration::from_secs(30);
 /// How much longer than that a call may take.
@@ -150,6 +153,16 @@ impl SidecarClient {
             seconds => format!("/v1/requests/{id}?wait={seconds}s"),
         };
         self.read(Method::PUT, &path, Some(body), ANSWER + wait).await
+    }
+
+    /// Tells the sidecar which etcd cluster to back up. `false` from a sidecar of an earlier release.
+    pub async fn announce(&self, announcement: &Announcement) -> Result<bool, SidecarError> {
+        let body = serde_json::to_vec(announcement)
+            .map_err(|error| SidecarError::Unreadable(error.to_string()))?;
+        match self.call(Method::PUT, "/v1/etcd", Some(body), ANNOUNCEMENT).await {
+            Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(false),
+            answer => answer.map(|_| true),
+        }
     }
 
     /// The state of an order; `None` if the sidecar does not know it. A sidecar forgets an order if it ends before it has

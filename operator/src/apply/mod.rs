@@ -1,5 +1,6 @@
 //! Changes what is in Kubernetes and in etcd.
 
+pub mod announcement;
 pub mod authentication;
 pub mod backup_objects;
 pub mod backup_volume;

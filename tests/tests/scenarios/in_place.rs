@@ -19,6 +19,7 @@ use crate::data::{
     all_keys, backup_now, backup_of, fill, filled, in_a_bucket, is_logged, lose, on_a_volume,
     restore_server_is_gone,
 };
+use crate::recovery::sidecar_template;
 use crate::volumes::storage;
 
 /// The UIDs of the objects that clients depend on.
@@ -129,6 +130,7 @@ async fn a_restore_that_cannot_succeed_changes_nothing_and_no_recovery_reverts_o
         );
         store.flip_bits(sandbox, &cluster, |it| id.ends_with(it)).await?;
 
+        let sidecar = sidecar_template(sandbox).await?;
         restore(sandbox, "back", json!({"backup": "good"})).await?;
         same(&good, &all_keys(&cluster).await?)?;
 
@@ -137,6 +139,13 @@ async fn a_restore_that_cannot_succeed_changes_nothing_and_no_recovery_reverts_o
         let undone =
             status.in_place_restores.last().and_then(|it| it.undo.clone()).context("no undo")?;
         let (_, taken) = undone.id.split_once('-').context("no time in the ID")?;
+        ensure!(sidecar_template(sandbox).await? == sidecar, "the sidecar was replaced");
+        let mut later = store.archive(sandbox, &cluster).await?;
+        let last_undone = format!("{:016x}.json", undone.revision);
+        later.retain(|file| {
+            file.split_once("/manifest-").is_some_and(|it| it.1 > last_undone.as_str())
+        });
+        ensure!(later.len() == 1, "backups after the restore: {later:?}");
         store.flip_bits(sandbox, &cluster, |it| it > taken).await?;
         lose(sandbox, &cluster, &cluster.pods().await?).await?;
         cluster.phase(Phase::Unrecoverable).await.map(drop)

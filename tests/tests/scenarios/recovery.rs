@@ -50,6 +50,12 @@ pub async fn recovered(
     Ok(status)
 }
 
+/// The pod template of the sidecar. A change of it replaces the pod.
+pub async fn sidecar_template(sandbox: &Sandbox) -> Result<String> {
+    let fields = "-o=jsonpath={.spec.template}";
+    sandbox.kubectl(&["get", "deployment/kv-backup-sidecar", fields], "").await
+}
+
 /// All members and their data are lost, as in `TestFailureRecovery` of the 2017 operator.
 #[tokio::test]
 async fn all_members_lost_every_key_of_the_newest_backup_is_back() -> Result<()> {
@@ -73,6 +79,7 @@ async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     let old = cluster.ready(3).await?;
     cluster.client().await?.put(b"lost/with-the-members", b"1").await?;
     let before = all_keys(&cluster).await?;
+    let sidecar = sidecar_template(sandbox).await?;
     sandbox.say("all members go");
     kill_all(&cluster, &old.pods).await?;
     let status = recovered(sandbox, &cluster, 3).await?;
@@ -90,6 +97,7 @@ async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     ensure!(unsaved.is_none(), "a key that no backup holds");
     let condition = status.conditions.iter().find(|one| one.type_ == "Recovering");
     ensure!(condition.is_some_and(|one| one.reason == "Restored"), "{condition:?}");
+    ensure!(sidecar_template(sandbox).await? == sidecar, "the sidecar was replaced");
     has_all_endpoints(sandbox, 3).await
 }
 

@@ -98,6 +98,7 @@ impl Scheduler {
         self.publish();
         self.schedule_next();
         self.answer_callers(backup.queued, known.as_deref());
+        self.remove_stored_orders();
     }
 
     fn answer_callers(&self, backup: QueuedBackup, known: Option<&Backup>) {

@@ -65,7 +65,8 @@ pub(super) async fn members(State(api): State<Api>) -> Result<Response, Failure>
 
 async fn reachable(live: &LiveEtcd) -> Result<Vec<ReachableMember>, Failure> {
     let cluster = live.cluster_info.read().await.etcd_cluster_id;
-    let all = live.members.find(cluster, Window::Small).await;
+    let members = live.cluster_info.with_announced_endpoints(&live.members);
+    let all = members.find(cluster, Window::Small).await;
     all.map_err(|problem| Failure::later(problem.reason, problem))
 }
 

@@ -1,5 +1,6 @@
 //! The backups' part in the reconcile of a cluster.
 
+use crate::apply::announcement;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context};
 use crate::observe::history::History;
@@ -18,5 +19,14 @@ pub async fn apply(
     let may_change = may_change && current.certificates.problem().is_none();
     let applying = backup_context.apply(&current.cluster, may_change, &mut history.refused_sizes);
     let (backups, object) = Box::pin(applying).await;
+    if may_change
+        && let Err(error) = Box::pin(announcement::send(&backup_context, current, &backups)).await
+    {
+        tracing::warn!(
+            name = current.name.name,
+            error = error.message(),
+            "the sidecar may follow late"
+        );
+    }
     (decided.with_object(object), backups)
 }

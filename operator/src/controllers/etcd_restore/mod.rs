@@ -90,17 +90,17 @@ async fn checked(
     }
 }
 
-/// Orders the first backup of the restored data. A failure is retried, and reported if it lasts.
+/// Orders a backup of the restored data, unless the sidecar takes one anyway. A failure is retried, and reported if it lasts.
 async fn back_up(request: &EtcdRestore, cluster: &Cluster, ctx: &Context) {
     let Some(sidecar) = ctx.backup.watches.client(&cluster.uid().unwrap_or_default()) else {
         return;
     };
-    let order = BackupOrder {
-        reason: "on-demand".into(),
-        member: None,
-        etcd_cluster_id: cluster.status.as_ref().and_then(|status| status.cluster_id.clone()),
+    let Some(etcd) = cluster.status.as_ref().and_then(|status| status.cluster_id.clone()) else {
+        return;
     };
-    let id = request.uid().unwrap_or_default();
+    let id = format!("{}{etcd}", BackupOrder::FIRST_OF);
+    let order =
+        BackupOrder { reason: "on-demand".into(), member: None, etcd_cluster_id: Some(etcd) };
     if let Err(error) = sidecar.order(&id, &order, Duration::ZERO).await {
         tracing::debug!(restore = request.name_any(), %error, "cannot order a backup yet");
     }

@@ -16,8 +16,8 @@ use crate::spec::pod_template::hash;
 /// The `ConfigMap` of the cluster's own sidecar, and the hash by which a change restarts the sidecar.
 ///
 /// The hash leaves out the cluster's spec, which goes into the manifests of backups: a resize must not restart the
-/// sidecar. It also leaves out etcd's cluster ID, which becomes known during the first backup. After a recovery the
-/// hash contains the new ID: until the mounted file follows, the sidecar would refuse to back up the recovered cluster.
+/// sidecar. It also leaves out etcd's cluster ID and the endpoint for the time after a recovery, because the operator
+/// announces a recovered cluster to the running sidecar.
 pub fn config_map(
     object: &Cluster,
     cluster: &ValidatedCluster,
@@ -33,7 +33,7 @@ pub fn config_map(
         // Drills are the operator's business, so a change of them must not restart the sidecar.
         policy: BackupPolicy { drill: None, ..backup.policy.clone() },
         store: backup.store.clone(),
-        endpoints: endpoints(cluster, is_another),
+        endpoints: endpoints(cluster, false),
         // The Service leads to any member.
         etcd_server_name: cluster
             .tls
@@ -44,9 +44,9 @@ pub fn config_map(
         etcd_cluster_id: None,
         spec: serde_json::Value::Null,
     };
-    config.etcd_cluster_id = id.clone().filter(|_| is_another);
     let hash = hash(&text(&config));
     config.etcd_cluster_id = id;
+    config.endpoints = endpoints(cluster, is_another);
     // The spec names Secrets and contains none.
     config.spec = serde_json::to_value(&object.spec).unwrap_or_default();
     (map(cluster, &SidecarMode::backup(cluster), &config), hash)

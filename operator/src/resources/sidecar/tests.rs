@@ -343,7 +343,7 @@ fn after_a_recovery_the_sidecar_also_calls_the_service_for_clients() {
 }
 
 #[test]
-fn etcd_s_own_id_is_handed_over_and_restarts_the_sidecar_only_after_a_recovery() {
+fn etcd_s_own_id_is_handed_over_and_never_restarts_the_sidecar() {
     let (mut object, cluster, backup) = read(&on_volume());
     let mut with = |status: Value| {
         object.status = Some(serde_json::from_value(status).unwrap());
@@ -365,8 +365,7 @@ fn etcd_s_own_id_is_handed_over_and_restarts_the_sidecar_only_after_a_recovery()
     assert_eq!(with(restored("Manual", "a1")).1, known, "it began with that");
     let (second, recovered) = with(restored("Recovery", "b2"));
     assert_eq!(second.as_deref(), Some("b2"));
-    assert_ne!(recovered, known);
-    assert_ne!(with(restored("Recovery", "c3")).1, recovered);
+    assert_eq!(recovered, known);
 }
 
 #[test]

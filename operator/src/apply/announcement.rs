@@ -1,0 +1,106 @@
+//! Tells the running sidecar that a restore has replaced its etcd cluster.
+//!
+//! The mounted configuration takes up to a minute to show the new cluster ID, and DNS half a minute to show the new
+//! members. New writes would not be protected meanwhile.
+
+use std::net::IpAddr;
+
+use api::sidecar::Announcement;
+use api::v1beta1::{ClusterStatus, RestoreCause};
+use api::{annotations, objects, ports};
+use etcd::ClusterId;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::apps::v1::Deployment;
+use serde_json::json;
+
+use crate::apply::sidecar::BackupContext;
+use crate::clock::now;
+use crate::error::Error;
+use crate::k8s::objects::Objects;
+use crate::observe::state::ClusterState;
+use crate::sidecar::state::{BackupState, DesiredBackup};
+
+/// Each reconcile repeats the announcement for this long, so that it also reaches a sidecar that was down.
+const REPEATED_FOR: SignedDuration = SignedDuration::from_mins(2);
+
+/// Announces a cluster that was just restored. If that fails, the sidecar follows once its configuration is updated.
+pub async fn send(
+    at: &BackupContext<'_>,
+    current: &ClusterState,
+    backups: &BackupState,
+) -> Result<(), Error> {
+    let is_reachable = backups.seen.status.is_some() && backups.seen.unreachable.is_none();
+    let is_due = current.cluster.status.as_ref().is_some_and(|it| is_just_restored(it, now()));
+    if !is_reachable || !is_due {
+        return Ok(());
+    }
+    let Some(announcement) = announcement(at, current) else { return Ok(()) };
+    let Some(sidecar) = at.sidecar().await? else { return Ok(()) };
+    let what = "announcing the restored cluster";
+    let sent = sidecar.announce(&announcement).await;
+    let is_understood = sent.map_err(|source| Error::Sidecar { what, source })?;
+    let is_configured =
+        matches!(backups.wanted, DesiredBackup::Valid(_)) && backups.error.is_none();
+    if !is_understood && is_configured {
+        Box::pin(restart(at, &announcement.etcd_cluster_id)).await?;
+    }
+    Ok(())
+}
+
+/// The sidecar of a new cluster starts after the restore, and so with the right configuration.
+fn is_just_restored(status: &ClusterStatus, now: Timestamp) -> bool {
+    let last = status.last_restore.as_ref().filter(|last| last.cause == RestoreCause::Recovery);
+    status.restore.is_none()
+        && last.is_some_and(|last| now.duration_since(last.time.0).abs() < REPEATED_FOR)
+}
+
+/// Only a cluster that is recorded and has just answered is announced, so a stale cache never names an undone one.
+fn announcement(at: &BackupContext<'_>, current: &ClusterState) -> Option<Announcement> {
+    let recorded = current.observed.record.cluster_id?;
+    let numbers = current.members().filter(|members| members.cluster_id == recorded)?.numbers();
+    let url = |number: &u32| {
+        let ip = current.pods.get(number)?.status.as_ref()?.pod_ip.as_ref()?;
+        let host = match ip.parse::<IpAddr>().ok()? {
+            IpAddr::V4(ip) => ip.to_string(),
+            IpAddr::V6(ip) => format!("[{ip}]"),
+        };
+        Some(at.cluster.tls.clients.url(&host, ports::CLIENT))
+    };
+    let endpoints = numbers.iter().filter_map(url).collect();
+    Some(Announcement::new(ClusterId(recorded).to_string(), endpoints))
+}
+
+/// Replaces the pod of an earlier release, once for each etcd cluster. A new pod mounts the current configuration.
+async fn restart(at: &BackupContext<'_>, id: &str) -> Result<(), Error> {
+    let name = objects::backup_sidecar(&at.cluster.name.name);
+    let Some(there) = at.cached(&at.caches.deployments, &name) else { return Ok(()) };
+    let template = there.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
+    let last = template.and_then(|it| it.annotations.as_ref()?.get(annotations::RESTARTED_FOR));
+    if last.is_some_and(|last| last == id) {
+        return Ok(());
+    }
+    let metadata = json!({"annotations": {annotations::RESTARTED_FOR: id}});
+    let change = json!({"spec": {"template": {"metadata": metadata}}});
+    let deployments = Objects::<Deployment>::new(at.client, &at.cluster.name.namespace);
+    let what = "restarting the sidecar for the restored cluster";
+    deployments.patch(there.as_ref(), change, what).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observe::state::fixture::pinned;
+
+    #[test]
+    fn only_a_cluster_that_was_just_replaced_is_announced() {
+        let is_announced = |cause: &str, now: &str| {
+            let status = json!({"lastRestore": {
+                "cause": cause, "revision": 7, "time": "2026-11-24T03:00:00Z", "backup": pinned("u-1", "b"),
+            }});
+            is_just_restored(&serde_json::from_value(status).unwrap(), now.parse().unwrap())
+        };
+        assert!(is_announced("Recovery", "2026-11-24T03:01:59Z"));
+        assert!(!is_announced("Recovery", "2026-11-24T03:02:00Z"));
+        assert!(!is_announced("Manual", "2026-11-24T03:00:01Z"));
+    }
+}
