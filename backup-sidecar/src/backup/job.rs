@@ -3,7 +3,7 @@
 //! One call is one attempt. It ends with every byte stored and the manifest committed, or with a backup that no list
 //! shows. The scheduler decides when to start and when to retry.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use archive::{
@@ -74,6 +74,7 @@ pub struct Progress {
     expected: AtomicU64,
     stages: AtomicU64,
     uploads: Mutex<Vec<Moved>>,
+    is_hurried: AtomicBool,
 }
 
 impl Progress {
@@ -118,6 +119,15 @@ impl Progress {
     /// Counts that the next stage has begun.
     pub fn next_stage(&self) {
         self.stages.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Lifts the rate limit for the rest of this attempt.
+    pub(crate) fn hurry(&self) {
+        self.is_hurried.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_hurried(&self) -> bool {
+        self.is_hurried.load(Ordering::Relaxed)
     }
 
     /// The sum of all counts: it stays the same only while the backup makes no progress.

@@ -160,7 +160,9 @@ async fn feed(
                 take(block).await?;
             }
         }
-        limiter.wait(length).await;
+        if !progress.is_hurried() {
+            limiter.wait(length).await;
+        }
     }
     take(blocks.rest()).await?;
     send_all(gzip.finish().await?, &members).await

@@ -31,6 +31,7 @@ impl Scheduler {
                 }
                 self.start_next();
             }
+            self.hurry_for_urgent_order();
             let wake = self.wake_at();
             let stop = self.stop.clone();
             tokio::select! {

@@ -26,6 +26,27 @@ async fn an_order_is_carried_out_at_once_and_counts_as_the_backup_of_the_interva
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_backup_loses_its_rate_limit_while_clients_wait_for_the_order_behind_it() {
+    for urgent in ["before-recovery", "before-restore", "before-hibernation", "final"] {
+        let mut world = World::new().acts([slow()]);
+        world.start();
+        let is_hurried = || world.runner.progress.lock().unwrap().is_hurried();
+        world.minutes(2).await;
+        for (id, reason, expected) in [
+            ("order-1", "on-demand", false),
+            ("order-2", "before-upgrade", false),
+            ("order-3", urgent, true),
+        ] {
+            world.order(id, reason).await.unwrap();
+            world.pass(Duration::from_secs(1)).await;
+            assert_eq!(is_hurried(), expected, "{reason}");
+        }
+        world.minutes(1).await;
+        assert_eq!((world.attempts(), is_hurried()), (3, true), "the next one is ahead of it, too");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_same_order_again_is_the_same_backup() {
     let mut world = World::new().acts([slow()]);
     world.start();

@@ -58,6 +58,8 @@ pub(crate) struct FakeRunner {
     pub(crate) acts: Mutex<VecDeque<Act>>,
     /// The attempts so far, with their start by the wall clock.
     pub(crate) taken: Mutex<Vec<(Timestamp, BackupJob)>>,
+    /// That of the last attempt.
+    pub(crate) progress: Mutex<Arc<Progress>>,
     at_once: AtomicU64,
     pub(crate) most_at_once: AtomicU64,
     revision: AtomicU64,
@@ -86,6 +88,7 @@ impl BackupRunner for FakeRunner {
         let _at_once = AtOnce(&self.at_once);
         self.most_at_once.fetch_max(now, Ordering::SeqCst);
         self.taken.lock().unwrap().push((self.clock.now(), job.clone()));
+        *self.progress.lock().unwrap() = progress.clone();
         let act = {
             let mut acts = self.acts.lock().unwrap();
             if acts.len() > 1 { acts.pop_front().unwrap() } else { acts[0].clone() }
@@ -229,6 +232,7 @@ impl World {
         let runner = Arc::new(FakeRunner {
             acts: Mutex::new([Act::Store(Duration::from_secs(1))].into()),
             taken: Mutex::default(),
+            progress: Mutex::default(),
             at_once: AtomicU64::new(0),
             most_at_once: AtomicU64::new(0),
             revision: AtomicU64::new(100),
