@@ -70,8 +70,7 @@ async fn choose(
     let store: Arc<dyn Store> = Arc::new(keyed.clone());
     let owner = options.owner();
     let cluster = member.status.cluster_id;
-    let of_copy = timeout(COPY_TIMEOUT, Box::pin(choose_in_copy(options, member, in_use))).await;
-    let of_copy = of_copy.ok().flatten();
+    let of_copy = Box::pin(choose_in_copy(options, member, in_use)).await;
     let begun = of_copy.as_ref().or(in_use);
     let destination = Destination::read(&owner, &*store, cluster, begun).await?;
     let present = witness::read(member).await?;
@@ -88,18 +87,30 @@ async fn choose(
     Ok(Place { store: keyed, archive, present, term: member.status.raft_term })
 }
 
-/// After the loss of the first store, only the copy shows which archives are taken. The session reports its failures.
+/// After the loss of the first store, only the copy shows which archives are taken.
 async fn choose_in_copy(
     options: &Options,
     member: &ReachableMember,
     in_use: Option<&ArchivePath>,
 ) -> Option<ArchivePath> {
-    let copy = open(options, options.copy_to.as_ref()?).await.ok()?;
+    let url = options.copy_to.as_ref()?;
     let owner = options.owner();
-    let destination =
-        Destination::read(&owner, &copy, member.status.cluster_id, in_use).await.ok()?;
-    let present = witness::read(member).await.ok()?;
-    destination.archive(&owner, &present).ok()
+    let choosing = Box::pin(async {
+        let copy = open(options, url).await?;
+        let destination =
+            Destination::read(&owner, &copy, member.status.cluster_id, in_use).await?;
+        let present = witness::read(member).await?;
+        destination.archive(&owner, &present)
+    });
+    let late = |_| Err(archive::Error::Timeout("listing the copy".into()).into());
+    let chosen = timeout(COPY_TIMEOUT, choosing).await.unwrap_or_else(late);
+    let warn = |problem: &BackupError| {
+        tracing::warn!(
+            "choosing the archive without the copy: {problem}; if the first store has lost its backups, `latest` in the \
+             copy may be a history that a restore has undone"
+        );
+    };
+    chosen.inspect_err(warn).ok()
 }
 
 async fn open(options: &Options, url: &str) -> Result<Keyed, BackupError> {
