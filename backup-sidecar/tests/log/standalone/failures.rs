@@ -44,6 +44,7 @@ async fn it_is_ready_only_after_a_backup_and_the_status_names_the_cause() {
     let flags = ["--store", store.to_str().unwrap(), "--copy-to", absent.to_str().unwrap()];
     let running = Standalone::spawn(&scene, WITH_LOG, &flags).await;
     assert!(running.reports("CopyBehind").await.contains("absent"));
+    running.process.says("choosing the archive without the copy").await;
     assert_eq!(running.get("/readyz").await.status, 503);
     running.stop().await;
 }
@@ -173,6 +174,15 @@ async fn mistakes_in_the_command_line_are_refused() {
     let archive = Archive::in_a_folder();
     let without = archive.run(&["serve", "--cluster=kv"]).await;
     assert_eq!(without.fails(2), "--cluster needs --standalone");
+    for (words, code, problem) in [
+        (["serve", "--config=/absent"], 2, "cannot read /absent"),
+        (["serve", "--standalone"], 2, "both --cert and --key"),
+    ] {
+        let mut command = archive.command(&words);
+        command.envs([("ETCDCTL_CERT", "client.crt"), ("ETCD_BACKUP_CLUSTER", "kv")]);
+        let run = Run::of(command.spawn().unwrap()).await;
+        assert!(run.fails(code).contains(problem), "{run:?}");
+    }
     let policy = archive.scratch("policy.json");
     std::fs::write(&policy, r#"{"retention": {"keepDaily": 0}}"#).unwrap();
     let words = ["serve", "--standalone", "--health-listen=127.0.0.1:0", "--endpoints=127.0.0.1:1"];

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use archive::{layout::OUTSIDE_KUBERNETES, location::StoreUrl};
 use archive_reader::input;
-use clap::{ArgMatches, Command, FromArgMatches, parser::ValueSource};
+use clap::{Arg, ArgMatches, Command, FromArgMatches, builder::Resettable, parser::ValueSource};
 
 use crate::backup::{Owner, pipeline::Rate};
 use crate::error::Usage;
@@ -31,7 +31,10 @@ const FLAGS: [&str; 12] = [
     "attach_if_present",
 ];
 
+// clap's `requires` also counts variables, which `serve` ignores without --standalone.
 #[derive(Clone, Debug, clap::Args)]
+#[allow(clippy::duplicated_attributes, reason = "the arguments of two calls")]
+#[command(mut_arg("cert", on_its_own), mut_arg("key", on_its_own))]
 pub(crate) struct StandaloneArgs {
     // Must come first, because each of the other fields removes its flag from the matches.
     #[command(flatten)]
@@ -84,6 +87,9 @@ impl StandaloneArgs {
         let name = self.cluster.ok_or_else(|| needs("--cluster or ETCD_BACKUP_CLUSTER"))?;
         Owner::new(OUTSIDE_KUBERNETES, &name, None)?;
         refuse_other_archive()?;
+        if self.etcd.cert.is_some() != self.etcd.key.is_some() {
+            return Err(needs("both --cert and --key, or neither"));
+        }
         let copy_to = copy_to.or_else(|| variable("ETCD_BACKUP_COPY"));
         let keys = config::keys(key, &self.encryption.escrow)?;
         let members = EtcdConnection::try_from(self.etcd)?;
@@ -101,6 +107,10 @@ impl StandaloneArgs {
             health_port: self.health_port.unwrap_or(api::standalone::PORT),
         })
     }
+}
+
+fn on_its_own(flag: Arg) -> Arg {
+    flag.requires(Resettable::Reset)
 }
 
 /// With these variables, `once` and the commands that read would use another archive than this process.
