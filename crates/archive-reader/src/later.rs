@@ -269,6 +269,9 @@ impl Place<'_> {
         let is_after = Some(piece.time) > self.held.time;
         match (self.seen(), self.is_own()) {
             (Some(seen), true) => is_higher && piece.last > seen.revision,
+            (Some(seen), false) if seen.is_log_unknown => {
+                piece.last > seen.revision && (is_higher || is_after)
+            }
             (Some(seen), false) => piece.last > seen.revision,
             (None, true) => is_higher && is_after,
             (None, false) => is_higher || is_after,

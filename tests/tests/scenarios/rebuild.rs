@@ -101,6 +101,7 @@ async fn the_runbook_works_after_new_keys_and_passwords_and_an_empty_cluster_fro
         let revision = site.put_and_copy(&rebuilt).await?;
         let said = site.run(&format!("{} --check", site.noted_command().await?)).await?;
         ensure!(said.contains(&format!("revision {revision} ")), "another revision: {said}");
+        ensure!(!said.contains("has later"), "the restored data is called later: {said}");
         Ok(())
     })
     .await

@@ -127,6 +127,19 @@ fn the_log_of_a_lost_store_is_a_doubt_only_if_its_time_or_its_revision_is_later(
     }
 }
 
+/// As after a rebuild from the copy, when the first store is new.
+#[test]
+fn a_log_that_the_writer_has_not_listed_is_later_only_by_its_time_or_its_revision() {
+    let old = backup("a", 5, 100, Some(&[]));
+    let mut new = backup("b", 1000, 500, Some(&[]));
+    new.follows.as_mut().unwrap().add_copied_backup(&old.archive, old.id);
+    for (last, second, expected) in [(9, 200, 0), (9, 900, 1), (1001, 200, 1), (5, 900, 0)] {
+        let mut inventory = store(&[&old, &new]);
+        add_log(&mut inventory, "a", last, second, Usability::Usable);
+        assert_eq!(kinds(&new, &[inventory]), vec![LaterKind::Log; expected], "{last} {second}");
+    }
+}
+
 #[test]
 fn a_backup_into_a_store_with_both_archives_ends_the_doubt() {
     let old = backup("a", 90, 100, Some(&[]));

@@ -34,6 +34,9 @@ pub struct Seen {
     /// The end of its change log, which also moves on if a clock goes back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<LogEnd>,
+    /// The writer has not listed its change log, which may go beyond `revision`.
+    #[serde(default, rename = "logUnknown", skip_serializing_if = "std::ops::Not::not")]
+    pub is_log_unknown: bool,
 }
 
 impl Follows {
@@ -48,21 +51,28 @@ impl Follows {
             let log = contents.log_end();
             if revision.is_some() || log.is_some() && follows.seen(archive.uid()).is_some() {
                 let revision = revision.unwrap_or_default();
-                follows.add(
-                    archive,
-                    Seen { backup: None, revision, last: contents.last_dated(), log },
-                );
+                let last = contents.last_dated();
+                follows.add(archive, Seen { revision, last, log, ..Seen::default() });
             }
         }
         follows
     }
 
-    /// Adds a backup, such as one in a second store.
+    /// Adds a backup.
     pub fn add_backup(&mut self, archive: &ArchivePath, id: BackupId) {
+        let last = Some(id.into());
         self.add(
             archive,
-            Seen { backup: Some(id), revision: id.revision(), last: Some(id.into()), log: None },
+            Seen { backup: Some(id), revision: id.revision(), last, ..Seen::default() },
         );
+    }
+
+    /// Adds a backup in a second store, whose change logs were not listed.
+    pub fn add_copied_backup(&mut self, archive: &ArchivePath, id: BackupId) {
+        self.add_backup(archive, id);
+        if let Some(seen) = self.0.get_mut(archive.uid()) {
+            seen.is_log_unknown = seen.log.is_none();
+        }
     }
 
     /// `None` if the writer found nothing under this UID.

@@ -75,11 +75,16 @@ impl World<'_> {
         }
 
         let has_final_backup = twist == Twist::Hibernated && store == Store::First;
+        let lost_uid = self.uid.clone();
         self.rebuild(&notes, if has_final_backup { &[] } else { &[STOPPED] }).await?;
         if self.saves_secrets {
             self.judge_credentials(&credentials).await?;
         }
         self.resume_sync().await?;
+        let said = message(&self.export(&notes, &["--check"]).await?);
+        if said.contains(&format!("{lost_uid} has later")) {
+            return self.fail(Rule::LaterData, "restored data", &said);
+        }
         Ok(true)
     }
 
