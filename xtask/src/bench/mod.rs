@@ -19,6 +19,7 @@ mod operator;
 mod protection;
 mod rebuild;
 mod restore;
+mod speed;
 mod standalone;
 mod undo;
 mod upgrade;
@@ -45,6 +46,8 @@ pub(crate) enum Bench {
     Operator(Options),
     /// What a backup costs, beside its stages and beside etcdctl, gzip and an upload
     Backup(backup::Options),
+    /// A backup to S3 and its restore, beside the previous release, with and without SHA instructions
+    Speed(speed::Options),
     /// How soon changes are stored, and what the change log costs etcd's writers
     Log(log::Options),
     /// How soon `serve --standalone` protects an etcd, also after a restore, and its memory, beside `follow`
@@ -87,6 +90,9 @@ impl Bench {
         let options = match self {
             Self::Backup(options) => {
                 return Box::pin(backup::run(&options)).await.map(|()| ExitCode::SUCCESS);
+            }
+            Self::Speed(options) => {
+                return Box::pin(speed::run(&options)).await.map(|()| ExitCode::SUCCESS);
             }
             Self::Log(options) => {
                 return Box::pin(log::run(&options)).await.map(|()| ExitCode::SUCCESS);
