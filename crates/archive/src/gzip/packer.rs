@@ -44,18 +44,19 @@ impl Levels {
     }
 }
 
-/// The encoders and the buffers of one thread. Each encoder is created when it is first needed.
+/// The encoder and the buffers of one thread.
 pub(super) struct Packer {
     levels: Arc<Levels>,
+    /// Created when it is first needed.
     quick: Option<Box<deflate::Encoder>>,
-    /// With its output. Freeing so large a buffer would make glibc keep later ones in the arena of each thread.
-    small: Option<(Compressor, Vec<u8>)>,
+    /// Freeing so large a buffer would make glibc keep later ones in the arena of each thread.
+    small_output: Option<Vec<u8>>,
     members: Pool,
 }
 
 impl Packer {
     pub(super) fn new(levels: Arc<Levels>) -> Self {
-        Self { levels, quick: None, small: None, members: Pool::default() }
+        Self { levels, quick: None, small_output: None, members: Pool::default() }
     }
 
     /// Compresses at most one block.
@@ -84,13 +85,12 @@ impl Packer {
         Ok(member(deflated.ok_or_else(bug)?, raw, &self.members))
     }
 
+    /// Does not keep its compressor, which has 650 kB and is rarely needed.
     fn small(&mut self, raw: &[u8]) -> Result<Bytes> {
         let level = CompressionLvl::new(SMALL).map_err(|error| failed(&format!("{error:?}")))?;
-        let (small, output) = self.small.get_or_insert_with(|| {
-            let mut small = Compressor::new(level);
-            let output = vec![0; small.deflate_compress_bound(BLOCK)];
-            (small, output)
-        });
+        let mut small = Compressor::new(level);
+        let longest = small.deflate_compress_bound(BLOCK);
+        let output = self.small_output.get_or_insert_with(|| vec![0; longest]);
         let length = small.deflate_compress(raw, output).map_err(|error| failed(&error))?;
         Ok(member(output.get(..length).unwrap_or_default(), raw, &self.members))
     }
