@@ -35,8 +35,11 @@ async fn a_full_database_takes_writes_again_once_it_is_compacted_defragmented_an
     let cluster = Cluster::start_with(version, 1, &QUOTA).await;
     let client = cluster.client(0).await;
     fill(&client).await;
-    let full = client.status().await.unwrap();
-    assert!(full.db_size_in_use > 3_000_000, "{full:?}");
+    // etcd counts the last writes only once it has committed them.
+    let full = until("the size in use is current", async || {
+        client.status().await.ok().filter(|status| status.db_size_in_use > 3_000_000)
+    })
+    .await;
     // The readiness probe must succeed, so that clients can still delete keys.
     let ready = asked(&cluster.members[0].place.client_url, "/readyz").await;
     assert!(ready.ends_with(" 200 OK"), "{ready}");
