@@ -1,22 +1,23 @@
 //! `verify`: reads backups and the change log after them, checks every byte and stores the results.
 
+mod log;
+mod unrecorded;
+
 use std::collections::BTreeMap;
-use std::sync::{Arc, Once};
 
 use anyhow::{Context, bail, ensure};
-use archive::{attachments, layout::ArchivePath, log::damage, timeline::Timeline};
-use archive_reader::{Backup, Catalog, Error, FileSource, Finding, LogFinding, Target};
-use jiff::Timestamp;
-use serde::Serialize;
+use archive::attachments;
+use archive_reader::{Backup, FileSource, Finding, Target};
 use serde_json::json;
 
-use super::history::is_stale;
 use crate::backup::verification;
 use crate::flags::args::{ScopeArgs, SourceArgs};
-use crate::reading::opened::{OpenStore, Opened, temporary_folder};
+use crate::reading::opened::{OpenStore, Opened};
 use crate::retention::how_to_retire;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
+use log::{Extent, LogState, log_of, replaced_at, warn_of_unknown_runs};
+use unrecorded::warn_of_unrecorded;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyArgs {
@@ -37,34 +38,6 @@ pub(crate) struct VerifyArgs {
     pub store: SourceArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
-}
-
-/// The result for a part of the change log.
-#[derive(Clone, Debug, Serialize)]
-struct LogResult {
-    found: LogState,
-    message: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum LogState {
-    Good,
-    None,
-    Failed,
-    Unknown,
-}
-
-impl From<anyhow::Error> for LogResult {
-    fn from(error: anyhow::Error) -> Self {
-        match error.downcast_ref() {
-            Some(Error::Log { .. }) => Self { found: LogState::Failed, message: error.to_string() },
-            _ => Self {
-                found: LogState::Unknown,
-                message: format!("the change log was not checked: {error:#}"),
-            },
-        }
-    }
 }
 
 pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
@@ -106,7 +79,8 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
                 result = output::merged(result, json!({"attachmentProblem": text}));
             }
             let replaced = replaced_at(backup, &backups);
-            let checking = log_of(&opened, backup, replaced, &args, &mut timelines);
+            let extent = Extent { all: args.all, change_log: args.change_log };
+            let checking = log_of(&opened, backup, replaced, extent, &mut timelines);
             let (before, after) = Box::pin(checking).await;
             if let Some(before) = &before {
                 line = format!("{line}; {}", before.message);
@@ -168,29 +142,6 @@ async fn verify(opened: &OpenStore, backup: &Backup, args: &VerifyArgs) -> anyho
         warn_of_unrecorded(&error);
     }
     Ok(finding)
-}
-
-/// A run that is not known to belong to any backup is checked with none of them.
-fn warn_of_unknown_runs(timelines: &BTreeMap<ArchivePath, Timeline>) {
-    for (archive, timeline) in timelines {
-        let runs = timeline.logs.iter().flat_map(|log| &log.runs);
-        for run in runs.filter(|run| run.info.is_none() && !run.pieces.is_empty()) {
-            output::warn(format!(
-                "run {} of the change log of {archive} was not verified and cannot be restored, because neither its \
-                 run.json nor its first piece can be read",
-                run.id
-            ));
-        }
-    }
-}
-
-/// Warns only once, because a store that refuses one result usually refuses all.
-fn warn_of_unrecorded(error: &archive::Error) {
-    static WARNED: Once = Once::new();
-    WARNED.call_once(|| {
-        let why = archive_reader::why_unwritten(error);
-        output::warn(format!("cannot store the results, so `list` will not show them: {why}"));
-    });
 }
 
 /// The bytes of an imported file can be intact although its data is doubtful.
@@ -269,140 +220,6 @@ async fn verify_file(args: &VerifyArgs) -> anyhow::Result<()> {
 fn spool(args: &VerifyArgs) -> anyhow::Result<Option<std::fs::File>> {
     let spool = args.hash.then(tempfile::tempfile).transpose();
     spool.context("cannot create a temporary file; set TMPDIR to a writable folder")
-}
-
-/// The start of the newest good backup of this backup's name, if another UID has taken it.
-fn replaced_at(backup: &Backup, newest_first: &[Arc<Backup>]) -> Option<Timestamp> {
-    let own = &backup.archive;
-    let is_namesake =
-        |it: &ArchivePath| it.namespace() == own.namespace() && it.cluster() == own.cluster();
-    let newest = newest_first.iter().find(|it| it.is_good() && is_namesake(&it.archive))?;
-    (newest.archive != *own).then_some(newest.id.start())
-}
-
-/// The results for the log that leads to a good backup, and for the log after it.
-async fn log_of(
-    opened: &OpenStore,
-    backup: &Backup,
-    replaced: Option<Timestamp>,
-    args: &VerifyArgs,
-    timelines: &mut BTreeMap<ArchivePath, Timeline>,
-) -> (Option<LogResult>, Option<LogResult>) {
-    let bar = Bar::new("reading the change log", opened.is_quiet);
-    let mut attempts = 0..2;
-    loop {
-        // A backup that was marked as damaged has just been found good, so it is listed again.
-        if !timelines.contains_key(&backup.archive) || !backup.is_good() {
-            match timeline(opened, &backup.archive).await {
-                Ok(timeline) => drop(timelines.insert(backup.archive.clone(), timeline)),
-                Err(error) => return (None, Some(anyhow::Error::from(error).into())),
-            }
-        }
-        let Some(timeline) = timelines.get(&backup.archive) else { return (None, None) };
-        let before =
-            if args.change_log { Some(before(opened, timeline, backup, &bar).await) } else { None };
-        let after = after(opened, timeline, backup, replaced, args, &bar).await.transpose();
-        let [before, after] =
-            [before, after].map(|it| it.map(|it| it.unwrap_or_else(LogResult::from)));
-        // Pieces are merged and backups are pruned while this runs.
-        if before.iter().chain(&after).all(|it| it.found != LogState::Unknown)
-            || attempts.next().is_none()
-        {
-            return (before, after);
-        }
-        timelines.remove(&backup.archive);
-    }
-}
-
-async fn timeline(opened: &OpenStore, archive: &ArchivePath) -> archive::Result<Timeline> {
-    let mut catalog: Catalog = opened.reader.catalog().await?;
-    catalog.backups.retain(|backup| backup.archive == *archive);
-    opened.reader.histories(&catalog).await
-}
-
-async fn before(
-    opened: &OpenStore,
-    timeline: &Timeline,
-    backup: &Backup,
-    bar: &Bar,
-) -> anyhow::Result<LogResult> {
-    let (one, other, on_progress) =
-        (temporary_folder()?, temporary_folder()?, |done, all| bar.bytes(done, all));
-    let compared =
-        opened.reader.compare_with_log(timeline, backup, [one.path(), other.path()], &on_progress);
-    Ok(match compared.await? {
-        Some(id) => LogResult {
-            found: LogState::Good,
-            message: format!("the change log leads to it from {id}"),
-        },
-        None => {
-            LogResult { found: LogState::None, message: "no change log leads to it".to_owned() }
-        }
-    })
-}
-
-async fn after(
-    opened: &OpenStore,
-    timeline: &Timeline,
-    backup: &Backup,
-    replaced: Option<Timestamp>,
-    args: &VerifyArgs,
-    bar: &Bar,
-) -> anyhow::Result<Option<LogResult>> {
-    if timeline.logs.iter().all(|log| log.runs.is_empty()) {
-        return Ok(None);
-    }
-    let reader = &opened.reader;
-    let Some(found) =
-        reader.verify_log(timeline, backup, args.all, temporary_folder()?.path()).await?
-    else {
-        return Ok(None);
-    };
-    record(opened, &backup.archive, &found).await;
-    let until = found.until;
-    if let Some(problem) = found.problem {
-        let message = format!(
-            "the change log after it is DAMAGED, and good only up to revision {until}: {problem}"
-        );
-        return Ok(Some(LogResult { found: LogState::Failed, message }));
-    }
-    // Up to the next backup, that one's comparison rebuilds the log.
-    if args.change_log && !found.ends_at_backup {
-        reader
-            .rebuild_to_end(timeline, backup, temporary_folder()?.path(), &|done, all| {
-                bar.bytes(done, all);
-            })
-            .await?;
-    }
-    // The log of a cluster that another has replaced is expected to end.
-    let is_expected = |end: Timestamp| replaced.is_some_and(|it| it.as_second() >= end.as_second());
-    if let Some(time) = found.ends_at.filter(|time| is_stale(*time) && !is_expected(*time)) {
-        output::warn(format!(
-            "the change log of {} ends at {}; unless it was stopped then, its last pieces are lost or late. A new \
-             backup ends this warning",
-            backup.archive,
-            output::time(time)
-        ));
-    }
-    let message = format!("the change log after it is good up to revision {until}");
-    Ok(Some(LogResult { found: LogState::Good, message }))
-}
-
-/// Stores which pieces are damaged, for `list`. The damage is reported even if that fails.
-async fn record(opened: &OpenStore, archive: &ArchivePath, found: &LogFinding) {
-    let store = &*opened.store;
-    let work = async {
-        for step in &found.damaged {
-            damage::record(store, archive, step).await?;
-        }
-        for step in damage::list(store, archive).await?.intersection(&found.good) {
-            damage::forget(store, archive, step).await?;
-        }
-        Ok::<_, archive::Error>(())
-    };
-    if let Err(error) = work.await {
-        warn_of_unrecorded(&error);
-    }
 }
 
 fn describe(backup: &Backup, finding: &Finding) -> (String, serde_json::Value) {
