@@ -131,7 +131,9 @@ impl Namespace {
 
     /// The pods of a cluster's members.
     pub(crate) async fn member_pods(&self, cluster: &str) -> Result<Vec<Pod>> {
-        let selector = format!("{}={cluster}", api::labels::CLUSTER);
+        use api::labels::{APP, APP_ETCD, CLUSTER};
+        // The sidecar's pod has the cluster's label too.
+        let selector = format!("{APP}={APP_ETCD},{CLUSTER}={cluster}");
         let params = ListParams::default().labels(&selector);
         let pods: Api<Pod> = self.all();
         Ok(within("listing the members' pods", pods.list(&params)).await?.items)
