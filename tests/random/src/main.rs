@@ -27,7 +27,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::Parser;
 
 use crate::{
@@ -157,7 +157,7 @@ fn run_one<F: Item + Ord, O: Item>(
 ) -> Result<Run> {
     let folder = args.out.join(name);
     let start = Instant::now();
-    let outcome = driver(&plan, &folder);
+    let outcome = driver(&plan, &folder).and_then(|outcome| require_rebuild(args, outcome));
     let has_passed = outcome.as_ref().is_ok_and(|it| it.violations.is_empty());
     let verdict = if has_passed { "passed" } else { "FAILED" };
     let mut lines = vec![format!("{name}: {verdict} in {:.0?}", start.elapsed())];
@@ -179,6 +179,14 @@ fn run_one<F: Item + Ord, O: Item>(
         shrink_failure(plan, outcome, kind, driver, &folder)?;
     }
     Ok(Run { has_passed, ran: outcome.unwrap_or_default().ran })
+}
+
+/// With `--rebuild`, a run that has skipped the loss of its namespace shows nothing.
+fn require_rebuild(args: &Args, outcome: Outcome) -> Result<Outcome> {
+    let has_rebuilt = outcome.ran.iter().any(|name| name == "LoseNamespace");
+    let is_explained = !outcome.violations.is_empty();
+    ensure!(!args.rebuild || has_rebuilt || is_explained, "the loss of the namespace was skipped");
+    Ok(outcome)
 }
 
 fn plans<F: Item + Ord + 'static, O: Item + 'static>(
