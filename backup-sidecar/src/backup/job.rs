@@ -98,6 +98,11 @@ impl Progress {
         self.expected.load(Ordering::Relaxed)
     }
 
+    /// The bytes that are still to come from etcd, if that is known.
+    pub(crate) fn remaining(&self) -> Option<u64> {
+        self.expected().checked_sub(self.received()).filter(|bytes| *bytes > 0)
+    }
+
     pub fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
     }

@@ -20,6 +20,9 @@ pub(super) async fn run(
 ) -> Result<Streamed, StreamError> {
     let encryptor = attempt.encryptor()?;
     let mut upload = attempt.upload(lock_until).await?;
+    if let Some(bytes) = progress.remaining() {
+        upload.expect_bytes(bytes);
+    }
     progress.watch(upload.moved());
     let streamed = tokio::select! {
         streamed = pipeline::stream(snapshot, encryptor, &mut upload, progress, rate) => streamed,

@@ -152,6 +152,7 @@ async fn data(
         },
     }
     let mut upload = to.store.begin_upload(&key, lock).await.map_err(in_target)?;
+    upload.expect_bytes(manifest.stored.size);
     if let Err(error) = read(from, archive, manifest, Some(&mut upload)).await {
         if let Err(left) = upload.abort().await {
             tracing::warn!(%left, "cannot remove the failed upload now; it will be removed after a day");

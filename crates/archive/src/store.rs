@@ -45,7 +45,7 @@ pub use moved::Moved;
 pub use parts::Parts;
 pub use reading::Reading;
 
-/// The size of a part of an upload in bytes. S3 needs at least 5 MiB.
+/// The largest size of a part of an upload in bytes. See [`Upload::expect_bytes`] for smaller ones.
 pub const PART: usize = 8 << 20;
 /// Parts that one upload sends concurrently, while the next part is filled.
 pub const PARTS_IN_FLIGHT: usize = 2;
@@ -235,6 +235,10 @@ pub trait Upload: fmt::Debug + Send {
     /// Writes the next bytes. Waits while [`PARTS_IN_FLIGHT`] parts are being sent. After an error the upload
     /// cannot be used any more.
     async fn write(&mut self, bytes: Bytes) -> Result<()>;
+
+    /// Announces roughly how large the object will be at most, so that the upload may use smaller parts and less
+    /// memory. Has no effect after the first write.
+    fn expect_bytes(&mut self, _bytes: u64) {}
 
     /// Counts the progress of the upload.
     fn moved(&self) -> Moved;

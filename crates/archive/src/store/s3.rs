@@ -1,7 +1,7 @@
 //! A bucket of S3, or of a store with the same API.
 //!
-//! Small objects are uploaded by a single `PutObject`, larger ones as multipart uploads with parts of 8 MiB. Each
-//! part has its SHA-256, which the store checks and which object lock requires, or its MD5 if the store supports
+//! Small objects are uploaded by a single `PutObject`, larger ones as multipart uploads with parts of 5 or 8 MiB.
+//! Each part has its SHA-256, which the store checks and which object lock requires, or its MD5 if the store supports
 //! nothing else (`features.rs`).
 //!
 //! To write an object only if it is absent, the store is first asked whether it exists, and then gets the object

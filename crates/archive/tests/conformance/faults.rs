@@ -98,6 +98,30 @@ pub async fn upload_to(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_upload_has_small_parts_only_if_ten_thousand_of_them_are_enough() {
+    if !is_inside("faults::an_upload_has_small_parts_only_if_ten_thousand_of_them_are_enough") {
+        return;
+    }
+    let size = 11 << 20;
+    for (expected, part) in [(None, PART), (Some(40 << 30), 5 << 20), (Some(41 << 30), PART)] {
+        let server = Server::start(takes_everything(size)).await;
+        let store = bucket(&server, "").await;
+        let mut upload = store.begin_upload(&key("up"), None).await.unwrap();
+        if let Some(bytes) = expected {
+            upload.expect_bytes(bytes);
+        }
+        upload.write(made(1)).await.unwrap();
+        // Too late: all parts but the last must have the same size.
+        upload.expect_bytes(1);
+        upload.write(made(size - 1)).await.unwrap();
+        upload.finish().await.unwrap();
+        let length = format!("content-length: {part}");
+        let full = server.heads().into_iter().filter(|head| head.contains(&length));
+        assert_eq!(full.count(), size / part, "{expected:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn encryption_lock_and_checksums_are_asked_for_in_the_headers() {
     const KMS: &str = "&sse=aws:kms&kmsKey=key-7&lock=compliance&lockDays=3";
     const KMS_HEADERS: [&str; 3] = [

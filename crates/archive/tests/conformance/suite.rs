@@ -167,9 +167,14 @@ async fn a_missing_object_is_reported(store: &Arc<dyn Store>) {
 }
 
 async fn an_upload_of_any_size_arrives_whole(store: &Arc<dyn Store>) {
-    for size in [0, 1, PART - 1, PART, PART + 1, 3 * PART + 17] {
+    let unknown = [0, 1, PART - 1, PART, PART + 1, 3 * PART + 17].map(|size| (size, None));
+    // An object may be larger than expected.
+    for (size, expected) in unknown.into_iter().chain([(2 * PART, Some(9))]) {
         let (key, whole) = (key(&format!("upload/{size}")), made(size));
         let mut upload = store.begin_upload(&key, None).await.unwrap();
+        if let Some(bytes) = expected {
+            upload.expect_bytes(bytes);
+        }
         // Pieces of an irregular size, as from the compressor.
         for piece in whole.chunks(700_001) {
             upload.write(Bytes::copy_from_slice(piece)).await.unwrap();

@@ -28,6 +28,10 @@ use crate::{
 
 /// The limit of S3: with 8 MiB each, 78 GiB of compressed data.
 const MAX_PARTS: i32 = 10_000;
+/// The smallest part that S3 accepts. Up to three parts are in memory, and some stores require parts of equal size.
+const SMALL_PART: usize = 5 << 20;
+/// The largest expected size with small parts. They hold 48 GiB, which leaves room for data that does not compress.
+const MAX_SIZE_WITH_SMALL_PARTS: u64 = 40 << 30;
 
 pub(super) struct S3Upload {
     store: S3,
@@ -35,6 +39,7 @@ pub(super) struct S3Upload {
     lock_until: Option<Timestamp>,
     tracking: Tracking,
     parts: ScatteredParts,
+    part_size: usize,
     /// The upload ID, from the first full part until the end of the upload.
     id: Option<String>,
     /// Whether the upload was created with checksums for its parts.
@@ -57,6 +62,7 @@ impl S3Upload {
                 moved: Moved::default(),
             },
             parts: ScatteredParts::default(),
+            part_size: PART,
             id: None,
             has_checksums: false,
             in_flight: JoinSet::new(),
@@ -277,11 +283,17 @@ impl Upload for S3Upload {
     async fn write(&mut self, mut bytes: Bytes) -> Result<()> {
         self.written = self.written.saturating_add(u64::try_from(bytes.len()).unwrap_or(u64::MAX));
         while !bytes.is_empty() {
-            if let Some(part) = self.parts.fill(&mut bytes, PART) {
+            if let Some(part) = self.parts.fill(&mut bytes, self.part_size) {
                 self.send(part).await?;
             }
         }
         Ok(())
+    }
+
+    fn expect_bytes(&mut self, bytes: u64) {
+        if self.written == 0 {
+            self.part_size = if bytes <= MAX_SIZE_WITH_SMALL_PARTS { SMALL_PART } else { PART };
+        }
     }
 
     fn moved(&self) -> Moved {
