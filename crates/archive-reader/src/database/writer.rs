@@ -13,8 +13,11 @@ use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 use tokio::sync::mpsc::Receiver;
 
-/// The file is synced after this many bytes. At most three times as many are not on the disk.
+/// A sync is requested after this many bytes. At most six times as many are not on the disk.
 const WRITE_BACK: usize = 16 << 20;
+/// Requests that may wait while the file is being synced. The next sync serves them all, because each sync also waits
+/// for the journal and leaves the disk idle meanwhile.
+const MAX_REQUESTS: usize = 2;
 
 /// Gives an empty file this size, and reserves the space if the file system can do that.
 pub fn allocate(file: &File, size: u64) -> io::Result<()> {
@@ -34,8 +37,13 @@ pub(super) fn write_all(
     durable_size.map(|size| allocate(file, size)).transpose()?;
     let (mut waited, mut unsynced) = (start.elapsed(), 0);
     std::thread::scope(|scope| {
-        let (ask, asked) = sync_channel(1);
-        let sync = move || asked.iter().try_for_each(|()| file.sync_data());
+        let (ask, asked) = sync_channel(MAX_REQUESTS);
+        let sync = move || {
+            asked.iter().try_for_each(|()| {
+                asked.try_iter().take(MAX_REQUESTS).for_each(drop);
+                file.sync_data()
+            })
+        };
         let syncing = std::thread::Builder::new().spawn_scoped(scope, sync)?;
         while let Some(chunk) = chunks.blocking_recv() {
             file.write_all(&chunk)?;
