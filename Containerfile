@@ -47,9 +47,9 @@ RUN set -e; \
 
 FROM scratch AS programs
 COPY --from=build /out /
-# What a backup needed goes back to the system when it is over, and does not pile up in an arena for each
-# thread: a third of the memory at rest, and a fifth of the peak. Without it the sidecar keeps 19 to 30 MiB of its own
-# after a backup and not 3 to 4, for 4 % less processor time. mimalloc kept 28 to 65 MiB. The benchmark reads this line.
+# Freed memory goes back to the system, and does not pile up in an arena for each thread. mimalloc kept about ten times
+# as much at rest. The commands that take backups have stricter settings of their own (crates/static-glibc).
+# The benchmarks read this line.
 ENV MALLOC_ARENA_MAX=2 MALLOC_TRIM_THRESHOLD_=131072 MALLOC_MMAP_THRESHOLD_=131072
 USER 65532:65532
 

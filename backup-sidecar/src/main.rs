@@ -53,6 +53,9 @@ fn main() -> ExitCode {
 }
 
 fn run(args: Args) -> anyhow::Result<()> {
+    if matches!(args.command, Command::Serve(_) | Command::Follow(_) | Command::Once(_)) {
+        static_glibc::keep_heap_small();
+    }
     telemetry::install_crypto_provider()?;
     let default = if matches!(args.command, Command::Serve(_)) { "info" } else { "warn" };
     let format =

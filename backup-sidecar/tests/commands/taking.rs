@@ -113,8 +113,6 @@ async fn a_backup_of_a_larger_database_takes_no_more_memory() {
         let cluster = Cluster::start(Version::V3_6, 1).await;
         fill(&cluster, megabytes).await;
         let mut once = archive.once(&cluster, &["--uid", &megabytes.to_string()]);
-        // The image sets the same variables. Without them the allocator keeps memory for each thread.
-        once.envs([("MALLOC_ARENA_MAX", "2"), ("MALLOC_TRIM_THRESHOLD_", "131072")]);
         let mut child = once.spawn().unwrap();
         let (id, mut peak) = (child.id().unwrap(), 0.0_f64);
         let status = until("the backup is done", async || {
