@@ -56,6 +56,7 @@ pub async fn collect(
     history: &mut History,
 ) -> Result<MayRun, Error> {
     history.missing_pods.probes.note_answers(&node_probes::pods(&ctx.caches, cluster));
+    history.missing_pods.note_deleted(&ctx.caches.pods);
     history.missing_pods.check(current, &ctx.client).await
 }
 

@@ -21,6 +21,8 @@ pub use head::{Cached, Head};
 
 /// How many objects stay parsed.
 const PARSED: usize = 64;
+/// How many deleted objects are remembered.
+const DELETED: usize = 64;
 
 /// The objects of one kind, as the watch has seen them last.
 pub struct Cache<K> {
@@ -32,6 +34,8 @@ struct Objects<K> {
     /// By namespace and name.
     entries: BTreeMap<(Box<str>, Box<str>), Entry<K>>,
     recent: Recent<K>,
+    /// The objects that were deleted last, with their UIDs, the newest first.
+    deleted: VecDeque<(Option<String>, Body<K>)>,
     /// The number of lists that have begun.
     list: u64,
 }
@@ -63,6 +67,7 @@ impl<K> Default for Cache<K> {
         let objects = Objects {
             entries: BTreeMap::new(),
             recent: Recent { objects: VecDeque::new(), count: 0 },
+            deleted: VecDeque::new(),
             list: 0,
         };
         Self { objects: Arc::new(Mutex::new(objects)), filled: CancellationToken::new() }
@@ -81,6 +86,13 @@ impl<K: Cached> Cache<K> {
         let Objects { entries, recent, .. } = &mut *self.objects();
         let namespace = key.namespace.as_deref().unwrap_or_default();
         entries.get_mut(&(namespace.into(), key.name.as_str().into()))?.body.object(recent)
+    }
+
+    /// The last state of the object with this UID, if the watch has recently reported its deletion.
+    pub fn deleted(&self, uid: &str) -> Option<Arc<K>> {
+        let Objects { deleted, recent, .. } = &mut *self.objects();
+        let (_, body) = deleted.iter_mut().find(|(of, _)| of.as_deref() == Some(uid))?;
+        body.object(recent)
     }
 
     /// The objects that name this cluster by a label or as their owner, also those of an earlier cluster of its name.
@@ -122,7 +134,7 @@ impl<K: Cached> Cache<K> {
     /// A new list replaces the objects one by one, and at its end removes those that it has not named. So no kind is ever
     /// held twice.
     pub fn apply(&self, event: Event<K>) -> Vec<K> {
-        let Objects { entries, recent, list } = &mut *self.objects();
+        let Objects { entries, recent, deleted, list } = &mut *self.objects();
         let key = |it: &K| (it.namespace().unwrap_or_default().into(), it.name_any().into());
         match event {
             Event::Init => {
@@ -136,10 +148,7 @@ impl<K: Cached> Cache<K> {
                     same.list = *list;
                     return Vec::new();
                 }
-                let body = match object.to_json() {
-                    Some(json) => Body::Json(compress_prepend_size(&json)[..].into(), None),
-                    None => Body::Parsed(Arc::new(object.clone())),
-                };
+                let body = Body::of(&object);
                 entries.insert(
                     key(&object),
                     Entry { head: Head::of(&object), version, list: *list, body },
@@ -148,6 +157,8 @@ impl<K: Cached> Cache<K> {
             }
             Event::Delete(object) => {
                 entries.remove(&key(&object));
+                deleted.truncate(DELETED - 1);
+                deleted.push_front((object.uid(), Body::of(&object)));
                 vec![object]
             }
             Event::InitDone => {
@@ -166,6 +177,13 @@ impl<K: Cached> Cache<K> {
 }
 
 impl<K: Cached> Body<K> {
+    fn of(object: &K) -> Self {
+        match object.to_json() {
+            Some(json) => Self::Json(compress_prepend_size(&json)[..].into(), None),
+            None => Self::Parsed(Arc::new(object.clone())),
+        }
+    }
+
     fn object(&mut self, recent: &mut Recent<K>) -> Option<Arc<K>> {
         let (json, parsed) = match self {
             Self::Json(json, parsed) => (json, parsed),

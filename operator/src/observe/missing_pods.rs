@@ -9,7 +9,8 @@
 //! ([`crate::observe::last_address`]).
 //!
 //! A pod that is deleted normally exists until its kubelet has reported the end of its containers.
-//! Its member is gone at once.
+//! Its member is gone at once. A reconcile may miss that report, so it also counts in the pod's last
+//! state, which the watch has.
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -22,11 +23,12 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use planner::{NodeState, Observed, UNUSUAL_WAIT};
 
 use crate::clock;
 use crate::error::Error;
+use crate::k8s::cache::Cache;
 use crate::k8s::with_timeout;
 use crate::observe::last_address::LastAddress;
 use crate::observe::last_address::answering;
@@ -50,6 +52,8 @@ pub struct MissingPods {
     answering_since: HashMap<u32, Timestamp>,
     /// Members whose pods were being deleted, and had ended when they were last read.
     ended: HashSet<u32>,
+    /// The UID of each member's pod when it was last read. On a volume, a member may have had other pods before.
+    last_pods: HashMap<u32, String>,
     /// The probes of members whose nodes had not reported.
     pub probes: NodeProbes,
 }
@@ -133,8 +137,16 @@ impl MissingPods {
         MayRun { unconfirmed: BTreeSet::new(), answering }
     }
 
+    /// Notes the members whose pods had ended when they were deleted.
+    pub fn note_deleted(&mut self, pods: &Cache<Pod>) {
+        let is_over = |uid: &str| pods.deleted(uid).is_some_and(|pod| has_ended(&pod));
+        let over = self.last_pods.iter().filter(|(_, uid)| is_over(uid));
+        self.ended.extend(over.map(|(number, _)| *number));
+    }
+
     fn note_ended(&mut self, pods: &BTreeMap<u32, Arc<Pod>>) {
         for (&number, pod) in pods {
+            self.last_pods.insert(number, pod.uid().unwrap_or_default());
             if has_ended(pod) {
                 self.ended.insert(number)
             } else {

@@ -88,6 +88,29 @@ fn a_member_is_gone_at_once_if_its_kubelet_said_that_it_has_ended() {
     assert!(!missing.ended.contains(&2), "it was recreated");
 }
 
+#[test]
+fn the_last_state_of_a_deleted_pod_counts_only_for_the_pod_that_was_seen_last() {
+    let pod = |uid: &str, phase: &str, state: &str| {
+        let status = json!({"name": "etcd", "image": "", "imageID": "", "ready": false,
+                            "restartCount": 0, "state": {state: {"exitCode": 0}}});
+        let pod = json!({"metadata": {"uid": uid, "deletionTimestamp": "2026-11-24T03:00:09Z"},
+                         "status": {"phase": phase, "containerStatuses": [status]}});
+        serde_json::from_value::<Pod>(pod).unwrap()
+    };
+    for (deleted, is_ended) in [
+        (pod("last", "Succeeded", "terminated"), true),
+        (pod("earlier", "Succeeded", "terminated"), false),
+        // Deleted by force.
+        (pod("last", "Running", "running"), false),
+    ] {
+        let (mut missing, cache) = (MissingPods::default(), Cache::default());
+        missing.note_ended(&[(2, Arc::new(pod("last", "Running", "running")))].into());
+        cache.apply(kube::runtime::watcher::Event::Delete(deleted));
+        missing.note_deleted(&cache);
+        assert_eq!(missing.ended.contains(&2), is_ended);
+    }
+}
+
 /// A cluster in which no member answers. Its member 2 had this address last, and has this ID.
 fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
     let cluster: Cluster = serde_json::from_value(json!({
