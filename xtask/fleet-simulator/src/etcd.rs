@@ -118,6 +118,8 @@ fn answer(
         "Check" => Ok(Vec::new()),
         _ if leader.is_none() => Err((14, "etcdserver: no leader")),
         "Authenticate" => Err((9, "etcdserver: authentication is not enabled")),
+        // The operator lists the alarms to wake learners.
+        "Alarm" => Ok(List { header, members: Vec::new() }.encode_to_vec()),
         "MemberList" => {
             Ok(List { header, members: cluster.members.iter().map(listed).collect() }
                 .encode_to_vec())
