@@ -30,19 +30,20 @@ pub(super) fn age(time: &str, now: Timestamp) -> String {
     age.unwrap_or_else(|_: jiff::Error| time.to_owned())
 }
 
-/// What a change log can restore.
+/// What a change log can restore. `holes` are only the last few.
 pub(super) fn range(
     since: Timestamp,
     until: &str,
     holes: impl Iterator<Item = (Timestamp, Timestamp)>,
     now: Timestamp,
 ) -> String {
-    let holes = holes.map(|(from, to)| format!("; not from {from:.0} to {to:.0}"));
-    format!(
-        "any moment from {since:.0} ({} ago) to {until}{}",
-        span(now.duration_since(since)),
-        holes.collect::<String>()
-    )
+    let age = span(now.duration_since(since));
+    let unbroken = format!("any moment from {since:.0} ({age} ago) to {until}");
+    let holes: Vec<_> = holes.map(|(from, to)| format!("from {from:.0} to {to:.0}")).collect();
+    if holes.is_empty() {
+        return unbroken;
+    }
+    format!("{unbroken}; earlier history has gaps, most recently {}", holes.join(", and "))
 }
 
 pub(super) fn lag(behind_since: Option<Timestamp>, now: Timestamp) -> String {
@@ -59,4 +60,20 @@ pub(super) fn drill(row: &DrillStatus, now: Timestamp) -> String {
         row.store,
         row.message
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gaps_are_shown_as_part_of_the_earlier_history() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let shown = |holes: &[_]| range(at(20), "now", holes.iter().copied(), at(50));
+        let unbroken = "any moment from 1970-01-01T00:00:20Z (30s ago) to now";
+        assert_eq!(shown(&[]), unbroken);
+        let gap = "from 1970-01-01T00:00:10Z to 1970-01-01T00:00:20Z";
+        let expected = format!("{unbroken}; earlier history has gaps, most recently {gap}");
+        assert_eq!(shown(&[(at(10), at(20))]), expected);
+    }
 }
