@@ -3641,8 +3641,9 @@ spec:
                     type: string
                   backedUp:
                     description: >-
-                      True once the restored cluster has its own backup. Until then, a cluster that
-                      loses all data is restored from the original backup again.
+                      True once the restored data is in one of this Cluster's own backups; after an
+                      automatic recovery, that may be the one that was restored. Until then, a cluster
+                      that loses all data is restored from the original backup again.
                     type: boolean
                   backup:
                     description: The backup that was restored.

@@ -133,8 +133,8 @@ pub struct LastRestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 
-    /// True once the restored cluster has its own backup. Until then, a cluster that loses all data is restored from
-    /// the original backup again.
+    /// True once the restored data is in one of this Cluster's own backups; after an automatic recovery, that may be the
+    /// one that was restored. Until then, a cluster that loses all data is restored from the original backup again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub backed_up: bool,
 
