@@ -35,7 +35,13 @@ async fn on_a_dead_node(
     Sandbox::run(name, async |sandbox| {
         restore_nodes(sandbox).await?;
         let store = store(sandbox).await?;
-        let pod = json!({"antiAffinity": true, "affinity": preferring("n3")});
+        // Kubernetes' default. The local one evicts after ten seconds, and its volumes are not bound to a node.
+        let tolerations = json!([{
+            "key": "node.kubernetes.io/unreachable", "operator": "Exists",
+            "effect": "NoExecute", "tolerationSeconds": 300,
+        }]);
+        let pod =
+            json!({"antiAffinity": true, "affinity": preferring("n3"), "tolerations": tolerations});
         let spec = json!({"size": 3, "pod": pod, "backup": store.policy(&json!({}))});
         let cluster = sandbox.cluster("kv", spec).await?;
         cluster.ready(3).await?;
