@@ -95,9 +95,8 @@ async fn a_recovery_ends_before_a_damaged_piece_and_warns() -> Result<()> {
     on_a_volume("log-damaged", async |sandbox, store| {
         let cluster = logged(sandbox, 1, store, "2s").await?;
         backup_now(sandbox, "before").await?;
-        let stored = async |key: &[u8]| {
-            let revision = cluster.client().await?.put(key, b"ripe").await?;
-            let range = format!("/{revision:016x}-{revision:016x}-");
+        let client = cluster.client().await?;
+        let stored = async |range: String| {
             until("the piece", TIMEOUT, async || {
                 let files = store.archive(sandbox, &cluster).await?.into_iter();
                 let piece = files.filter(|file| file.contains(&range)).max();
@@ -105,9 +104,13 @@ async fn a_recovery_ends_before_a_damaged_piece_and_warns() -> Result<()> {
             })
             .await
         };
-        Box::pin(stored(b"shop/fig")).await?;
+        // The first put may share its piece with earlier ones. Once that is stored, the second gets its own.
+        let fig = client.put(b"shop/fig", b"ripe").await?;
+        Box::pin(stored(format!("-{fig:016x}-"))).await?;
         let before = all_keys(&cluster).await?;
-        store.damage(sandbox, &cluster, &Box::pin(stored(b"shop/plum")).await?).await?;
+        let plum = client.put(b"shop/plum", b"ripe").await?;
+        let piece = Box::pin(stored(format!("/{plum:016x}-{plum:016x}-"))).await?;
+        store.damage(sandbox, &cluster, &piece).await?;
         lose(sandbox, &cluster, &cluster.ready(1).await?.pods).await?;
 
         recovered(sandbox, &cluster, 1).await?;
