@@ -17,6 +17,7 @@ mod dependents;
 mod difference;
 mod edit;
 mod findings;
+mod identity;
 mod kubernetes;
 mod live;
 mod objects;
@@ -37,7 +38,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use api::sidecar::SidecarConfig;
-use archive::{manifest::Manifest, timeline::Moment};
+use archive::timeline::Moment;
 use archive_reader::{Keyspace, RestorePlan, Selection, Target, input, show_key};
 use etcd::{MemberClient, Window};
 
@@ -55,6 +56,7 @@ use crate::terminal::output;
 
 use deletion::Search;
 use difference::{Comparison, Request};
+use identity::{has_same_id, stranger};
 use kubernetes::Kubernetes;
 use live::READ_TIMEOUT;
 use preview::{Remembered, Token};
@@ -288,45 +290,6 @@ async fn reconnect(members: &EtcdConnection, cluster: u64) -> anyhow::Result<Mem
         "{url} now belongs to a different etcd cluster; nothing was written"
     );
     Ok(client)
-}
-
-/// A snapshot file does not record the cluster's ID, so the member's ID stands in for it.
-fn has_same_id(plan: &RestorePlan, member: &ReachableMember) -> bool {
-    let Manifest { cluster, members, .. } = &plan.manifest;
-    match plan.manifest.file() {
-        Some(_) => members.iter().any(|it| it.id.0 == member.status.member_id.0),
-        None => cluster.etcd_cluster_id.0 == member.status.cluster_id.0,
-    }
-}
-
-/// Why the etcd may have nothing to do with the backup. A restored cluster has another ID, but its backups are stored
-/// under the same name.
-async fn stranger(
-    opened: &Opened,
-    plan: &RestorePlan,
-    member: &ReachableMember,
-) -> anyhow::Result<Option<String>> {
-    if has_same_id(plan, member) {
-        return Ok(None);
-    }
-    let (url, cluster) = (&member.url, member.status.cluster_id.0);
-    let Some(store) = opened.store.clone().filter(|_| plan.manifest.file().is_none()) else {
-        return Ok(Some(format!(
-            "{url} is not among the members in the file: it has been replaced or restored, or is a different cluster"
-        )));
-    };
-    let [now, then] = [archive::manifest::EtcdId(cluster), plan.manifest.cluster.etcd_cluster_id]
-        .map(String::from);
-    let archive = &plan.archive;
-    let name = archive_reader::Scope::new(Some(archive.namespace()), Some(archive.cluster()), None);
-    let all = archive_reader::Reader::new(archive_reader::StoreSource::new(store, "", name))
-        .catalog()
-        .await?;
-    let is_known = all.backups.iter().any(|it| it.stored.etcd_cluster_id.as_ref() == Some(&now));
-    Ok((!is_known).then(|| {
-        format!("{url} is etcd cluster {now}, but the backup is from {then}: it has been restored, or is a different \
-                 cluster")
-    }))
 }
 
 /// Fails if writing needs a flag that is missing.
