@@ -27,11 +27,11 @@ mod tls;
 mod write_timeout;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::api::ports;
+use ::api::{ports, sidecar::paths};
 use anyhow::{Context, bail};
 use futures::future::OptionFuture;
 use tokio::sync::mpsc;
@@ -41,6 +41,7 @@ use crate::backup::attachments::Attachments;
 use crate::backup::{EtcdBackup, Owner, job::BackupRunner, pipeline::Rate};
 use crate::change_log::{self, ChangeLog};
 use crate::error::Usage;
+use crate::members::announcement_file::AnnouncementFile;
 use crate::members::{EtcdConnection, announced::Announced, cluster_info::ClusterInfoSource};
 use crate::metrics::{self, Metrics};
 use crate::scheduler::SharedLog;
@@ -91,7 +92,12 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         Protection::new(args.keys.clone(), args.copy_to.as_ref(), args.read_only, &settings)?;
     let secrets = secret_watch(&args, &settings)?;
     let initial = (&settings.config).into();
-    let announced = Announced::default();
+    let is_in_pod = args.config == Path::new(paths::CONFIG);
+    let announced = if is_in_pod {
+        Announced::shared_through(AnnouncementFile::of_pod())
+    } else {
+        Announced::default()
+    };
     let backup = EtcdBackup {
         members: EtcdConnection::of_sidecar(&settings.config, args.user.clone()),
         owner: Owner::Known(settings.archive.clone()),

@@ -245,6 +245,7 @@ async fn when_too_much_waits_the_watch_is_closed_until_the_store_is_back() {
             user_folder: None,
             server_name: None,
             known: None,
+            announcement: None,
         },
         cluster_info: ClusterInfoSource::None,
         archive: archive.clone(),

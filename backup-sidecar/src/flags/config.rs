@@ -10,6 +10,7 @@ use encryption::Keys;
 use super::args::{EtcdArgs, KeyArgs, OwnerArgs};
 use crate::backup::Owner;
 use crate::error::Usage;
+use crate::members::announcement_file::AnnouncementFile;
 use crate::members::{EtcdConnection, TlsFiles};
 
 /// The folder in which kubeadm puts the certificates of etcd.
@@ -30,7 +31,7 @@ impl TryFrom<EtcdArgs> for EtcdConnection {
             authorities: args.cacert.unwrap_or(tls.authorities),
             own: args.cert.zip(args.key).or(tls.own),
         });
-        Ok(Self { tls, ..own })
+        Ok(Self { tls, announcement: Some(AnnouncementFile::of_pod()), ..own })
     }
 }
 
@@ -68,7 +69,15 @@ impl EtcdConnection {
             return Err(Usage("--endpoints is empty; use the form http://HOST:2379".into()));
         }
         let user = args.user.try_into()?;
-        Ok(Self { endpoints, tls, user, user_folder: None, server_name: None, known: None })
+        Ok(Self {
+            endpoints,
+            tls,
+            user,
+            user_folder: None,
+            server_name: None,
+            known: None,
+            announcement: None,
+        })
     }
 }
 

@@ -6,8 +6,10 @@ use etcd::ClusterId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::announcement_file::AnnouncementFile;
+
 /// By then the kubelet has updated the configuration file, and the addresses may belong to other pods.
-const VALID_FOR: Duration = Duration::from_mins(3);
+pub(super) const VALID_FOR: Duration = Duration::from_mins(3);
 
 /// An etcd cluster and the client URLs of its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,12 +20,25 @@ pub(crate) struct AnnouncedCluster {
 
 /// The last announcement and its time. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Announced(watch::Sender<Option<(AnnouncedCluster, Instant)>>);
+pub(crate) struct Announced {
+    last: watch::Sender<Option<(AnnouncedCluster, Instant)>>,
+    file: Option<AnnouncementFile>,
+}
 
 impl Announced {
+    /// Announcements are also written to this file.
+    pub fn shared_through(file: AnnouncementFile) -> Self {
+        Self { file: Some(file), ..Self::default() }
+    }
+
     /// Returns whether this is another cluster than in the last announcement.
     pub fn set(&self, cluster: AnnouncedCluster) -> bool {
-        self.0.send_if_modified(|last| {
+        if let Some(Err(error)) = self.file.as_ref().map(|file| file.write(&cluster)) {
+            tracing::warn!(
+                "commands in this pod may not find the restored cluster for a minute: {error}"
+            );
+        }
+        self.last.send_if_modified(|last| {
             let is_new = last.as_ref().is_none_or(|(last, _)| last.id != cluster.id);
             *last = Some((cluster, Instant::now()));
             is_new
@@ -32,13 +47,13 @@ impl Announced {
 
     /// `None` once the announcement has expired.
     pub fn current(&self) -> Option<AnnouncedCluster> {
-        let (cluster, time) = self.0.borrow().clone()?;
+        let (cluster, time) = self.last.borrow().clone()?;
         (time.elapsed() < VALID_FOR).then_some(cluster)
     }
 
     /// Completes once another cluster is announced after this call, even if it is awaited only later.
     pub fn next(&self) -> impl Future<Output = ()> + Send + use<> {
-        let sender = self.0.clone();
+        let sender = self.last.clone();
         let mut receiver = sender.subscribe();
         async move {
             // This cannot fail while a sender exists.

@@ -6,6 +6,8 @@ use std::time::Duration;
 use api::sidecar::{SidecarConfig, paths};
 use etcd::{ClusterId, Tls, TlsError, User, Window};
 
+use super::announced::AnnouncedCluster;
+use super::announcement_file::AnnouncementFile;
 use super::known::{Known, KnownMembers};
 use super::source::{self, ConnectOptions, ReachableMember, SourceError};
 use crate::error::BackupError;
@@ -25,6 +27,8 @@ pub(crate) struct EtcdConnection {
     pub server_name: Option<String>,
     /// If set, the members that have answered before are tried when no endpoint answers.
     pub known: Option<KnownMembers>,
+    /// For a command in the pod of a sidecar: where that names the cluster after a restore.
+    pub announcement: Option<AnnouncementFile>,
 }
 
 impl EtcdConnection {
@@ -40,6 +44,7 @@ impl EtcdConnection {
             user_folder: Some(PathBuf::from(paths::ETCD_USER)),
             server_name: config.etcd_server_name.clone(),
             known: None,
+            announcement: None,
         }
     }
 
@@ -50,7 +55,31 @@ impl EtcdConnection {
         expected: Option<ClusterId>,
         window: Window,
     ) -> Result<Vec<ReachableMember>, BackupError> {
-        Box::pin(self.find_within(expected, window, None)).await
+        let Some(file) = &self.announcement else {
+            return Box::pin(self.find_within(expected, window, None)).await;
+        };
+        let announced = file.read();
+        let known = announced.as_ref().map(|cluster| cluster.id);
+        match self.find_announced(announced, expected, window).await {
+            Ok(found) => Ok(found),
+            Err(error) => {
+                let restored = file.next(known).await.ok_or(error)?;
+                self.find_announced(Some(restored), expected, window).await
+            }
+        }
+    }
+
+    /// After a restore, DNS answers for 30 seconds with the addresses of the old members.
+    async fn find_announced(
+        &self,
+        announced: Option<AnnouncedCluster>,
+        expected: Option<ClusterId>,
+        window: Window,
+    ) -> Result<Vec<ReachableMember>, BackupError> {
+        let expected = expected.or(announced.as_ref().map(|cluster| cluster.id));
+        let mut members = self.clone();
+        members.endpoints.extend(announced.into_iter().flat_map(|cluster| cluster.endpoints));
+        Box::pin(members.find_within(expected, window, None)).await
     }
 
     /// Like [`Self::find`], and waits at most for `others` for the members that are not at the endpoints.
