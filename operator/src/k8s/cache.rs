@@ -88,7 +88,8 @@ impl<K: Cached> Cache<K> {
         entries.get_mut(&(namespace.into(), key.name.as_str().into()))?.body.object(recent)
     }
 
-    /// The last state of the object with this UID, if the watch has recently reported its deletion.
+    /// The last state of the object with this UID, if the watch has recently reported its deletion. See
+    /// [`Cached::REMEMBERS_DELETED`].
     pub fn deleted(&self, uid: &str) -> Option<Arc<K>> {
         let Objects { deleted, recent, .. } = &mut *self.objects();
         let (_, body) = deleted.iter_mut().find(|(of, _)| of.as_deref() == Some(uid))?;
@@ -157,8 +158,10 @@ impl<K: Cached> Cache<K> {
             }
             Event::Delete(object) => {
                 entries.remove(&key(&object));
-                deleted.truncate(DELETED - 1);
-                deleted.push_front((object.uid(), Body::of(&object)));
+                if K::REMEMBERS_DELETED {
+                    deleted.truncate(DELETED - 1);
+                    deleted.push_front((object.uid(), Body::of(&object)));
+                }
                 vec![object]
             }
             Event::InitDone => {

@@ -13,6 +13,9 @@ use serde::de::DeserializeOwned;
 
 /// A kind of object that can be cached.
 pub trait Cached: Resource<DynamicType = ()> + Clone + DeserializeOwned + 'static {
+    /// Whether the last states of deleted objects are remembered.
+    const REMEMBERS_DELETED: bool = false;
+
     /// `None` for a malformed object.
     fn to_json(&self) -> Option<Vec<u8>>;
 
@@ -105,6 +108,8 @@ macro_rules! cached {
 cached!(ConfigMap, Deployment, EndpointSlice, PersistentVolumeClaim, PodDisruptionBudget, Service);
 
 impl Cached for Pod {
+    const REMEMBERS_DELETED: bool = true;
+
     fn to_json(&self) -> Option<Vec<u8>> {
         json(self)
     }
