@@ -3,6 +3,7 @@
 mod authentication;
 mod backups;
 mod drills;
+mod leftover;
 mod postponed;
 mod step;
 mod surroundings;
@@ -125,6 +126,11 @@ async fn one_step(
             return Err(error);
         }
     };
+    if is_prepared
+        && postponed.keep(Box::pin(leftover::remove(&decided.current, ctx)).await) == Some(true)
+    {
+        return Ok(Action::requeue(CAUGHT_UP));
+    }
     let desired = in_place::read(&decided.current, now()).desired(&decided.cluster.desired);
     let stay = planner::must_keep_running(&desired, &decided.current.observed, now());
     ctx.waiting.decide(&decided.current, &stay);

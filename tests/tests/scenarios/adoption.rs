@@ -20,6 +20,20 @@ use crate::data::{all_keys, delete_and_wait};
 
 const PREFIX: &str = "fill/";
 
+async fn leave_finalizer(sandbox: &Sandbox) -> Result<()> {
+    sandbox.say("as if the operator had died before it removed its finalizer");
+    let left = json!({"metadata": {"finalizers": [api::finalizers::ADOPTION]}}).to_string();
+    sandbox.kubectl(&["patch", "etcd", "kv", "--type=merge", "-p", &left], "").await.map(drop)
+}
+
+async fn loses_finalizers(cluster: &TestCluster) -> Result<()> {
+    until("the finalizer is removed", TIMEOUT, async || {
+        let left = cluster.get().await?.finalizers().to_vec();
+        Ok(if left.is_empty() { Poll::Ready(()) } else { Poll::Pending(format!("{left:?}")) })
+    })
+    .await
+}
+
 /// After the adoption the cluster heals and can be upgraded like any other, so the old etcd has an older version.
 #[tokio::test]
 async fn a_running_etcd_becomes_a_cluster_while_clients_write() -> Result<()> {
@@ -43,8 +57,9 @@ async fn a_running_etcd_becomes_a_cluster_while_clients_write() -> Result<()> {
         keys::have_leases(&cluster.client().await?, &before).await?;
         watcher.finish(&cluster, TIMEOUT).await?;
         Box::pin(writer::check(&old, written.acknowledged)).await?;
-        let finalizers = cluster.get().await?.finalizers().to_vec();
-        ensure!(finalizers.is_empty(), "{finalizers:?}");
+        loses_finalizers(&cluster).await?;
+        leave_finalizer(sandbox).await?;
+        loses_finalizers(&cluster).await?;
         cluster.kill(ready.follower()?).await?;
         cluster.change(json!({"adopt": null, "version": "3.6.16"})).await?;
         cluster.wait_for_version("3.6.16", TIMEOUT).await
@@ -123,8 +138,7 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
         let message = status.last_restore.and_then(|last| last.message).unwrap_or_default();
         ensure!(message.contains("refused writes for"), "{message}");
         sandbox.say(&message);
-        let finalizers = cluster.get().await?.finalizers().to_vec();
-        ensure!(finalizers.is_empty(), "{finalizers:?}");
+        loses_finalizers(&cluster).await?;
 
         sandbox.say("the old etcd accepts writes again");
         source.unfreeze().await?;
@@ -191,9 +205,7 @@ async fn a_freeze_ends_by_itself_if_the_copy_does_not_serve_in_time() -> Result<
         })
         .await?;
 
-        sandbox.say("as if the operator had died before it removed its finalizer");
-        let left = json!({"metadata": {"finalizers": [api::finalizers::ADOPTION]}}).to_string();
-        sandbox.kubectl(&["patch", "etcd", "kv", "--type=merge", "-p", &left], "").await?;
+        leave_finalizer(sandbox).await?;
         delete_and_wait(sandbox, &cluster).await?;
         let events = sandbox.kubectl(&["get", "events"], "").await?;
         ensure!(!events.contains("AdoptionNotCancelled"), "{events}");
