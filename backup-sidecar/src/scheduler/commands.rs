@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::sidecar::{BackupOrder, BackupRequest, RequestState, StoredBackup};
+use etcd::ClusterId;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -19,7 +20,9 @@ impl Scheduler {
     /// Answers the command or queues a backup. A reply that cannot be sent is dropped: the caller has stopped waiting.
     pub(super) fn handle_command(&mut self, command: Command) {
         match command {
-            Command::Order { id, order, reply } => drop(reply.send(self.order(&id, &order))),
+            Command::Order { id, order, needed_for, reply } => {
+                drop(reply.send(self.order(&id, &order, needed_for)));
+            }
             Command::Announce { announcement, reply } => {
                 drop(reply.send(self.announce(&announcement)));
             }
@@ -48,7 +51,12 @@ impl Scheduler {
         if self.queue.len() >= MAX_ORDERS { Err(Refusal::TooMany) } else { Ok(()) }
     }
 
-    fn order(&mut self, id: &str, order: &BackupOrder) -> Result<BackupRequest, Refusal> {
+    fn order(
+        &mut self,
+        id: &str,
+        order: &BackupOrder,
+        needed_for: Option<ClusterId>,
+    ) -> Result<BackupRequest, Refusal> {
         if let Some(known) = self.shared.status.order(id) {
             return Ok(known);
         }
@@ -56,6 +64,7 @@ impl Scheduler {
             return Ok(stored);
         }
         let mut backup = QueuedBackup::ordered(id, order)?;
+        backup.needed_for = backup.job.cluster.or(needed_for);
         if let Some(cluster) = first_of(id) {
             backup.not_before = self.first_backup_at(cluster);
         }

@@ -2,6 +2,7 @@
 
 use api::sidecar::{Announcement, BackupOrder, BackupRequest};
 use archive::layout::BackupId;
+use etcd::ClusterId;
 use tokio::sync::oneshot;
 
 use crate::error::BackupError;
@@ -19,6 +20,9 @@ pub(crate) enum Command {
         /// Chosen by the caller.
         id: String,
         order: BackupOrder,
+        /// The order is dropped if another etcd cluster is announced. Unlike the cluster in `order`, this does not
+        /// limit which members are backed up.
+        needed_for: Option<ClusterId>,
         reply: oneshot::Sender<Result<BackupRequest, Refusal>>,
     },
     /// Back up this etcd cluster from now on.

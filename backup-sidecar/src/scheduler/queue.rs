@@ -28,6 +28,8 @@ pub(super) enum Origin {
 pub(super) struct QueuedBackup {
     pub(super) origin: Origin,
     pub(super) job: BackupJob,
+    /// The etcd cluster whose replacement makes this backup unnecessary.
+    pub(super) needed_for: Option<ClusterId>,
     /// Attempts that failed.
     pub(super) failures: u32,
     pub(super) not_before: Instant,
@@ -37,7 +39,14 @@ pub(super) struct QueuedBackup {
 impl QueuedBackup {
     fn new(origin: Origin, job: BackupJob) -> Self {
         let now = Instant::now();
-        Self { origin, job, failures: 0, not_before: now, expires: now + ORDER_TIMEOUT }
+        Self {
+            origin,
+            job,
+            needed_for: None,
+            failures: 0,
+            not_before: now,
+            expires: now + ORDER_TIMEOUT,
+        }
     }
 
     pub(super) fn scheduled() -> Self {

@@ -57,7 +57,7 @@ impl Scheduler {
         let problem = BackupError::new("OtherCluster", "a restore has replaced that etcd cluster");
         let refusal = Refusal::Failed(problem);
         for backup in std::mem::take(&mut self.queue) {
-            if backup.job.cluster.is_some_and(|named| named != cluster) {
+            if backup.needed_for.is_some_and(|named| named != cluster) {
                 self.refuse(backup, &refusal);
             } else {
                 self.queue.push_back(backup);

@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use crate::change_log::{BackupRequests, Ending, Settings, Stage, Work};
+use crate::members::cluster_info::ClusterInfoSource;
 use crate::scheduler::{Command, SharedState};
 
 /// How often to check whether the scheduler has opened the store.
@@ -42,8 +43,9 @@ pub(super) async fn run(
             log.state.works(Stage::Store);
         }
         let (snapshots, orders) = BackupRequests::new();
+        let cluster_info = settings.cluster_info.clone();
         let writing = work.run(settings, store, snapshots, stop.clone());
-        tokio::join!(writing, order(orders, commands, &shared)).0
+        tokio::join!(writing, order(orders, commands, &cluster_info, &shared)).0
     };
     let ending = tokio::select! {
         ending = writing => ending,
@@ -69,6 +71,7 @@ async fn announce(shared: &SharedState) {
 async fn order(
     mut orders: mpsc::Receiver<String>,
     commands: mpsc::Sender<Command>,
+    cluster_info: &ClusterInfoSource,
     shared: &SharedState,
 ) {
     let mut awaited: Option<String> = None;
@@ -86,7 +89,10 @@ async fn order(
         }
         let order = BackupOrder { reason: "on-demand".to_owned(), ..BackupOrder::default() };
         let (reply, answer) = oneshot::channel();
-        if commands.send(Command::Order { id: id.clone(), order, reply }).await.is_err() {
+        // After a restore the log orders a backup for its new run, which replaces this one.
+        let needed_for = cluster_info.read().await.etcd_cluster_id;
+        if commands.send(Command::Order { id: id.clone(), order, needed_for, reply }).await.is_err()
+        {
             return;
         }
         match answer.await {

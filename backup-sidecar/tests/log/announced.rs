@@ -58,3 +58,32 @@ async fn only_the_announced_cluster_is_followed_and_it_gets_one_backup() {
     assert_eq!(scene.backups().await.len(), 2);
     assert_eq!(reading::runs(scene.archive.url()).await.len(), 2);
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_that_the_log_has_ordered_of_the_lost_cluster_is_not_taken_of_the_new_one() {
+    let mut scene = Scene::new().await;
+    let site = Site::of(&scene.cluster, &scene.archive, 3600, 5);
+    site.change("policy", json!({"suspend": true, "changeLog": {"maxLoss": "200ms"}}));
+    site.change("etcdClusterId", json!(id_of(&scene.cluster).await));
+    let running = site.start(&scene.archive, &[]).await;
+    until("the log is restorable", async || site.status().await.log?.since).await;
+    running.stop().await;
+    scene.cluster.members[0].kill();
+    for backup in scene.backups().await {
+        archive::prune::delete(&scene.store().await, &backup.archive, backup.id).await.unwrap();
+    }
+    let running = site.start(&scene.archive, &[]).await;
+    until("the log's backup fails", async || site.status().await.failing).await;
+
+    let restored = Cluster::start_with(Version::V3_5, 1, &["--unsafe-no-fsync"]).await;
+    scene.client = restored.client(0).await;
+    let url = restored.members[0].place.client_url.clone();
+    let announcement = Announcement::new(id_of(&restored).await, vec![url]);
+    assert!(site.client().announce(&announcement).await.unwrap());
+    scene.has_backups(1).await;
+    scene.is_protected("after the announcement").await;
+    until("the new log is restorable", async || site.status().await.log?.since).await;
+    running.stop().await;
+    assert_eq!(scene.backups().await.len(), 1);
+}

@@ -96,7 +96,7 @@ impl Scene {
         .await;
     }
 
-    async fn store(&self) -> Files {
+    pub async fn store(&self) -> Files {
         Files::open(&self.archive.scratch("."), Timeouts::default()).await.unwrap()
     }
 

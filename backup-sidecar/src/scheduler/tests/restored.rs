@@ -52,7 +52,11 @@ async fn an_order_for_the_replaced_cluster_is_not_retried() {
     let etcd_cluster_id = Some("beef".to_owned());
     let order = BackupOrder { reason: "before-recovery".into(), member: None, etcd_cluster_id };
     let reply = oneshot::channel().0;
-    world.commands.send(Command::Order { id: "old".into(), order, reply }).await.unwrap();
+    world
+        .commands
+        .send(Command::Order { id: "old".into(), order, needed_for: None, reply })
+        .await
+        .unwrap();
     world.minutes(1).await;
     announce(&world, ID, "http://10.0.0.7:2379").await.unwrap();
     world.minutes(5).await;

@@ -342,7 +342,10 @@ impl World {
     pub(crate) async fn order(&self, id: &str, reason: &str) -> Result<BackupRequest, Refusal> {
         let order = BackupOrder { reason: reason.into(), ..BackupOrder::default() };
         let (reply, answer) = oneshot::channel();
-        self.commands.send(Command::Order { id: id.into(), order, reply }).await.unwrap();
+        self.commands
+            .send(Command::Order { id: id.into(), order, needed_for: None, reply })
+            .await
+            .unwrap();
         answer.await.unwrap()
     }
 

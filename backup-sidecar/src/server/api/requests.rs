@@ -26,7 +26,7 @@ pub(super) async fn put(
     let wait = Parameters::of(query.as_deref()).wait()?;
     let order: BackupOrder = read(&api, body, r#"{"reason": "on-demand"}"#).await?;
     let name = id.clone();
-    let command = |reply| Command::Order { id: name, order, reply };
+    let command = |reply| Command::Order { id: name, order, needed_for: None, reply };
     let request = api.send(ORDER_TIMEOUT, command).await?;
     json(StatusCode::OK, &wait_for(&api, request, wait).await)
 }
