@@ -44,10 +44,21 @@ pub trait Connect: Send + Sync + 'static {
 #[derive(Clone, Debug)]
 pub struct Address(pub String);
 
+impl Address {
+    /// A client with the usual timeouts instead of the writer's, for calls that are not retried.
+    pub async fn patient_client(&self) -> Result<MemberClient> {
+        self.client(&Timeouts::default()).await
+    }
+
+    async fn client(&self, timeouts: &Timeouts) -> Result<MemberClient> {
+        let endpoint = Endpoint { url: self.0.clone(), server_name: None };
+        Ok(MemberClient::connect(&endpoint, timeouts).await?)
+    }
+}
+
 impl Connect for Address {
     async fn connect(&self) -> Result<MemberClient> {
-        let endpoint = Endpoint { url: self.0.clone(), server_name: None };
-        Ok(MemberClient::connect(&endpoint, &TIMEOUTS).await?)
+        self.client(&TIMEOUTS).await
     }
 
     fn salt(&self) -> &'static str {

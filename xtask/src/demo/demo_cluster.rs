@@ -13,7 +13,7 @@ use kube::Api;
 use serde_json::{Value, json};
 
 use super::setup::Setup;
-use crate::cluster::{Address, Connect, Forward, Namespace, at_once, within};
+use crate::cluster::{Address, Forward, Namespace, at_once, within};
 
 /// The name of the first cluster.
 pub(super) const CLUSTER: &str = "demo";
@@ -143,6 +143,6 @@ impl<'a> DemoCluster<'a> {
 
 /// All keys at this address.
 pub(super) async fn all_keys(address: &Address) -> Result<Vec<KeyValue>> {
-    let client = address.connect().await.context("connecting to read the keys")?;
+    let client = address.patient_client().await.context("connecting to read the keys")?;
     client.get_prefix(b"").await.context("reading all keys")
 }

@@ -11,7 +11,7 @@ use super::demo_cluster::{CLUSTER, DemoCluster, INTERVAL, LIMIT};
 use super::report::Report;
 use super::stored_backups;
 use crate::cluster::{
-    Address, Connect, Writer, at_once, check, is_cluster_ready, leader, member_names, within,
+    Address, Writer, at_once, check, is_cluster_ready, leader, member_names, within,
 };
 
 const FIRST_KEYS: u32 = 100;
@@ -46,7 +46,7 @@ async fn resize(demo: &DemoCluster<'_>, size: i32) -> Result<String> {
 /// Writes keys of every kind, one of them with a lease, and starts the writer.
 async fn begin_to_write(demo: &DemoCluster<'_>) -> Result<(String, Writer)> {
     let address = demo.address();
-    let client = address.connect().await.context("connecting to write")?;
+    let client = address.patient_client().await.context("connecting to write")?;
     keys::fill(&client, KINDS).await.context("writing the first keys")?;
     let member = member_names(&demo.cluster().await?);
     let member = member.first().context("the status names no member")?;
@@ -108,7 +108,7 @@ async fn read_back(demo: &DemoCluster<'_>, writer: Writer) -> Result<(String, u3
     let stats = writer.stop().await?;
     let address: Address = demo.address();
     check(&address, stats.acknowledged).await?;
-    let client = address.connect().await.context("connecting to read back")?;
+    let client = address.patient_client().await.context("connecting to read back")?;
     let members = client.member_list().await.context("asking etcd for its members")?.members;
     let all_vote = members.len() == 3 && members.iter().all(|member| !member.is_learner);
     ensure!(all_vote, "etcd does not list three voters: {members:?}");

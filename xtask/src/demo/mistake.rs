@@ -7,7 +7,7 @@ use etcd::KeyValue;
 
 use super::demo_cluster::{CLUSTER, DemoCluster, LIMIT};
 use super::report::Report;
-use crate::cluster::{Connect, is_cluster_ready, member_names};
+use crate::cluster::{is_cluster_ready, member_names};
 
 const PREFIX: &str = "shop/";
 
@@ -25,13 +25,13 @@ pub(super) async fn run(demo: &DemoCluster<'_>, report: &mut Report) -> Result<(
 }
 
 async fn read(demo: &DemoCluster<'_>) -> Result<Vec<KeyValue>> {
-    let client = demo.address().connect().await.context("connecting to read the keys")?;
+    let client = demo.address().patient_client().await.context("connecting to read the keys")?;
     client.get_prefix(PREFIX.as_bytes()).await.context("reading the keys")
 }
 
 /// Writes and deletes the keys, and returns them.
 async fn delete(demo: &DemoCluster<'_>) -> Result<(String, Vec<KeyValue>)> {
-    let client = demo.address().connect().await.context("connecting to write keys")?;
+    let client = demo.address().patient_client().await.context("connecting to write keys")?;
     keys::fill(&client, PREFIX).await.context("writing keys")?;
     let keys = read(demo).await?;
     let members = member_names(&demo.cluster().await?);

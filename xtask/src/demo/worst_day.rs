@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::demo_cluster::{CLUSTER, DemoCluster, LIMIT, all_keys};
 use super::report::Report;
 use crate::cluster::escrow::{Escrow, Rebuild, STOPPED};
-use crate::cluster::{Address, Connect, Forward, S3Server, is_cluster_ready, member_names};
+use crate::cluster::{Address, Forward, S3Server, is_cluster_ready, member_names};
 use crate::images::{Profile, programs_folder};
 
 /// `first` is the cluster of the other parts, and `demo` is the one to create.
@@ -68,7 +68,7 @@ async fn protect(
     let spec = json!({"size": 3, "TLS": {"auto": {}}, "backup": policy});
     demo.namespace.apply_spec(CLUSTER, &spec).await?;
     demo.until(CLUSTER, is_cluster_ready).await?;
-    let client = demo.address().connect().await.context("connecting to write keys")?;
+    let client = demo.address().patient_client().await.context("connecting to write keys")?;
     keys::fill(&client, "shop/").await.context("writing keys")?;
     let is_proven = |now: &Cluster| {
         now.status.iter().flat_map(|it| &it.drills).filter(|row| row.last_proven.is_some()).count()
@@ -86,7 +86,8 @@ async fn protect(
 async fn check(demo: &DemoCluster<'_>, rebuild: &Rebuild<'_>, keys: &[KeyValue]) -> Result<String> {
     demo.say(&format!("$ kubectl etcd status {CLUSTER}"));
     demo.plugin(&["status", CLUSTER]).await?.lines().for_each(|line| demo.say(line));
-    let client = demo.address().connect().await.context("connecting to read the revision")?;
+    let client =
+        demo.address().patient_client().await.context("connecting to read the revision")?;
     let revision = client.status().await?.revision;
     let summary = until("the last write in the second bucket", LIMIT, async || {
         let summary = rebuild.check().await?;
