@@ -51,7 +51,9 @@ use layout::{CONTROL_NETNS, Paths};
 pub fn workspace() -> PathBuf {
     let compiled = || PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     let package = std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(compiled, PathBuf::from);
-    package.parent().map_or_else(|| package.clone(), Path::to_owned)
+    // Packages are at different depths, such as `tests` and `tests/random`.
+    let root = package.ancestors().find(|folder| folder.join("xtask").is_dir());
+    root.map_or_else(|| package.clone(), Path::to_owned)
 }
 
 /// The local Kubernetes that is up.
