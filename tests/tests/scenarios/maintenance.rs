@@ -51,7 +51,8 @@ async fn a_full_cluster_takes_deletes_and_then_writes_again() -> Result<()> {
         ensure!(after.list.members == before.list.members, "the membership changed");
         let kept = client.get(b"kept").await?.context("a key is missing that was never deleted")?;
         ensure!(kept.value == b"plum", "it became {:?}", kept.value);
-        smaller(&cluster, 8 * MEGABYTE).await
+        // The members' files grow in different steps. One that is within 90 % of the quota is not defragmented.
+        smaller(&cluster, (16 << 20) * 9 / 10).await
     })
     .await
 }
