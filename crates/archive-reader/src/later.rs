@@ -6,7 +6,7 @@
 use std::fmt;
 
 use archive::{
-    inventory::{StoredRun, Usability},
+    inventory::{Dated, StoredRun, Usability},
     layout::{ArchivePath, BackupId},
     log::PieceName,
     manifest::{Follows, Seen},
@@ -237,7 +237,15 @@ impl Place<'_> {
         let runs = &contents.runs;
         let pieces = [false, true].into_iter().filter_map(|unsigned| last_piece(runs, unsigned));
         let highest = pieces.map(|piece| piece.last).fold(newest, u64::max);
+        let is_dated_later = Some(last.time) > self.held.time;
         let later = match self.seen() {
+            // A log that lags behind the last backup was there all along, although the writer has not listed it.
+            Some(Seen { last: Some(seen), revision, is_log_unknown: true, .. })
+                if !is_dated_later =>
+            {
+                let unseen = contents.last_started.filter(|id| Dated::from(*id) > seen);
+                unseen.map(|id| id.revision()).filter(|new| *new < revision)
+            }
             Some(Seen { last: Some(seen), revision, log, .. }) => {
                 let by_date = (last > seen).then_some(last.revision);
                 let new_end = contents.log_end().filter(|end| Some(*end) > log);
@@ -248,7 +256,7 @@ impl Place<'_> {
                 let is_lower = |new: &u64| *new <= revision && seen.revision.min(*new) < revision;
                 by_date.into_iter().chain(by_run).find(is_lower)
             }
-            _ => Some(last.revision).filter(|it| *it < highest && Some(last.time) > self.held.time),
+            _ => Some(last.revision).filter(|it| *it < highest && is_dated_later),
         };
         Some(self.found(LaterKind::LowerRevisions(contents.last_started), later?))
     }

@@ -140,6 +140,19 @@ fn a_log_that_the_writer_has_not_listed_is_later_only_by_its_time_or_its_revisio
     }
 }
 
+/// A last write before a hibernation reaches the backup, but not the log.
+#[test]
+fn an_unlisted_log_that_lags_behind_its_backup_is_later_only_by_its_time() {
+    let old = backup("a", 5, 100, Some(&[]));
+    let mut new = backup("b", 1000, 500, Some(&[]));
+    new.follows.as_mut().unwrap().add_copied_backup(&old.archive, old.id);
+    for (second, expected) in [(90, 0), (110, 0), (900, 1)] {
+        let mut inventory = store(&[&old, &new]);
+        add_log(&mut inventory, "a", 4, second, Usability::Usable);
+        assert_eq!(kinds(&new, &[inventory]).len(), expected, "{second}");
+    }
+}
+
 #[test]
 fn a_backup_into_a_store_with_both_archives_ends_the_doubt() {
     let old = backup("a", 90, 100, Some(&[]));
