@@ -18,7 +18,7 @@ const SHUTDOWN: SignedDuration = SignedDuration::from_mins(1);
 /// The ages are by the clock of the store.
 pub(super) struct Silence {
     uid: String,
-    /// The age of the last backup or piece.
+    /// The age of the last backup or piece of any related cluster.
     stored: SignedDuration,
     /// The age of the last piece of the change log.
     logged: Option<SignedDuration>,
@@ -36,8 +36,10 @@ impl Silence {
         for archive in &chosen.namesakes.related {
             all.extend(Box::pin(Self::of_archive(chosen, archive, now)).await);
         }
+        let stored = all.iter().map(|it| it.stored).min();
         let first = all.into_iter().min_by_key(|it| (it.running().is_none(), it.stored));
-        first.context("the store has no backup")
+        let (first, stored) = first.zip(stored).context("the store has no backup")?;
+        Ok(Self { stored, ..first })
     }
 
     /// `None` if it has neither a backup nor a piece.
