@@ -19,8 +19,20 @@ use crate::members::announced::AnnouncedCluster;
 
 /// The log usually orders its backup within milliseconds.
 const WAIT_FOR_LOG: Duration = Duration::from_secs(30);
+/// The same for a new archive, where the wait delays the only protection if the log cannot start.
+const WAIT_FOR_NEW_LOG: Duration = Duration::from_secs(5);
 
 impl Scheduler {
+    /// A cluster that was created from a backup already serves when its sidecar starts, so the schedule would come first.
+    pub(super) fn leave_first_backup_to_log(&mut self) {
+        let is_empty = self.listing.as_ref().is_some_and(|listing| listing.own.is_empty());
+        let is_due = self.timer.is_some_and(|timer| timer.is_due(self.context.clock.now()));
+        if is_empty && is_due && self.shared.log.writer().is_some() {
+            let not_before = Instant::now() + WAIT_FOR_NEW_LOG;
+            self.retry.get_or_insert(QueuedBackup { not_before, ..QueuedBackup::scheduled() });
+        }
+    }
+
     pub(super) fn announce(&mut self, announcement: &Announcement) -> Result<(), Refusal> {
         let id = parse_cluster_id(&announcement.etcd_cluster_id)?;
         let endpoints = announcement.endpoints.iter().map(|url| check_member_url(url));

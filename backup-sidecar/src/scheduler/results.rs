@@ -75,6 +75,7 @@ impl Scheduler {
         }
         if is_first {
             self.begin_with_listing();
+            self.leave_first_backup_to_log();
         }
         self.publish();
     }

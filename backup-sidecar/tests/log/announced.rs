@@ -87,3 +87,16 @@ async fn a_backup_that_the_log_has_ordered_of_the_lost_cluster_is_not_taken_of_t
     running.stop().await;
     assert_eq!(scene.backups().await.len(), 1);
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_cluster_that_serves_before_its_sidecar_starts_gets_one_backup() {
+    let scene = Scene::new().await;
+    let site = Site::of(&scene.cluster, &scene.archive, 3600, 5);
+    site.change("policy", json!({"backupIntervalInSecond": 3600, "changeLog": {}}));
+    let running = site.start(&scene.archive, &[]).await;
+    until("the log is restorable", async || site.status().await.log?.since).await;
+    let reasons: Vec<_> = site.backups().await.into_iter().map(|it| it.reason).collect();
+    running.stop().await;
+    assert_eq!(reasons, ["on-demand"]);
+}
