@@ -1,22 +1,10 @@
 //! The etcd cluster that the operator has announced after a restore.
 
-use std::time::Duration;
-
-use etcd::ClusterId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::announced_cluster::{AnnouncedCluster, VALID_FOR};
 use super::announcement_file::AnnouncementFile;
-
-/// By then the kubelet has updated the configuration file, and the addresses may belong to other pods.
-pub(super) const VALID_FOR: Duration = Duration::from_mins(3);
-
-/// An etcd cluster and the client URLs of its members.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AnnouncedCluster {
-    pub id: ClusterId,
-    pub endpoints: Vec<String>,
-}
 
 /// The last announcement and its time. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -65,6 +53,7 @@ impl Announced {
 
 #[cfg(test)]
 mod tests {
+    use etcd::ClusterId;
     use futures::FutureExt;
 
     use super::*;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use api::sidecar::Announcement;
 use etcd::ClusterId;
 
-use super::announced::{AnnouncedCluster, VALID_FOR};
+use super::announced_cluster::{AnnouncedCluster, VALID_FOR};
 
 /// The operator reports that a restore has ended, and announces the new cluster in its next reconcile.
 const ANNOUNCED_WITHIN: Duration = Duration::from_secs(3);

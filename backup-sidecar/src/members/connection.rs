@@ -6,7 +6,7 @@ use std::time::Duration;
 use api::sidecar::{SidecarConfig, paths};
 use etcd::{ClusterId, Tls, TlsError, User, Window};
 
-use super::announced::AnnouncedCluster;
+use super::announced_cluster::AnnouncedCluster;
 use super::announcement_file::AnnouncementFile;
 use super::known::{Known, KnownMembers};
 use super::source::{self, ConnectOptions, ReachableMember, SourceError};

@@ -15,7 +15,7 @@ use super::queue::{Origin, QueuedBackup, check_member_url, order_status, parse_c
 use super::running::Running;
 use super::state::Scheduler;
 use crate::error::BackupError;
-use crate::members::announced::AnnouncedCluster;
+use crate::members::announced_cluster::AnnouncedCluster;
 
 /// The log usually orders its backup within milliseconds.
 const WAIT_FOR_LOG: Duration = Duration::from_secs(30);
