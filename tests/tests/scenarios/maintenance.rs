@@ -52,7 +52,10 @@ async fn a_full_cluster_takes_deletes_and_then_writes_again() -> Result<()> {
         let kept = client.get(b"kept").await?.context("a key is missing that was never deleted")?;
         ensure!(kept.value == b"plum", "it became {:?}", kept.value);
         // The members' files grow in different steps. One that is within 90 % of the quota is not defragmented.
-        smaller(&cluster, (16 << 20) * 9 / 10).await
+        smaller(&cluster, (16 << 20) * 9 / 10).await?;
+        let sizes = Box::pin(database_sizes(&cluster)).await?;
+        ensure!(sizes.iter().any(|size| *size < 8 * MEGABYTE), "none has shrunk: {sizes:?}");
+        Ok(())
     })
     .await
 }
@@ -117,14 +120,19 @@ async fn fill(client: &MemberClient) -> Result<()> {
 /// Waits until every member's database is smaller than this.
 async fn smaller(cluster: &TestCluster, bytes: usize) -> Result<()> {
     until(&format!("databases below {bytes} bytes"), TIMEOUT, async || {
-        let mut sizes = Vec::new();
-        for pod in cluster.pods().await? {
-            sizes.push(Box::pin(cluster.connect(&pod)).await?.status().await?.db_size);
-        }
-        let is_small = |size: &u64| usize::try_from(*size).is_ok_and(|size| size < bytes);
-        Ok(Poll::ready_if(sizes.iter().all(is_small), || format!("{sizes:?}")))
+        let sizes = Box::pin(database_sizes(cluster)).await?;
+        Ok(Poll::ready_if(sizes.iter().all(|size| *size < bytes), || format!("{sizes:?}")))
     })
     .await
+}
+
+async fn database_sizes(cluster: &TestCluster) -> Result<Vec<usize>> {
+    let mut sizes = Vec::new();
+    for pod in cluster.pods().await? {
+        let status = Box::pin(cluster.connect(&pod)).await?.status().await?;
+        sizes.push(usize::try_from(status.db_size)?);
+    }
+    Ok(sizes)
 }
 
 #[tokio::test]
