@@ -125,7 +125,9 @@ async fn an_etcd_with_another_id_than_configured_is_backed_up_only_if_the_order_
     {
         let ordered = json!({"reason": reason, "etcdClusterId": said});
         let stored = order(&format!("o-{number}"), ordered).await;
-        assert!(stored.backup.is_some(), "{reason} {said:?}: {stored:?}");
+        // The operator deletes members next, so the backup must have been read back.
+        let verified = stored.backup.as_ref().and_then(|backup| backup.verified);
+        assert!(verified.is_some(), "{reason} {said:?}: {stored:?}");
     }
 
     site.change("etcdClusterId", json!(id));

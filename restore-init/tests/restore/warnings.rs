@@ -45,6 +45,8 @@ async fn a_key_that_changed_hands_is_named_and_can_be_left_out() {
     let target = Target::new();
     let message = run(&target, &["--skip-leased"]).await;
     assert!(message.ends_with("1 key with a lease was left out"), "{message}");
+    let without_strict = Program::new(backup, &target, V).args([&before, "--skip-leased"]);
+    assert!(without_strict.run().await.restored().already_restored);
     let _restored = target.start(V, &[]).await;
     let (keys, leases) = contents(V, &target.place, &[]);
     assert_eq!((keys.as_array().unwrap().len(), leases.len()), (104, 0));
@@ -102,4 +104,8 @@ async fn strict_refuses_an_unrelated_etcd_before_it_writes_anything() {
     assert!(refused.message.contains(&format!("--backup {earlier}")), "{refused:?}");
     assert_eq!(target.files(), Vec::<PathBuf>::new());
     Program::new(&backup, &target, V).run().await.restored();
+
+    // The flag does not count when a finished run is repeated.
+    let repeated = Program::new(&backup, &target, V).args(["--strict"]).run().await;
+    assert!(repeated.restored().already_restored);
 }

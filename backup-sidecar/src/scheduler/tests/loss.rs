@@ -106,8 +106,11 @@ async fn deleting_the_only_backup_on_purpose_is_no_loss_but_brings_another() {
     let id = newest(&world);
     prune::delete(&*world.store, &world.archive, id).await.unwrap();
     world.commands.send(Command::BackupDeleted { id }).await.unwrap();
+    world.pass(Duration::from_secs(1)).await;
+    assert_eq!(world.store_check().deleted_revision, Some(id.revision().cast_signed()));
     world.minutes(1).await;
     assert_eq!((lost(&world), world.stored().await), (None, 1));
+    assert_eq!(world.store_check().deleted_revision, None);
 }
 
 /// `docs/backups.md` gives this number.

@@ -4,14 +4,15 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use ::archive::log::{self, RunInfo};
-use ::archive::{key::Key, manifest::EtcdId, store::Store};
+use ::archive::{digest::Digest, key::Key, layout::ATTACHMENTS, manifest::EtcdId, store::Store};
 use api::proof::{Facts, Rule, prove};
 use encryption::Keys;
 use jiff::SignedDuration;
 use schedule::Schedule;
+use serde_json::json;
 
 use super::pieces::{ETCD, pieces};
-use super::world::World;
+use super::world::{Act, GZIPPED, World, manifest, put};
 use crate::change_log::ChangeLog;
 use crate::metrics::LogMetrics;
 use crate::scheduler::{Command, SharedLog};
@@ -53,6 +54,19 @@ async fn with_log() -> (World, Vec<Key>) {
     (world, keys)
 }
 
+/// Stores a later backup with an attached file, and returns the key of its `files.age`.
+async fn add_backup_with_attachment(world: &World) -> Key {
+    let (now, digest) = (world.clock.now(), Digest::of(b"sealed"));
+    let mut backup = manifest(&world.archive, world.runner.revision.fetch_add(1, SeqCst), now, now);
+    let attached = json!({"sha256": digest, "files": {"token": digest}});
+    backup.unknown.insert("attachments".into(), attached);
+    let key = world.archive.object(backup.id, ATTACHMENTS).unwrap();
+    world.store.put_if_absent(&key, "sealed".into(), None).await.unwrap();
+    put(&*world.store, &world.archive, &backup, GZIPPED.into()).await;
+    world.commands.send(Command::BackupsChanged).await.unwrap();
+    key
+}
+
 fn data(world: &World) -> Key {
     world.archive.data(world.shared.newest_good().unwrap().id).unwrap()
 }
@@ -76,6 +90,23 @@ async fn a_backup_whose_data_is_deleted_or_truncated_is_replaced() {
     for is_truncated in [false, true] {
         let world = with_one_backup(World::new()).await;
         spoil(&world, &data(&world), is_truncated).await;
+        assert_repaired_once(&world).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_whose_attachments_are_deleted_or_truncated_is_replaced() {
+    for is_truncated in [false, true] {
+        // A slow repair leaves time to see the gap.
+        let world = with_one_backup(World::new()).await.acts([Act::Store(Duration::from_mins(2))]);
+        let files = add_backup_with_attachment(&world).await;
+        world.minutes(2).await;
+        assert_eq!((world.attempts(), gaps(&world)), (1, vec![]));
+
+        spoil(&world, &files, is_truncated).await;
+        world.pass(Duration::from_secs(90)).await;
+        assert_eq!(world.store_check().missing_object, Some(files.to_string()));
+        world.minutes(1).await;
         assert_repaired_once(&world).await;
     }
 }

@@ -12,6 +12,7 @@ use ::archive::{
     retention,
     store::{Put, Store, objects::Objects},
 };
+use api::evidence::StoreCheck;
 use api::sidecar::{BackupOrder, BackupRequest, SidecarStatus};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -345,6 +346,10 @@ impl World {
 
     pub(crate) fn status(&self) -> SidecarStatus {
         self.shared.status.current()
+    }
+
+    pub(crate) fn store_check(&self) -> StoreCheck {
+        self.status().protection.unwrap().evidence.unwrap().store.unwrap()
     }
 
     pub(crate) async fn order(&self, id: &str, reason: &str) -> Result<BackupRequest, Refusal> {

@@ -125,3 +125,36 @@ async fn first_secrets(options: &Options) -> Option<Vec<KeyValue>> {
     let mut pages = member.client.pages(SECRETS, 0).between(SECRETS, None, SAMPLE);
     Some(pages.next().await.ok()?.unwrap_or_default())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The problem with a Secret of this value, if this encryption configuration is attached.
+    fn problem(configuration: &'static str, value: &str) -> Option<String> {
+        let mut files = Files::default();
+        files.insert("kubernetes/encryption-config.yaml".parse().unwrap(), configuration.into());
+        let secret = KeyValue {
+            key: [SECRETS, b"shop/a"].concat(),
+            value: value.into(),
+            create_revision: 2,
+            mod_revision: 2,
+            version: 1,
+            lease: 0,
+        };
+        why_unreadable(&attached_keys(&files).unwrap(), &secret)
+    }
+
+    #[test]
+    fn a_secret_that_only_a_kms_can_decrypt_is_not_reported() {
+        let configuration = r#"{"resources": [{"providers": [{"kms": {"name": "vault"}}]}]}"#;
+        assert_eq!(problem(configuration, "k8s:enc:kms:v2:vault:plum"), None);
+    }
+
+    #[test]
+    fn an_empty_encryption_configuration_is_reported_if_a_secret_needs_a_key() {
+        let why = problem("", "k8s:enc:aescbc:v1:new:plum").unwrap();
+        assert!(why.contains("does not decrypt") && why.contains("new"), "{why}");
+        assert_eq!(problem("", "plum"), None);
+    }
+}

@@ -8,12 +8,13 @@ use archive::{
     lineage::{Lineage, Verdict},
     log::{Listed, PieceName, Run, RunId},
     manifest::{Follows, Manifest},
+    retention::{Fate, Policy},
 };
 use jiff::Timestamp;
 use proptest::prelude::*;
 
 use super::*;
-use crate::{backup::Backup, order::newest_first};
+use crate::{Rules, backup::Backup, divergence, order::newest_first};
 
 const MANIFEST: &[u8] = include_bytes!(
     "../../../../backup-sidecar/tests/golden/archive/v1/shop/kv/0e1f-77/snapshots/20261226T182128Z/manifest-0000000000000004.json"
@@ -334,5 +335,51 @@ fn an_emptied_etcd_is_doubted_in_a_copy_that_lacks_the_history_just_before_it() 
         emptied.lineage = Some(lineage.clone());
         let found = store(&[&original, &emptied]).unsettled(&emptied).pop();
         assert_eq!(found.map(|it| it.backup), expected, "{verdict:?}");
+    }
+}
+
+/// Two backups before a volume was reverted, and two after it, which begin at this revision.
+fn around_a_revert(revision: u64) -> [Backup; 4] {
+    let first = backup("a", 10, 100, Some(&[]));
+    let abandoned = backup("a", 30, 200, Some(&[&first]));
+    let mut reverted = backup("a", revision, 300, Some(&[&abandoned]));
+    let mut present = backup("a", revision + 1, 400, Some(&[&abandoned, &reverted]));
+    reverted.lineage = Some(Lineage::first(first.id).next("a", abandoned.id, reverted.id));
+    present.lineage.clone_from(&reverted.lineage);
+    [first, abandoned, reverted, present]
+}
+
+#[test]
+fn a_reverted_volume_is_a_divergence_until_it_is_accepted_or_the_earlier_history_is_deleted() {
+    let found = |backups: &[&Backup]| divergence(&store(backups).catalog.backups);
+    for revision in [11, 40] {
+        let [first, abandoned, reverted, mut present] = around_a_revert(revision);
+        assert_eq!(found(&[&first, &abandoned]), None);
+
+        let message = found(&[&first, &abandoned, &reverted, &present]).unwrap();
+        for part in [
+            format!("before {}", reverted.id.start()),
+            format!("earlier history is backup {}", abandoned.id),
+            format!("present one is backup {}", present.id),
+        ] {
+            assert!(message.contains(&part), "{message}");
+        }
+
+        assert_eq!(found(&[&reverted, &present]), None);
+        present.lineage.as_mut().unwrap().add(0, Verdict::Accepted);
+        assert_eq!(found(&[&first, &abandoned, &reverted, &present]), None);
+    }
+}
+
+#[test]
+fn keep_last_1_keeps_the_last_backup_of_both_histories_of_a_reverted_volume() {
+    let rules = Rules::new(Policy { keep_last: Some(1), ..Policy::default() }, at(1_000_000));
+    for revision in [11, 40] {
+        let [first, abandoned, reverted, present] = around_a_revert(revision);
+        let decision = store(&[&first, &abandoned, &reverted, &present]).decide(&rules);
+        let kept = decision.verdicts.iter().filter(|(_, verdict)| verdict.fate == Fate::Keep);
+        let mut kept: Vec<_> = kept.map(|(backup, _)| backup.id).collect();
+        kept.sort_by_key(BackupId::start);
+        assert_eq!(kept, [abandoned.id, present.id], "from revision {revision}");
     }
 }
