@@ -11,6 +11,8 @@ use crate::revision::Revision;
 const HEAD: usize = 11;
 /// The most bytes for three numbers with their tags, and for the head of the value.
 const NUMBERS: usize = 33 + HEAD;
+/// No step wants more bytes.
+pub(super) const LONGEST_STEP: usize = NUMBERS;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {

@@ -3,7 +3,10 @@
 //! For a large leaf of the bucket `key`, only the keys and a few bytes of each value are read. Any other page is kept
 //! completely until its last part arrives, within the limits below.
 
-use super::{run::Run, scan::Scan};
+use super::{
+    run::Run,
+    scan::{LONGEST_STEP, Scan},
+};
 use crate::{
     error::Flaw,
     layout::{Header, Kind, Slot},
@@ -39,8 +42,8 @@ struct StreamedLeaf {
     run: Run,
     /// The number of bytes before the next page.
     seen: usize,
-    /// The first bytes of a wanted part that a page's end divides.
-    part: Vec<u8>,
+    /// The end of the previous page. A step may use less than it has waited for, so several can begin there.
+    tail: Vec<u8>,
     result: Option<Result<(), Flaw>>,
 }
 
@@ -121,25 +124,14 @@ impl StreamedLeaf {
     fn new(page: u32, overflow: u32, slots: Vec<Slot>) -> Self {
         let mut slots = slots.into_iter();
         let slot = slots.next();
-        let (run, part) = (Run::new(0), Vec::new());
-        Self { page, overflow, slots, slot, scan: None, run, seen: 0, part, result: None }
+        let (run, tail) = (Run::new(0), Vec::new());
+        Self { page, overflow, slots, slot, scan: None, run, seen: 0, tail, result: None }
     }
 
     fn take(&mut self, bytes: &[u8]) {
         while let (Some(slot), None) = (self.slot, self.result) {
             let (at, length) = self.wants(slot);
-            let missing = length - self.part.len().min(length);
-            let start = (at + self.part.len()).saturating_sub(self.seen);
-            if start > bytes.len() || (start == bytes.len() && missing > 0) {
-                break;
-            }
-            let rest = bytes.get(start..).unwrap_or_default();
-            if rest.len() < missing {
-                self.part.extend_from_slice(rest);
-                break;
-            }
-            let mut wanted = std::mem::take(&mut self.part);
-            wanted.extend_from_slice(rest.get(..missing).unwrap_or_default());
+            let Some(wanted) = self.read(at, length, bytes) else { break };
             if let Err(flaw) = self.step(slot, &wanted) {
                 self.result = Some(Err(flaw));
             }
@@ -148,6 +140,17 @@ impl StreamedLeaf {
             self.result = Some(Ok(()));
         }
         self.seen += bytes.len();
+        self.tail.clear();
+        self.tail.extend(bytes.rchunks(LONGEST_STEP).next().unwrap_or_default());
+    }
+
+    /// `None` if this part of the leaf ends after `page`.
+    fn read(&self, at: usize, length: usize, page: &[u8]) -> Option<Vec<u8>> {
+        if at + length > self.seen + page.len() {
+            return None;
+        }
+        let start = (at + self.tail.len()).saturating_sub(self.seen);
+        Some(self.tail.iter().chain(page).skip(start).take(length).copied().collect())
     }
 
     /// The beginning and length of the next wanted bytes in the page.
@@ -178,5 +181,36 @@ impl StreamedLeaf {
             self.slot = self.slots.next();
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::varint::put_text;
+
+    #[test]
+    fn a_short_record_beside_a_large_one_is_read_wherever_a_page_ends() {
+        for size in 2000..3100 {
+            let (mut bytes, mut slots) = (Vec::new(), Vec::new());
+            for (index, size) in [(0, size), (1, 2), (2, 2000)] {
+                let key = Revision { main: 7, sub: index.into() }.to_key(false);
+                let mut value = vec![0x0a, 1, b'k', 0x10, 7, 0x18, 7, 0x20, 1, 0x2a];
+                put_text(&mut value, &vec![0; size]);
+                value.extend([0x30, 0x81, 0x82, 3]);
+                slots.push(Slot {
+                    index,
+                    at: bytes.len(),
+                    key: key.len(),
+                    value: value.len(),
+                    is_bucket: false,
+                    child: 0,
+                });
+                bytes.extend([key, value].concat());
+            }
+            let mut leaf = StreamedLeaf::new(2, 5, slots);
+            bytes.chunks(1024).for_each(|page| leaf.take(page));
+            assert_eq!((leaf.result, leaf.run.records), (Some(Ok(())), 3), "{size}");
+        }
     }
 }
