@@ -51,11 +51,26 @@ async fn with_root(version: Version) -> Cluster {
 }
 
 async fn a_log_that_is_locked_out_records_that_there_are_passwords(version: Version) {
+    lock_out(version, false).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_lockout_counts_although_a_backup_has_the_last_change() {
+    lock_out(Version::V3_6, true).await;
+}
+
+async fn lock_out(version: Version, backs_up: bool) {
     let (cluster, archive) = (with_root(version).await, Archive::in_a_folder());
     // The piece with the put is still open when the login is refused.
     let _child = follow_with(&archive, &cluster, &["--max-loss", "10m"]).await;
     until("the log has a backup", async || (!archive.ids().await.is_empty()).then_some(())).await;
     cluster.etcdctl("put /secret 1");
+    if backs_up {
+        archive.take(&cluster, &[]).await;
+        // A piece counts if it has a mark from after the start of the backup. Nothing shows the marks of an open one.
+        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    }
     cluster.etcdctl("auth enable");
     let file = archive.scratch("kv.db");
     let words = ["fetch", "latest", "--force", "-o", file.to_str().unwrap()];

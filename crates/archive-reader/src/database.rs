@@ -95,7 +95,11 @@ impl Reader {
         if plan.manifest.auth_enabled {
             return Ok(false);
         }
-        let unread = plan.with_users.iter().filter(|step| step.piece.first > plan.revision);
+        // If a backup has the whole revision, not even the piece that ends with it is read.
+        let is_alone = plan.revision == plan.manifest.revision;
+        let unread = plan.with_users.iter().filter(|step| {
+            step.piece.first > plan.revision || is_alone && step.piece.last == plan.revision
+        });
         let (log, unread) = (self.source.log(&plan.archive), unread.copied().collect());
         match timeline::last_auth(&*log, unread).await {
             Ok(auth) => Ok(auth.is_some_and(|auth| auth.enabled)),
