@@ -109,8 +109,9 @@ fn attached_keys(files: &Files) -> Option<AtRest> {
 fn why_unreadable(keys: &AtRest, secret: &KeyValue) -> Option<String> {
     let label = KeyLabel::of(&secret.value)?;
     match keys.decrypt(&secret.key, &secret.value) {
-        // Only the KMS could tell.
-        Ok(_) | Err(DecryptError::Kms(_)) => None,
+        Ok(_) => None,
+        // Only the KMS could tell more than that the configuration is valid.
+        Err(DecryptError::Kms(_)) if !keys.is_empty() => None,
         Err(_) => Some(format!(
             "the attached encryption configuration does not decrypt the Secrets with the {label}, so they would be \
              unreadable after a restore; attach the file that the API server uses"
@@ -155,6 +156,7 @@ mod tests {
     fn an_empty_encryption_configuration_is_reported_if_a_secret_needs_a_key() {
         let why = problem("", "k8s:enc:aescbc:v1:new:plum").unwrap();
         assert!(why.contains("does not decrypt") && why.contains("new"), "{why}");
+        assert!(problem("", "k8s:enc:kms:v2:vault:plum").is_some());
         assert_eq!(problem("", "plum"), None);
     }
 }
