@@ -4,6 +4,7 @@ use api::sidecar::StoredBackup;
 use archive::{
     Error,
     attachments::Attached,
+    authenticity::is_not_authentic,
     catalogue::{Committed, Listed},
     inventory::{Obstacle, Usability},
     key::Key,
@@ -43,6 +44,7 @@ pub struct Backup {
     pub(crate) live_keys: Option<u64>,
     /// Why the manifest cannot be read.
     unreadable: Option<Usability>,
+    has_wrong_mac: bool,
     /// `None` if the manifest cannot be read.
     snapshot: Option<Snapshot>,
 }
@@ -93,6 +95,7 @@ impl Backup {
             locked_until,
             live_keys: manifest.counts.live_keys,
             unreadable: None,
+            has_wrong_mac: false,
             snapshot,
         }
     }
@@ -123,6 +126,7 @@ impl Backup {
             locked_until: None,
             live_keys: None,
             unreadable,
+            has_wrong_mac: is_not_authentic(error),
             snapshot: None,
         }
     }
@@ -157,6 +161,7 @@ impl Backup {
             locked_until: None,
             live_keys: None,
             unreadable,
+            has_wrong_mac: false,
             snapshot,
         })
     }
@@ -166,6 +171,11 @@ impl Backup {
         self.stored.damaged = listed.flaw(Some(self.stored.stored_size));
         (self.stored.verified, self.stored.is_kept) = (listed.verified, listed.is_kept);
         Self { listed: Some(listed), ..self }
+    }
+
+    /// Whether its manifest was read from a store, and the key that it names has not signed it.
+    pub fn has_wrong_mac(&self) -> bool {
+        self.has_wrong_mac
     }
 
     /// Whether it can be restored.

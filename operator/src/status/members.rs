@@ -71,8 +71,9 @@ fn member_status(
     let status = current.etcd.status_of(member);
     let size = status.and_then(|status| i64::try_from(status.db_size).ok());
     let in_use = status.and_then(|status| i64::try_from(status.db_size_in_use).ok());
-    let message = (!member.healthy).then(|| why_unhealthy(current, member.number, member.learner));
-    let error = message.as_deref().filter(|_| !restarts_as_planned(current, member.number));
+    let trouble = trouble(current, member.number, member.learner).filter(|_| !member.healthy);
+    let message = (!member.healthy).then(|| trouble.as_deref().unwrap_or(STARTS).to_owned());
+    let error = trouble.as_deref().filter(|_| !restarts_as_planned(current, member.number));
     MemberStatus {
         id: Some(etcd::MemberId(member.id).to_string()),
         role,
@@ -100,8 +101,9 @@ fn without_quorum(current: &ClusterState, row: &MemberStatus, now: Timestamp) ->
     let number = current.name.number(&row.name);
     let mut after = row.clone();
     after.health = Health::Unhealthy;
-    after.message = Some(why_unhealthy(current, number, false));
-    let error = after.message.as_deref().filter(|_| !restarts_as_planned(current, number));
+    let trouble = trouble(current, number, false);
+    after.message = Some(trouble.as_deref().unwrap_or(STARTS).to_owned());
+    let error = trouble.as_deref().filter(|_| !restarts_as_planned(current, number));
     after.last_error = last_error(Some(row), error);
     after.node = node(current, number).or_else(|| row.node.clone());
     after.address = address(current, number).or_else(|| row.address.clone());
@@ -120,7 +122,7 @@ fn restarts_as_planned(current: &ClusterState, number: Option<u32>) -> bool {
 fn last_error(earlier: Option<&MemberStatus>, message: Option<&str>) -> Option<String> {
     let earlier = earlier?;
     let has_served = earlier.health == Health::Healthy || earlier.last_error.is_some();
-    let error = message.filter(|message| has_served && *message != STARTS);
+    let error = message.filter(|_| has_served);
     error.map(str::to_owned).or_else(|| earlier.last_error.clone())
 }
 
@@ -154,11 +156,11 @@ fn lag(applied: u64, of_leader: u64) -> Option<i64> {
     i64::try_from(1_u64 << behind.ilog2()).ok()
 }
 
-/// Why a member is not healthy.
-fn why_unhealthy(current: &ClusterState, number: Option<u32>, is_learner: bool) -> String {
-    let Some(number) = number else { return "the operator did not add it".into() };
-    let Some(pod) = current.observed.pods.get(&number) else { return "it has no pod".into() };
-    match &pod.state {
+/// Why a member is not healthy. `None` if it is merely starting.
+fn trouble(current: &ClusterState, number: Option<u32>, is_learner: bool) -> Option<String> {
+    let Some(number) = number else { return Some("the operator did not add it".into()) };
+    let Some(pod) = current.observed.pods.get(&number) else { return Some("it has no pod".into()) };
+    Some(match &pod.state {
         _ if pod.terminating => "its pod is being deleted".into(),
         PodState::Pending(why) => format!("its pod is pending: {why}"),
         PodState::Outdated => "its pod was created from an earlier spec".into(),
@@ -186,10 +188,10 @@ fn why_unhealthy(current: &ClusterState, number: Option<u32>, is_learner: bool) 
                 }
                 Some(Err(error)) => format!("it does not answer: {}", error.reason()),
                 Some(Ok(status)) if status.leader.is_none() => "it sees no leader".into(),
-                _ => STARTS.into(),
+                _ => return None,
             }
         }
-    }
+    })
 }
 
 fn node(current: &ClusterState, number: Option<u32>) -> Option<String> {
@@ -255,7 +257,6 @@ mod tests {
             (Some(&healthy), None, None),
             (Some(&healthy), Some(crashes), Some(crashes)),
             (Some(&failed), Some(unreachable), Some(unreachable)),
-            (Some(&failed), Some(STARTS), Some(crashes)),
             (Some(&failed), None, Some(crashes)),
         ] {
             assert_eq!(

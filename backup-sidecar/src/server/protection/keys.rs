@@ -6,9 +6,7 @@ use std::sync::Arc;
 use api::condition::reason;
 use api::sidecar::ApiError;
 use api::v1beta1::KeyStatus;
-use archive::{
-    Error, Result, authenticity::NOT_AUTHENTIC, catalogue::Listed, layout::BackupId, log::RunId,
-};
+use archive::{Error, Result, catalogue::Listed, layout::BackupId, log::RunId};
 use archive_reader::{Catalog, Reader};
 use encryption::{KeyId, Keys};
 
@@ -108,8 +106,8 @@ async fn survey(
 
 /// A backup with a wrong MAC, or an unencrypted one that is newer than all encrypted ones.
 fn forgery(unchecked: &Catalog, checked: &Catalog) -> Option<String> {
-    let mut flaws = checked.backups.iter().filter_map(|one| one.stored.damaged.clone());
-    flaws.find(|flaw| flaw.contains(NOT_AUTHENTIC)).or_else(|| {
+    let forged = checked.backups.iter().find(|one| one.has_wrong_mac());
+    forged.and_then(|one| one.stored.damaged.clone()).or_else(|| {
         let newest = checked.backups.iter().find(|one| one.is_good())?.id;
         let mut plain =
             unchecked.backups.iter().filter(|one| one.has_manifest() && one.encryption.is_none());

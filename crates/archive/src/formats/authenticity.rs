@@ -23,3 +23,8 @@ pub fn check_manifest(keys: &Keys, what: &str, manifest: &Manifest, bytes: &[u8]
     }
     Err(Error::damaged(what, NOT_AUTHENTIC))
 }
+
+/// Whether an object has failed its authentication. The released [`Error`] cannot gain a variant for that.
+pub fn is_not_authentic(error: &Error) -> bool {
+    matches!(error, Error::Damaged { problem, .. } if problem == NOT_AUTHENTIC)
+}
