@@ -63,12 +63,20 @@ impl World {
         if output.code == ABORTED {
             output = self.call(&call).await?;
         }
+        // The manual promises that the same command changes nothing, although the store may have changed.
+        let is_repeated = used.as_ref().is_some_and(|it| it.1 == choice(&call))
+            && !matches!(input, Input::File(..));
+        let has_selected = if output.is_ok() { !is_repeated } else { used.is_none() };
+        // Once the restored etcd runs, a follower stores data that `run` has not seen.
+        if has_selected && let Input::Store(selection) = &input {
+            self.compare_with_fetch(selection, &output).await?;
+        }
         if !output.is_ok() {
             if fingerprint(&directory) != before && kill_at.is_none() {
                 self.violate(Rule::Unchanged, "run", format!("the directory changed: {output}"));
             }
-            if used.is_none() {
-                self.judge_input(&input, &output, &[]).await?;
+            if has_selected {
+                self.judge_input(&input, &output, &[]);
             }
             return Ok(true);
         }
@@ -87,11 +95,8 @@ impl World {
         if let (Input::Store(selection), None) = (&input, &used) {
             self.judge_restored_leases(selection, &output, &states);
         }
-        // The manual promises that the same command changes nothing, although the store may have changed.
-        let is_repeated =
-            used.is_some_and(|it| it.1 == choice(&call)) && !matches!(input, Input::File(..));
-        if !is_repeated || states.is_empty() {
-            self.judge_input(&input, &output, &states).await?;
+        if has_selected || states.is_empty() {
+            self.judge_input(&input, &output, &states);
         }
         Ok(true)
     }
@@ -220,12 +225,9 @@ impl World {
         Ok(alarms)
     }
 
-    async fn judge_input(&mut self, input: &Input, run: &Output, states: &[StateId]) -> Result<()> {
+    fn judge_input(&mut self, input: &Input, run: &Output, states: &[StateId]) {
         match input {
-            Input::Store(selection) => {
-                self.judge(selection, run, states);
-                self.compare_with_fetch(selection, run).await?;
-            }
+            Input::Store(selection) => self.judge(selection, run, states),
             // A sidecar reads its own UID with its own keys, from both stores.
             Input::Sidecar(selection) => {
                 let is_specific =
@@ -246,7 +248,6 @@ impl World {
                 }
             }
         }
-        Ok(())
     }
 
     async fn compare_with_fetch(&mut self, selection: &Selection, run: &Output) -> Result<()> {

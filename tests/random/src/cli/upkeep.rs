@@ -1,9 +1,11 @@
 //! `prune`, `copy` and `verify`. What the first two must not delete is checked in `retention`.
 
+use std::path::Path;
+
 use anyhow::Result;
 
 use super::{
-    contents::{Contents, Object},
+    contents::{Contents, Kind, Object},
     follower::KEEP_HOURS,
     keyring::Held,
     program::{ABORTED, Call, Output},
@@ -168,12 +170,20 @@ impl World {
         // Damage counts if it costs a backup or a state.
         let whole = store.contents.reach_with(&self.ledger, opens).all;
         let usable = store.contents.reach_with(&self.ledger, |it| opens(it) && !it.is_broken).all;
-        let is_harmed = |it: &Object| !it.is_intact || self.has_lost_files(store, it);
-        let is_damaged =
-            whole != usable || store.contents.backups().iter().any(|it| opens(it) && is_harmed(it));
+        let has_gap = is_complete && which == Which::Second && self.has_copied_around_damage();
+        let mut opened = store.contents.backups();
+        opened.retain(|it| opens(it));
+        let is_damaged = whole != usable || has_gap || opened.iter().any(|it| !it.is_intact);
+        let names_files = |backup: &Object| {
+            let id = backup.id().unwrap_or_default();
+            output.stderr.contains(&format!("backup {id} lacks attachments"))
+        };
+        let hides_files = output.is_ok()
+            && opened.iter().any(|it| self.has_lost_files(store, it) && !names_files(it));
         let has_log = !before.reach(&self.ledger, &keys).logged.is_empty();
         // If the latest changes are of an etcd with lower revisions, they do not continue the newest backup.
-        let is_sound = !store.is_tampered && !before.outranks_a_later_etcd(&self.ledger);
+        let is_sound =
+            !store.is_tampered && !has_gap && !before.outranks_a_later_etcd(&self.ledger);
         // Without a way to record its result, or a log to rebuild, it has done only a part of its job.
         let must_succeed = is_complete && is_sound && store.is_writable() && (has_log || !rebuild);
 
@@ -182,14 +192,32 @@ impl World {
             self.unavailable("verify", which, details);
         } else if must_succeed && !output.is_ok() {
             self.unavailable("verify", which, &output);
-        } else if is_damaged && output.conceals(&[Concern::Damage]) {
+        } else if hides_files || is_damaged && output.conceals(&[Concern::Damage]) {
             self.violate(Rule::Whole, "verify", format!("the store is damaged, but {output}"));
         }
-        // A file that cannot be opened is not damaged, so `verify` marks nothing.
 
+        // A file that cannot be opened is not damaged, so `verify` marks nothing.
         let store = self.store_mut(which);
         store.is_unverified &= !is_complete || !store.is_writable() || store.has_forbidden_file();
         Ok(true)
+    }
+
+    /// Whether the copy's log leads up to a piece that the tester has damaged in the first store, lacks that piece, and
+    /// goes on after it. `verify` must report such a gap.
+    fn has_copied_around_damage(&self) -> bool {
+        let [from, to] = &self.stores;
+        let reach = to.contents.reach(&self.ledger, &self.keyring.all());
+        from.contents.objects.iter().filter(|it| it.is_broken).any(|lost| {
+            let Kind::Piece { first } = lost.kind else { return false };
+            let run = Path::new(&lost.path).parent();
+            let goes_on =
+                |it: &Object| Path::new(&it.path).parent() == run && it.state > lost.state;
+            let is_end = |(before, after): &(StateId, StateId)| {
+                reach.logged.contains(before) && !reach.all.contains(after)
+            };
+            self.ledger.writes(first, lost.state).iter().any(is_end)
+                && to.contents.objects.iter().any(goes_on)
+        })
     }
 }
 
