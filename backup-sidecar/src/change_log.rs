@@ -189,6 +189,7 @@ impl Work {
             store: store.clone(),
             archive: archive.clone(),
             watched: member,
+            unsaved: state.users_changed.clone(),
             events: events.clone(),
             snapshots: snapshots.clone(),
         };

@@ -78,6 +78,9 @@ pub(crate) struct Summary {
     /// The pieces that a recovery from the copy reads.
     #[serde(skip)]
     pub(crate) needed: needed::Sizes,
+    /// See [`needed::only_in`].
+    #[serde(skip)]
+    pub(crate) only_in_copy: Option<u64>,
 }
 
 impl Summary {
@@ -111,6 +114,7 @@ impl Copier {
         let newest = good.map(|one| one.id.revision()).max();
         done.lacking.take_if(|(revision, _)| Some(*revision) <= newest);
         done.needed = needed::latest(&copied).unwrap_or_default().1;
+        done.only_in_copy = needed::only_in(&copied, &first);
         done.warnings.extend(self.warnings(&first, &copied));
         let pruned = Box::pin(self.prune(&first, &copied, wanted, done)).await;
         backups.and(markers).and(pieces).and(pruned)

@@ -16,6 +16,7 @@ mod api;
 mod changed_files;
 mod client_name;
 mod health;
+mod key_file;
 pub(crate) mod listener;
 mod log_task;
 mod protection;
@@ -71,6 +72,8 @@ pub(crate) struct Options {
     pub tls_dir: PathBuf,
     pub read_only: bool,
     pub keys: encryption::Keys,
+    /// Where `keys` are from, unless that is a pipe, which cannot be read again.
+    pub key_file: Option<PathBuf>,
     /// The folder with the Secrets that backups include.
     pub secrets_dir: Option<PathBuf>,
     /// The URL of the second store.
@@ -224,10 +227,14 @@ async fn serve(
             None => std::future::pending().await,
         }
     };
-    let scheduler = Scheduler::new(context, shared, commands, stop).with_copy_runner(copy_runner);
+    // The operator reads the Secret only every five minutes.
+    let watched_file = args.key_file.as_deref().filter(|_| !args.read_only);
+    let scheduler =
+        Scheduler::new(context, shared.clone(), commands, stop).with_copy_runner(copy_runner);
     let all = run_all(scheduler, log, protecting, server, health);
     tokio::select! {
         ended = all => ended,
+        never = key_file::watch(watched_file, &args.keys, &shared) => match never {},
         _ = work => bail!("the change log ended unexpectedly"),
         Some(()) = OptionFuture::from(watching) => bail!("the watch of the Secrets ended unexpectedly"),
     }

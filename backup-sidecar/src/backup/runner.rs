@@ -10,7 +10,7 @@ use archive::{
     inventory::Listing,
     keep,
     layout::ArchivePath,
-    manifest::{Encryption, Follows, Manifest, Reason},
+    manifest::{Encryption, Manifest, Reason},
     store::Store,
 };
 use async_trait::async_trait;
@@ -237,16 +237,6 @@ impl EtcdBackup {
         Ok((all, chosen))
     }
 
-    /// What a new backup is later than. The copy's last list serves, because a slow copy must not delay a backup.
-    fn follows(&self, archive: &ArchivePath, before: &Listing) -> Follows {
-        let mut follows = Follows::of(before);
-        let copied = self.copy.as_ref().and_then(|copy| copy.last_listed()).unwrap_or_default();
-        for backup in copied.backups.iter().filter(|one| one.archive != *archive) {
-            follows.add_copied_backup(&backup.archive, backup.id);
-        }
-        follows
-    }
-
     /// Also returns what was stored under the cluster's name before, if that could be listed.
     async fn write(
         &self,
@@ -292,9 +282,6 @@ impl EtcdBackup {
         let (place, before) =
             tokio::join!(manifest::place(&*store, archive, &manifest), search.finish());
         manifest.log = place;
-        if let Some(before) = &before {
-            manifest.set_follows(&self.follows(archive, before));
-        }
         let has_operator = !matches!(self.cluster_info, ClusterInfoSource::None);
         let new = NewBackup {
             store: &store,
@@ -305,6 +292,10 @@ impl EtcdBackup {
             has_operator,
         };
         let lineage = Box::pin(new.lineage(before.as_ref())).await;
+        if let Some(before) = &before {
+            let follows = earlier::follows(archive, before, self.copy.as_deref(), &lineage);
+            manifest.set_follows(&Box::pin(follows).await);
+        }
         manifest.set_lineage(&lineage);
         let files = attachments::with_spec(files, self.attached_spec(&*store).await.as_ref());
         attempt.attach(&mut manifest, &files).await?;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use api::condition::reason::UNRELATED_ETCD;
 use archive::{
     layout::{ArchivePath, OUTSIDE_KUBERNETES},
     lineage::{Marker, Verdict},
@@ -24,8 +25,6 @@ use crate::error::BackupError;
 use crate::members::EtcdConnection;
 use crate::members::source::ReachableMember;
 
-/// The reason of the problem.
-const UNRELATED_ETCD: &str = "UnrelatedEtcd";
 /// The earlier members are usually gone, and may not even refuse a connection.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A comparison downloads two databases.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use archive::log::{Conflict, Hole, Reach, RunId, Step};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::metrics::LogMetrics;
@@ -110,6 +110,8 @@ pub(crate) struct State {
     restorable: Arc<Notify>,
     /// Whether a watch has ever caught up with etcd.
     has_followed: Arc<AtomicBool>,
+    /// The time of the last change of the users whose backup had to wait.
+    pub(crate) users_changed: watch::Sender<Option<Timestamp>>,
     metrics: LogMetrics,
 }
 

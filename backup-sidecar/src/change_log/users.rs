@@ -6,12 +6,14 @@
 use std::{sync::Arc, time::Duration};
 
 use archive::{
-    catalogue,
+    catalogue, compatibility,
     layout::ArchivePath,
     log::{Auth, UsersChanged},
+    manifest::Manifest,
     store::Store,
 };
 use etcd::{ClusterId, MemberClient};
+use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -33,6 +35,8 @@ pub(super) struct Users {
     pub(super) watched: watch::Receiver<Option<MemberClient>>,
     pub(super) events: mpsc::Sender<Event>,
     pub(super) snapshots: BackupRequests,
+    /// The time of the last change whose backup has to wait.
+    pub(super) unsaved: watch::Sender<Option<Timestamp>>,
 }
 
 /// The result of one poll.
@@ -50,6 +54,7 @@ impl Users {
         let (mut last, mut due, mut ordered) = (None::<Observed>, None, None::<Instant>);
         while !matches!(timeout(INTERVAL, self.watched.changed()).await, Ok(Err(_))) {
             let Some(client) = self.watched.borrow().clone() else { continue };
+            let (mut has_changed, mut has_closed) = (false, false);
             match observe(&client, last.as_ref()).await {
                 Ok(observed) => {
                     // The log of a restored cluster starts with a backup anyway.
@@ -60,13 +65,12 @@ impl Users {
                     // the log ends.
                     drop(self.events.send(Event::Auth(observed.auth)).await);
                     due = match &last {
-                        Some(last) => one_order(due, observed.order(last)),
+                        Some(last) => one_order(due, self.order_after(last, &observed).await),
                         None if observed.auth.enabled => self.order_at_start().await,
                         None => None,
                     };
-                    if last.as_ref().is_some_and(|last| observed.is_closed_since(last)) {
-                        ordered = None;
-                    }
+                    has_changed = last.as_ref().is_some_and(|last| observed.auth != last.auth);
+                    has_closed = last.as_ref().is_some_and(|last| observed.is_closed_since(last));
                     last = Some(observed);
                 }
                 Err(error) if source::refusal(&error).is_some() => {
@@ -74,12 +78,16 @@ impl Users {
                 }
                 Err(error) => tracing::debug!("cannot read etcd's authentication state: {error}"),
             }
-            let may_order = ordered.is_none_or(|time| time.elapsed() > BACKUP_INTERVAL);
+            let may_order =
+                has_closed || ordered.is_none_or(|time| time.elapsed() > BACKUP_INTERVAL);
             if let Some(order) = due.take_if(|_| may_order) {
                 self.snapshots.order(order);
-                ordered = Some(Instant::now());
+                // The users of applications are often created right after authentication is turned on.
+                ordered = (!has_closed).then(Instant::now);
                 // An order's ID contains the second, and a second order with the same ID would count as done.
                 sleep(Duration::from_secs(1)).await;
+            } else if has_changed {
+                self.unsaved.send_replace(Some(now()));
             }
         }
     }
@@ -94,10 +102,34 @@ impl Users {
 
     /// Returns an order ID if the newest backup lacks authentication, which was then enabled while no log was written.
     async fn order_at_start(&self) -> Option<String> {
+        let manifest = self.newest_backup().await?;
+        (!manifest.auth_enabled).then(|| UsersChanged { revision: manifest.revision }.order(now()))
+    }
+
+    /// Returns an order ID if the auth state has changed, or etcd was upgraded since the newest backup.
+    async fn order_after(&self, before: &Observed, observed: &Observed) -> Option<String> {
+        if observed.auth != before.auth {
+            // The exact revision is unknown. If authentication was enabled, use the earlier one, so that a restore
+            // never drops passwords.
+            let revision =
+                if observed.is_closed_since(before) { before.revision } else { observed.revision };
+            return Some(UsersChanged { revision }.order(now()));
+        }
+        if observed.storage_version == before.storage_version {
+            return None;
+        }
+        // etcd raises the version after an upgrade of the last member. But a new etcd also reports that of 3.5 for its
+        // first seconds, and so does one that was restored from a backup of those seconds.
+        let is_backed_up = self.newest_backup().await.is_some_and(|newest| {
+            compatibility::has_data_of(&observed.storage_version, &newest.source)
+        });
+        (!is_backed_up).then(|| format!("log-change-{:x}", now().as_second()))
+    }
+
+    async fn newest_backup(&self) -> Option<Manifest> {
         let listed = catalogue::list(&*self.store, &self.archive).await.ok()?;
         let id = catalogue::newest(&listed)?.id;
-        let manifest = catalogue::read(&*self.store, &self.archive, id).await.ok()?.manifest;
-        (!manifest.auth_enabled).then(|| UsersChanged { revision: manifest.revision }.order(now()))
+        Some(catalogue::read(&*self.store, &self.archive, id).await.ok()?.manifest)
     }
 }
 
@@ -127,25 +159,50 @@ impl Observed {
     fn is_closed_since(&self, before: &Self) -> bool {
         self.auth.enabled && !before.auth.enabled
     }
-
-    /// Returns an order ID if the auth state or the storage version has changed.
-    fn order(&self, before: &Self) -> Option<String> {
-        if self.auth != before.auth {
-            // The exact revision is unknown. If authentication was enabled, use the earlier one, so that a restore
-            // never drops passwords.
-            let revision =
-                if self.is_closed_since(before) { before.revision } else { self.revision };
-            return Some(UsersChanged { revision }.order(now()));
-        }
-        // etcd raises the version after an upgrade of the last member.
-        let is_upgraded = self.storage_version != before.storage_version;
-        is_upgraded.then(|| format!("log-change-{:x}", now().as_second()))
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use archive::store::objects::Objects;
+
     use super::*;
+    use crate::scheduler::tests::world;
+
+    /// Whether a rise of the storage version to 3.6 orders a backup, if the newest one has this cluster version.
+    async fn orders_a_backup(cluster_version: Option<&str>) -> bool {
+        let users = Users {
+            store: Arc::new(Objects::memory()),
+            archive: ArchivePath::new("shop", "kv", "u1").unwrap(),
+            watched: watch::channel(None).1,
+            events: mpsc::channel(1).0,
+            unsaved: watch::Sender::default(),
+            snapshots: BackupRequests::new().0,
+        };
+        if let Some(version) = cluster_version {
+            let mut manifest = world::manifest(&users.archive, 5, now(), now());
+            manifest.source.etcd_version = "3.6.16".into();
+            manifest.source.cluster_version = Some(version.into());
+            manifest.source.storage_version = None;
+            let data = bytes::Bytes::from_static(world::GZIPPED);
+            world::put(&*users.store, &users.archive, &manifest, data).await;
+        }
+        let [before, after] = ["3.5.0", "3.6.0"].map(|version| Observed {
+            cluster: ClusterId(7),
+            auth: Auth { revision: 1, enabled: false },
+            revision: 5,
+            idle_index: 9,
+            storage_version: version.into(),
+        });
+        users.order_after(&before, &after).await.is_some()
+    }
+
+    #[tokio::test]
+    async fn an_upgrade_orders_a_backup_and_the_first_seconds_of_a_new_etcd_do_not() {
+        assert!(orders_a_backup(Some("3.5.0")).await);
+        assert!(orders_a_backup(None).await);
+        assert!(!orders_a_backup(Some("3.0.0")).await);
+        assert!(!orders_a_backup(Some("3.6.0")).await);
+    }
 
     #[test]
     fn an_order_for_users_is_not_lost_behind_another() {

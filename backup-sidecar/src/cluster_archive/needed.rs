@@ -58,6 +58,20 @@ pub(crate) fn latest(inventory: &Inventory) -> Option<(u64, Sizes)> {
     Some((revision, steps.iter().filter_map(|step| all.remove_entry(step)).collect()))
 }
 
+/// The last revision that a recovery from `copy` would read from an object that `first` lacks. The stores may have merged
+/// their pieces differently, so only the ends of the runs are compared.
+pub(crate) fn only_in(copy: &Inventory, first: &Inventory) -> Option<u64> {
+    let backup = copy.catalog.latest()?;
+    let (_, steps) = copy.latest_from(backup)?;
+    let runs = first.runs_of(&backup.archive).iter().map(|stored| &stored.run);
+    let ends: BTreeMap<_, _> = runs
+        .filter_map(|run| Some((run.id, run.pieces.iter().map(|it| it.name.last).max()?)))
+        .collect();
+    let beyond = steps.iter().filter(|step| Some(&step.piece.last) > ends.get(&step.run));
+    let of_backup = first.catalog.by_id(backup.id).is_err().then(|| backup.id.revision());
+    beyond.map(|step| step.piece.last).chain(of_backup).max()
+}
+
 impl ClusterArchive {
     /// Whether the store confirms the backup's manifest and attachments, and the size of its data.
     pub(crate) async fn has_objects(&self, backup: &Backup) -> bool {

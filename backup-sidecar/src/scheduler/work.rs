@@ -104,6 +104,7 @@ impl Scheduler {
         let progress = Arc::new(Progress::default());
         let counted = progress.clone();
         let reason = reason_name(job.reason);
+        tracing::info!(reason, request = job.request.as_deref(), "taking a backup");
         let fallback = self.fallback(&job);
         let mut running = Running::new(async move {
             match (runner.run(store, job.clone(), counted.clone()).await, fallback) {
@@ -126,7 +127,6 @@ impl Scheduler {
         self.running = Some(running);
         self.context.metrics.set_running(true);
         self.shared.status.update(|status| status.running = Some(reason.to_owned()));
-        tracing::info!(reason, "taking a backup");
     }
 }
 

@@ -58,12 +58,19 @@ pub(super) async fn run(
     ending
 }
 
-/// Tells a waiting operator when the log becomes restorable, or no longer is. Never returns.
+/// Tells a waiting operator when the log becomes restorable, or no longer is, and of users that no backup has. Never
+/// returns.
 async fn announce(shared: &SharedState) {
     let Some(log) = shared.log.writer() else { return pending().await };
+    let mut users = log.state.users_changed.subscribe();
     loop {
-        log.state.restorable_changed().await;
-        shared.status.announce();
+        tokio::select! {
+            () = log.state.restorable_changed() => shared.status.announce(),
+            Ok(()) = users.changed() => {
+                let changed = *users.borrow();
+                shared.status.update_evidence(|evidence| evidence.users_changed = changed);
+            }
+        }
     }
 }
 

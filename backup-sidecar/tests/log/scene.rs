@@ -28,7 +28,6 @@ pub struct Follow {
 }
 
 impl Scene {
-    /// etcd 3.5 has no storage version. In later versions its first change orders a backup.
     pub async fn new() -> Self {
         Self::with(Version::V3_5, &[], Archive::in_a_folder()).await
     }

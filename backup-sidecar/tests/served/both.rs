@@ -130,7 +130,15 @@ async fn a_new_key_gets_a_backup_at_once_and_a_missing_one_is_reported() {
     add_key(&file);
     assert_eq!(run_until(&[(Some(1), 1), (Some(2), 1)]).await, None);
 
-    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace(&old, "")).unwrap();
+    let both = std::fs::read_to_string(&file).unwrap();
+    let running = site.start(&archive, &["--key-file", file.to_str().unwrap()]).await;
+    std::fs::write(&file, &old).unwrap();
+    let is_missed =
+        |it: &SidecarStatus| report(it).evidence.is_some_and(|it| it.removed_key.is_some());
+    site.wait("the running sidecar misses its key in the file", is_missed).await;
+    running.stop().await;
+
+    std::fs::write(&file, both.replace(&old, "")).unwrap();
     assert_eq!(run_until(&[(Some(1), 1), (None, 1)]).await.unwrap().reason, "KeyMissing");
 }
 

@@ -20,6 +20,9 @@ pub struct Evidence {
     /// Since when an attached file or Secret has differed from the newest backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files_changed: Option<Timestamp>,
+    /// The time of the last change of etcd's users or roles whose backup had to wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub users_changed: Option<Timestamp>,
     /// The Secrets that the spec needs, that do not exist, and that the newest backup lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_secrets: Vec<MissingSecret>,
@@ -29,6 +32,20 @@ pub struct Evidence {
     /// Why there is no second store, although the policy or a flag asks for one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub no_copy: Option<String>,
+    /// Set if a recovery from the second store would use data that the first store lacks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only_in_copy: Option<OnlyInCopy>,
+}
+
+/// Data that the first store has lost. If etcd was rolled back with that store, it is of an abandoned history.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct OnlyInCopy {
+    /// Its last revision.
+    pub revision: i64,
+    /// When the sidecar first found it.
+    pub since: Timestamp,
 }
 
 /// The result of a check of the first store.

@@ -4,6 +4,7 @@
 //! returns a proof or the gaps. Evidence that a sidecar does not report, because it is of an earlier release or has just
 //! started, is no gap.
 
+pub mod backup_age;
 mod facts;
 mod gap;
 mod rules;
@@ -15,7 +16,7 @@ use crate::sidecar::SidecarStatus;
 
 pub use facts::{Facts, Reported};
 pub use gap::{Gap, Rule};
-pub use rules::v2_keys_message;
+pub use rules::{unsaved_users, v2_keys_message};
 
 /// A recovery would work now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +34,7 @@ pub fn prove(status: &SidecarStatus, facts: &Facts, now: Timestamp) -> Result<Pr
     let mut gaps = rules::known(status, facts);
     let is_explained = gaps.iter().any(|gap| gap.rule <= Rule::Keys);
     let is_progressing = status.running.is_some() || check.is_some_and(|check| check.is_outdated);
-    let found = evidence.map(|evidence| rules::broken(evidence, facts)).unwrap_or_default();
+    let found = evidence.map(|evidence| rules::broken(status, evidence, facts)).unwrap_or_default();
     for mut gap in found.into_iter().filter(|gap| !is_excused(gap.rule, facts)) {
         if let Some(due) = gap.due {
             let is_being_repaired = gap.needs_backup && is_progressing;
@@ -49,9 +50,10 @@ pub fn prove(status: &SidecarStatus, facts: &Facts, now: Timestamp) -> Result<Pr
     }
 }
 
+/// The caller excuses [`Rule::Current`], because it knows the limits.
 fn is_excused(rule: Rule, facts: &Facts) -> bool {
-    facts.is_down && matches!(rule, Rule::History | Rule::Current | Rule::Coverage)
-        || facts.is_suspended && matches!(rule, Rule::Current | Rule::Attachments)
+    facts.is_down && matches!(rule, Rule::History | Rule::Coverage)
+        || facts.is_suspended && rule == Rule::Attachments
 }
 
 /// How long to wait after this many repairs in a row. Each extra backup pushes an older one out of `maxBackups`.

@@ -47,10 +47,14 @@ impl Case {
         self.evidence().store.get_or_insert_default()
     }
 
-    fn report(&mut self, cluster: &str, revision: i64) {
+    fn report(&mut self, revision: i64) {
         let mut reported = Reported::default();
-        (reported.etcd_cluster_id, reported.revision) = (Some(cluster.into()), revision);
+        reported.revision = revision;
         self.facts.reported = Some(reported);
+    }
+
+    fn find_only_in_copy(&mut self, revision: i64) {
+        self.evidence().only_in_copy.get_or_insert_default().revision = revision;
     }
 
     fn diverge(&mut self) {
@@ -75,14 +79,16 @@ type Fault = (&'static str, Change, Rule, bool, i64);
 const FAULTS: &[Fault] = &[
     ("etcd is another cluster", |it| it.facts.serving = Some(("b2".into(), second(0))), Rule::History, true, 120),
     ("etcd has gone back", Case::diverge, Rule::History, false, 0),
+    ("etcd and the first store were rolled back", |it| it.find_only_in_copy(20), Rule::History, true, 120),
     ("the log is late", |it| it.facts.known.push(Gap::new(Rule::Current, "LogBehind", String::new())), Rule::Current, false, 0),
     ("a piece is gone", |it| it.store().reported_revision = Some(27), Rule::Reported, true, 120),
-    ("the earlier store had more", |it| it.report("a1", 27), Rule::Reported, true, 120),
+    ("the earlier store had more", |it| it.report(27), Rule::Reported, true, 120),
     ("the only backup is damaged", |it| it.store().plan = None, Rule::Objects, true, 120),
     ("the attachments are gone", |it| it.store().missing_object = Some("files.age".into()), Rule::Objects, true, 120),
     ("the backup is from before encryption", |it| it.store().unreadable = Some("unsigned".into()), Rule::Keys, false, 120),
     ("the key file was overwritten", |it| it.evidence().removed_key = Some("1f".into()), Rule::Keys, false, 0),
     ("root has a new password", |it| it.facts.credentials_changed = Some(second(0)), Rule::Credentials, true, 120),
+    ("users have changed again", |it| it.evidence().users_changed = Some(second(0)), Rule::Credentials, false, 420),
     ("a file has changed", |it| it.evidence().files_changed = Some(second(0)), Rule::Attachments, true, 420),
     ("a Secret was deleted", |it| it.evidence().missing_secrets.push(MissingSecret::default()), Rule::Attachments, false, 120),
     ("clients use the v2 API", |it| it.evidence().has_v2_keys = true, Rule::Coverage, false, 0),
@@ -92,14 +98,16 @@ const FAULTS: &[Fault] = &[
 #[rustfmt::skip]
 const HARMLESS: &[(&str, Change)] = &[
     ("nothing is wrong", |_| {}),
-    ("the sidecar is of an earlier release", |it| { it.report("a1", 27); it.status.protection = None; }),
-    ("the sidecar has just started", |it| { it.report("a1", 27); it.evidence().store = None; }),
+    ("the sidecar is of an earlier release", |it| { it.report(27); it.status.protection = None; }),
+    ("the sidecar has just started", |it| { it.report(27); it.evidence().store = None; }),
     ("there never was a backup", |it| *it.store() = StoreCheck::default()),
-    ("the user has asked for the past", |it| it.report("b2", 27)),
-    ("the user has deleted the newest backup", |it| { it.report("a1", 27); it.store().deleted_revision = Some(27); }),
+    ("the user has deleted the newest backup", |it| { it.report(27); it.store().deleted_revision = Some(27); }),
+    ("the copy keeps a backup that the user has deleted", |it| { it.find_only_in_copy(27); it.store().deleted_revision = Some(27); }),
     ("a backup has the new password", |it| it.facts.credentials_changed = Some(second(-61))),
+    ("a backup has the new users", |it| it.evidence().users_changed = Some(second(-61))),
     ("a key was added for the next restart", |it| it.evidence().added_keys.push("2e".into())),
     ("a file changes while suspended", |it| { it.evidence().files_changed = Some(second(0)); it.facts.is_suspended = true; }),
+    ("an etcd with v2 keys has no quorum", |it| { it.evidence().has_v2_keys = true; it.facts.is_down = true; }),
     ("another etcd has no quorum", |it| { it.facts.serving = Some(("b2".into(), second(0))); it.facts.is_down = true; }),
 ];
 
@@ -152,7 +160,7 @@ proptest! {
         let mut case = Case::with(&faults);
         (case.facts.is_down, case.facts.is_suspended) = (excuses != 1, excuses != 2);
         prop_assert!(case.gaps(420).iter().all(|gap| !gap.needs_backup));
-        let excusable = [Rule::History, Rule::Current, Rule::Attachments, Rule::Coverage];
+        let excusable = [Rule::History, Rule::Attachments, Rule::Coverage];
         prop_assert!(!case.is_green(420) || faults.iter().all(|fault| excusable.contains(&fault.2)));
     }
 

@@ -92,8 +92,8 @@ impl Cluster {
                 list.members.iter().all(|member| !member.name.is_empty()).then_some(())
             })
             .await;
-            // A new member may have the storage version of 3.5 for four seconds. A change log would mistake the change
-            // of that version for an upgrade.
+            // A new member may have the storage version of 3.5 for four seconds. Tests compare the versions in
+            // their backups.
             until("the member has the storage version of its etcd", async || {
                 let stored = client.status().await.ok()?.storage_version;
                 let minor = self.version.minor();

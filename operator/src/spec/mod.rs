@@ -4,7 +4,6 @@
 //! that would be dangerous to ignore blocks the cluster; others are reported and ignored.
 
 pub mod backup;
-pub mod backup_age;
 pub mod backup_defaults;
 pub mod certificate_names;
 pub mod drill;

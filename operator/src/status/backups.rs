@@ -14,7 +14,7 @@ pub(crate) mod tests;
 
 use api::condition::{self, reason, status};
 use api::current::ClusterStatus;
-use api::proof::{Gap, Rule};
+use api::proof::{Gap, Rule, backup_age};
 use api::sidecar::SidecarStatus;
 use api::v1beta1::{BackupServiceStatus, Phase, RecentBackupStatus};
 use jiff::{SignedDuration, Timestamp};
@@ -28,7 +28,6 @@ use crate::sidecar::failing::ATTEMPTS;
 use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::sidecar::watch::{SidecarReport, Unreachable};
 use crate::spec::backup::ValidatedBackup;
-use crate::spec::backup_age;
 use crate::status::backups::health::{BackupCondition, condition_of, unhealthy};
 use crate::status::backups::proof::Verdict;
 
@@ -79,6 +78,11 @@ pub fn with_backups(
             let verdict = proof::verdict(report, &facts, old, now);
             limit_range(&mut after, known, &verdict);
             let health = judge(backup, seen, &after, verdict, old, now);
+            let pending = report.and_then(proof::pending);
+            let health = health.map(|health| {
+                let is_healthy = health.status == status::TRUE;
+                with_note(health, pending.as_deref().filter(|_| is_healthy))
+            });
             let health = health.map(|health| with_note(health, loss.map(lost::note).as_deref()));
             health.map(|health| with_note(health, seen.shortage.as_deref()))
         }

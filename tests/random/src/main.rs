@@ -49,7 +49,7 @@ struct Args {
     /// Watch the status of `serve --standalone` in real time, and end each seed with a disaster
     #[arg(long, conflicts_with_all = ["kubernetes", "standalone"])]
     service: bool,
-    /// The service runs the binaries in this folder until its first restart
+    /// The service runs the binaries in this folder until its first restart, which a seed has after its first writes
     #[arg(long, value_name = "DIR", requires = "service")]
     upgrade_from: Option<PathBuf>,
     /// Give every seed a short plan that loses the namespace and rebuilds the cluster with `export`
@@ -119,10 +119,14 @@ fn main() -> Result<ExitCode> {
             return Ok(ExitCode::SUCCESS);
         }
         flags.push("--service".into());
+        let generate = match earlier {
+            Some(_) => cli::service::generate::upgrade_plan,
+            None => cli::service::generate::plan,
+        };
         if let Some(earlier) = earlier {
             flags.extend(["--upgrade-from".into(), earlier.into_os_string()]);
         }
-        let plans = plans(&args, cli::service::generate::plan)?;
+        let plans = plans(&args, generate)?;
         return run_all(&args, plans, &|plan, folder| cli::run(plan, &flags, folder));
     }
     if args.inside {

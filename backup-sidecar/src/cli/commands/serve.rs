@@ -95,6 +95,7 @@ pub(super) async fn run(args: ServeArgs) -> anyhow::Result<()> {
         tls_dir,
         read_only,
         keys,
+        key_file: key.key_file.filter(|file| file.is_file()),
         secrets_dir,
         copy_to,
         rate,

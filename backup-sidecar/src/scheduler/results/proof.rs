@@ -87,8 +87,10 @@ impl Scheduler {
         let report = status.protection.get_or_insert_default();
         let before = report.evidence.get_or_insert_default().store.replace(check.clone());
         let mut gaps = prove(&status, &Facts::default(), now).err().unwrap_or_default();
-        // Changed attachments have their own limit for backups.
-        gaps.retain(|gap| gap.due.is_some() && gap.rule != Rule::Attachments);
+        // Changed attachments and users have their own limits for backups.
+        gaps.retain(|gap| {
+            gap.due.is_some() && !matches!(gap.rule, Rule::Attachments | Rule::Credentials)
+        });
         check.since = before.map_or(now, |before| before.since);
         if let Some(Gap { problem, .. }) = gaps.first().filter(|_| !self.proof.has_gap) {
             tracing::info!("{}", problem.message);

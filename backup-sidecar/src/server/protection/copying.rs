@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use api::evidence::OnlyInCopy;
 use archive::{Error, Result, retention, store::Keyed};
 use archive_reader::{Backup, Catalog};
 use jiff::{SignedDuration, Timestamp};
@@ -251,6 +252,7 @@ impl Copying {
         }
         self.warned = warned;
         outcome?;
+        self.report_only_in_copy(done.only_in_copy);
         if let Err(error) = self.clean_up(&copy).await {
             tracing::warn!(
                 reason = error.reason(),
@@ -258,6 +260,18 @@ impl Copying {
             );
         }
         lacking.map_or(Ok(()), |(_, detail)| Err(Error::Other { what: "copying".into(), detail }))
+    }
+
+    fn report_only_in_copy(&self, revision: Option<u64>) {
+        let now = self.clock.now();
+        self.shared.status.update_evidence(|evidence| {
+            let since = evidence.only_in_copy.map_or(now, |known| known.since);
+            evidence.only_in_copy = revision.map(|revision| {
+                let mut found = OnlyInCopy::default();
+                (found.revision, found.since) = (revision.cast_signed(), since);
+                found
+            });
+        });
     }
 
     async fn clean_up(&mut self, copy: &ClusterArchive) -> Result<(), Error> {

@@ -233,3 +233,25 @@ async fn a_mark_that_the_scheduler_finds_reaches_the_copy_in_thirty_seconds() {
     world.pass(SOON).await;
     assert!(archive::catalogue::list(&*copy.store, &world.archive).await.unwrap()[0].is_kept);
 }
+
+#[tokio::test(start_paused = true)]
+async fn changes_that_only_the_copy_has_are_a_gap_until_a_backup_has_passed_them() {
+    let Site { world, .. } = Site::idle(pieces(3, |_| true).await).await;
+    let is_proven = || prove(&world.status(), &Facts::default(), world.clock.now()).is_ok();
+    assert!(is_proven());
+    for key in objects(&*world.store, &world.archive).await {
+        if key.as_str().contains("/log/") {
+            world.store.delete(&key).await.unwrap();
+        }
+    }
+    // As after the restart that a rollback causes.
+    world.copy.as_ref().unwrap().needs_round.store(true, Ordering::SeqCst);
+    world.minutes(3).await;
+    let gaps = prove(&world.status(), &Facts::default(), world.clock.now()).unwrap_err();
+    assert!(gaps[0].is_reported && gaps[0].problem.message.contains("revision 103"), "{gaps:?}");
+
+    world.runner.revision.store(103, Ordering::SeqCst);
+    *world.runner.acts.lock().unwrap() = [Act::Store(Duration::from_secs(1))].into();
+    world.minutes(6).await;
+    assert!(is_proven());
+}

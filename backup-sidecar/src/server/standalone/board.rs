@@ -7,8 +7,10 @@ use std::time::Duration;
 use api::condition::reason::KEY_MISSING;
 use api::sidecar::{ApiError, SidecarStatus};
 use api::standalone::{EtcdSummary, StandaloneStatus};
+use api::v1beta1::BackupPolicy;
 use archive::attachments::Attached;
 use axum::response::Response;
+use jiff::Timestamp;
 use prometheus_client::metrics::{family::Family, gauge::Gauge};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -53,6 +55,7 @@ pub(super) struct Board(Arc<Mutex<Content>>);
 struct Content {
     /// Without the fields that come from the others.
     status: StandaloneStatus,
+    policy: BackupPolicy,
     problems: BTreeMap<Topic, BackupError>,
     session: Option<Session>,
     /// When a session was last repeated because of a provisional backup.
@@ -63,6 +66,7 @@ struct Content {
 
 struct Session {
     uid: String,
+    began: Timestamp,
     shared: SharedState,
     /// Whether the archives of the name were listed, which happens after the first backup check.
     is_surveyed: bool,
@@ -86,8 +90,15 @@ impl Board {
         let (registry, metrics) = new_metrics();
         let health = health(registry, metrics, &problem_metric);
         let problems = BTreeMap::new();
-        let content =
-            Content { status, problems, session: None, retried: None, health, problem_metric };
+        let content = Content {
+            status,
+            policy: options.policy.clone(),
+            problems,
+            session: None,
+            retried: None,
+            health,
+            problem_metric,
+        };
         Self(Arc::new(Mutex::new(content)))
     }
 
@@ -101,7 +112,7 @@ impl Board {
         let mut content = self.lock();
         content.health = health(registry, metrics, &content.problem_metric);
         let uid = uid.to_owned();
-        content.session = Some(Session { uid, shared, is_surveyed: false });
+        content.session = Some(Session { uid, began: now(), shared, is_surveyed: false });
     }
 
     /// The backups of the archive that was left must not count as protection.
@@ -196,7 +207,8 @@ impl Content {
         let attached = newest.iter().flat_map(|it| &it.attachments).flat_map(Attached::names);
         status.attachments = attached.map(str::to_owned).collect();
         let log = session.shared.log.writer().map(|log| log.state.status());
-        for gap in problems::of(status.sidecar.clone(), log.as_ref(), now()) {
+        let sidecar = status.sidecar.clone();
+        for gap in problems::of(sidecar, log.as_ref(), &self.policy, session.began, now()) {
             if !gap.is_reported {
                 status.pending.push(gap.problem.message);
             } else if !status.problems.contains(&gap.problem) {

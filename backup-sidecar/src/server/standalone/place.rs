@@ -70,7 +70,7 @@ async fn choose(
     let store: Arc<dyn Store> = Arc::new(keyed.clone());
     let owner = options.owner();
     let cluster = member.status.cluster_id;
-    let of_copy = Box::pin(choose_in_copy(options, member, in_use)).await;
+    let of_copy = Box::pin(choose_in_copy(options, &*store, member, in_use)).await;
     let begun = of_copy.as_ref().or(in_use);
     let destination = Destination::read(&owner, &*store, cluster, begun).await?;
     let present = witness::read(member).await?;
@@ -87,9 +87,10 @@ async fn choose(
     Ok(Place { store: keyed, archive, present, term: member.status.raft_term })
 }
 
-/// After the loss of the first store, only the copy shows which archives are taken.
+/// After the loss or a rollback of the first store, only the copy shows which archives are taken.
 async fn choose_in_copy(
     options: &Options,
+    first: &dyn Store,
     member: &ReachableMember,
     in_use: Option<&ArchivePath>,
 ) -> Option<ArchivePath> {
@@ -100,7 +101,14 @@ async fn choose_in_copy(
         let destination =
             Destination::read(&owner, &copy, member.status.cluster_id, in_use).await?;
         let present = witness::read(member).await?;
-        destination.archive(&owner, &present)
+        let archive = destination.archive(&owner, &present)?;
+        // The log notices that etcd has gone back only if the first store shows it.
+        if compare::why_behind_log(&copy, &archive, member).await.is_some()
+            && compare::why_behind_log(first, &archive, member).await.is_none()
+        {
+            return Ok(owner.next_archive(member.status.cluster_id, &archive)?.unwrap_or(archive));
+        }
+        Ok(archive)
     });
     let late = |_| Err(archive::Error::Timeout("listing the copy".into()).into());
     let chosen = timeout(COPY_TIMEOUT, choosing).await.unwrap_or_else(late);

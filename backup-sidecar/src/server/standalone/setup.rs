@@ -5,15 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use api::sidecar::store_identity;
-use encryption::Keys;
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use url::Url;
 
 use super::options::Options;
 use crate::scheduler::SharedState;
+use crate::server::key_file;
 
-const KEY_INTERVAL: Duration = Duration::from_secs(5);
 const INTERVAL: Duration = Duration::from_mins(1);
 /// A mount may hang.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -30,30 +28,7 @@ pub(super) async fn watch(options: &Options, shared: &SharedState) -> Infallible
             sleep(INTERVAL).await;
         }
     };
-    tokio::join!(others, watch_key_file(options, shared)).0
-}
-
-/// The keys that are read here are never used: they only show what a restarted process would have.
-async fn watch_key_file(options: &Options, shared: &SharedState) {
-    let Some(file) = &options.key_file else { return };
-    let mut was_unreadable = false;
-    loop {
-        let file = file.clone();
-        let reading = spawn_blocking(move || Keys::read(&file).ok());
-        let read = timeout(READ_TIMEOUT, reading).await;
-        let keys = read.ok().and_then(Result::ok).flatten().unwrap_or_default();
-        // An editor empties the file for a moment.
-        if !keys.is_empty() || was_unreadable {
-            let removed = options.keys.current().filter(|id| !keys.contains(*id));
-            let added = keys.ids().filter(|id| !options.keys.contains(*id));
-            shared.status.update_evidence(|evidence| {
-                evidence.removed_key = removed.map(|id| id.to_string());
-                evidence.added_keys = added.map(|id| id.to_string()).collect();
-            });
-        }
-        was_unreadable = keys.is_empty();
-        sleep(KEY_INTERVAL).await;
-    }
+    tokio::join!(others, key_file::watch(options.key_file.as_deref(), &options.keys, shared)).0
 }
 
 async fn why_no_copy(options: &Options) -> Option<String> {

@@ -50,7 +50,7 @@ async fn fetch_strictly(store: &Archive) -> Run {
     fetch(store, &["--at=latest", "--strict"]).await
 }
 
-async fn passes_strictly(store: &Archive) {
+pub async fn passes_strictly(store: &Archive) {
     until("--strict passes", async || (fetch_strictly(store).await.code == Some(0)).then_some(()))
         .await;
 }

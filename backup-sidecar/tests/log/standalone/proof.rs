@@ -112,3 +112,19 @@ async fn a_file_that_changes_twice_is_pending_and_the_stop_stores_it() {
     running.stop().await;
     assert_stored("fourth").await;
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn users_that_change_again_within_five_minutes_are_pending() {
+    let scene = Scene::new().await;
+    let running = Standalone::start(&scene, WITH_LOG, &[]).await;
+    // The first change that the log notices gets a backup at once.
+    let status = testbed::until("a later change is pending", async || {
+        scene.cluster.etcdctl(&format!("role add app-{}", fastrand::u64(..)));
+        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+        Some(running.status().await).filter(|it| it.pending.concat().contains("users or roles"))
+    })
+    .await;
+    assert!(status.problems.iter().all(|it| it.reason != REASON), "{status:?}");
+    running.stop().await;
+}

@@ -1,12 +1,13 @@
 //! etcd is restored behind the back of `serve --standalone`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use testbed::until;
 
+use super::newcomers::passes_strictly;
 use super::process::{Standalone, WITH_LOG, WITHOUT_LOG};
 use crate::{
-    harness::{Archive, add_key},
+    harness::{Archive, add_key, output},
     restores::{OTHER_ID, restore_saved, save, start},
     scene::Scene,
 };
@@ -241,4 +242,50 @@ async fn after_the_first_store_is_lost_a_restore_is_still_the_latest_in_the_copy
     let running = Standalone::start(&scene, WITHOUT_LOG, &flags).await;
     has_latest(&copy, "restored", &[]).await;
     running.stop().await;
+}
+
+/// As when the machine is reverted to a snapshot. Only the copy's log then shows the abandoned writes.
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn after_a_rollback_together_with_the_first_store_the_copy_has_the_present_history() {
+    for is_store_lost in [false, true] {
+        let mut scene = Scene::new().await;
+        let (copy, reverted) = (Archive::in_a_folder(), Archive::in_a_folder());
+        let flags = ["--copy-to", copy.url()];
+        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+        scene.is_logged("kept").await;
+        running.stop().await;
+        scene.cluster.members[0].kill();
+        let (data, saved) = (scene.cluster.members[0].data_dir(), copy.scratch("disk"));
+        copy_folder(&data, &saved);
+        if !is_store_lost {
+            copy_folder(&folder_of(&scene.archive), &folder_of(&reverted));
+        }
+
+        start(&mut scene).await;
+        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+        for value in ["first", "second", "abandoned"] {
+            scene.is_logged(value).await;
+        }
+        running.stop().await;
+
+        scene.cluster.members[0].kill();
+        std::fs::remove_dir_all(&data).unwrap();
+        copy_folder(&saved, &data);
+        scene.archive = reverted;
+        start(&mut scene).await;
+        scene.put("present").await;
+        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+        has_latest(&copy, "present", &[]).await;
+        passes_strictly(&copy).await;
+        running.stop().await;
+    }
+}
+
+fn folder_of(store: &Archive) -> PathBuf {
+    store.url().trim_start_matches("file://").into()
+}
+
+fn copy_folder(from: &Path, to: &Path) {
+    output("cp", &["-aT", from.to_str().unwrap(), to.to_str().unwrap()]);
 }

@@ -8,11 +8,11 @@ use super::gap::Gap;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Facts {
-    /// The gaps for which the caller has its own limits, such as `BackupTooOld`, `LogBehind` and `CopyBehind`.
+    /// The gaps for which the caller has its own limits, such as `LogBehind` and `CopyBehind`.
     pub known: Vec<Gap>,
     /// The hexadecimal ID of the etcd cluster that a majority serves, and a time since which it does.
     pub serving: Option<(String, Timestamp)>,
-    /// The highest state that was reported as stored, in any store.
+    /// The highest state that was reported as stored since the last restore, in any store.
     pub reported: Option<Reported>,
     /// When etcd last got new credentials for the user as which a recovery logs in.
     pub credentials_changed: Option<Timestamp>,
@@ -26,8 +26,6 @@ pub struct Facts {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reported {
-    /// The hexadecimal ID of its etcd cluster, if it is known.
-    pub etcd_cluster_id: Option<String>,
     /// Its revision.
     pub revision: i64,
     /// When it was stored.

@@ -18,7 +18,7 @@ pub enum Rule {
     Objects,
     /// It opens with the keys that a restarted process would have.
     Keys,
-    /// It accepts the credentials with which a recovery logs in.
+    /// It accepts the credentials with which a recovery and the clients log in.
     Credentials,
     /// It has each attached file and Secret as it is now.
     Attachments,

@@ -5,13 +5,13 @@ use jiff::{SignedDuration, Timestamp};
 use super::facts::{Facts, Reported};
 use super::gap::{Gap, Rule};
 use crate::condition::reason::{self, NOT_RECOVERABLE};
-use crate::evidence::{Evidence, MissingSecret, StoreCheck};
+use crate::evidence::{Evidence, MissingSecret, OnlyInCopy, StoreCheck};
 use crate::sidecar::{ProtectionReport, SidecarStatus};
 
 /// The time that a repair gets before its gap is reported.
 const GRACE: SignedDuration = SignedDuration::from_mins(2);
-/// Changed attachments cause at most one backup in this time.
-const ATTACHMENT_DELAY: SignedDuration = SignedDuration::from_mins(5);
+/// Changed attachments cause at most one backup in this time, and so do changed users.
+const CHANGE_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
 /// The message for an etcd with keys in its v2 store.
 pub fn v2_keys_message() -> &'static str {
@@ -53,8 +53,9 @@ fn unsaved(why: &str) -> Gap {
 }
 
 /// The gaps that the evidence shows.
-pub(super) fn broken(evidence: &Evidence, facts: &Facts) -> Vec<Gap> {
+pub(super) fn broken(status: &SidecarStatus, evidence: &Evidence, facts: &Facts) -> Vec<Gap> {
     let mut gaps = evidence.store.as_ref().map(|it| of_store(it, facts)).unwrap_or_default();
+    gaps.extend(only_in_copy(status, evidence));
     if let Some(id) = &evidence.removed_key {
         let message = format!(
             "backups are encrypted with key {id}, which is no longer in the key file; add it again before any new key, \
@@ -63,9 +64,10 @@ pub(super) fn broken(evidence: &Evidence, facts: &Facts) -> Vec<Gap> {
         );
         gaps.push(Gap::new(Rule::Keys, NOT_RECOVERABLE, message));
     }
+    gaps.extend(unsaved_users(evidence));
     if let Some(since) = evidence.files_changed {
         let why = "an attached file or Secret has changed since the newest backup";
-        gaps.push(repairable(Rule::Attachments, why, later(since, ATTACHMENT_DELAY)));
+        gaps.push(repairable(Rule::Attachments, why, later(since, CHANGE_DELAY)));
     }
     gaps.extend(evidence.missing_secrets.iter().map(missing_secret));
     if evidence.has_v2_keys {
@@ -106,10 +108,7 @@ fn of_store(check: &StoreCheck, facts: &Facts) -> Vec<Gap> {
             *since,
         );
     }
-    let counts = |it: &&Reported| {
-        it.etcd_cluster_id.as_deref().is_none_or(is_of_plan)
-            && Some(it.revision) > check.deleted_revision
-    };
+    let counts = |it: &&Reported| Some(it.revision) > check.deleted_revision;
     let by_sidecar = check.reported_revision.map(|revision| (revision, check.since));
     let by_caller = facts.reported.as_ref().filter(counts).map(|it| (it.revision, it.time));
     let mut reported = by_sidecar.into_iter().chain(by_caller);
@@ -134,6 +133,28 @@ fn of_store(check: &StoreCheck, facts: &Facts) -> Vec<Gap> {
         );
     }
     gaps
+}
+
+/// The gap while the newest backup lacks a change of the users. The change log orders that backup itself.
+pub fn unsaved_users(evidence: &Evidence) -> Option<Gap> {
+    let changed = evidence.users_changed?;
+    let plan = evidence.store.as_ref()?.plan.as_ref()?;
+    let message = "users or roles have changed since the newest backup; take one, or wait up to five minutes for the next";
+    let gap = Gap::new(Rule::Credentials, NOT_RECOVERABLE, message.to_owned());
+    (changed.as_second() > plan.started.as_second())
+        .then(|| delayed(gap, later(changed, CHANGE_DELAY)))
+}
+
+/// Nothing shows that etcd still has this data, until a backup of at least its revision takes its place.
+fn only_in_copy(status: &SidecarStatus, evidence: &Evidence) -> Option<Gap> {
+    let OnlyInCopy { revision, since } = evidence.only_in_copy?;
+    let backed_up = status.recent_backup.as_ref().map(|recent| recent.revision);
+    let deleted = evidence.store.as_ref().and_then(|check| check.deleted_revision);
+    let why = format!(
+        "a recovery from the copy would use data up to revision {revision} that the first store lacks (if etcd was rolled \
+         back, it must pass that revision first)"
+    );
+    (Some(revision) > backed_up.max(deleted)).then(|| repairable(Rule::History, &why, since))
 }
 
 /// The kubelet takes a minute or more to mount a new Secret.

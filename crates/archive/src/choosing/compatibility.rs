@@ -80,6 +80,12 @@ pub fn check(wanted: &str, source: &Source) -> Result<(), Incompatible> {
     Err(Incompatible::Data { data, wanted: wanted.to_owned() })
 }
 
+/// Whether a backup from this source holds data of this minor version. False if either version is invalid.
+pub fn has_data_of(version: &str, source: &Source) -> bool {
+    let data = Minor::of(version_of_data(source));
+    data.is_some() && data == Minor::of(version)
+}
+
 /// The cluster version of a new etcd for the first seconds, until the leader has asked all members for their versions
 /// (`MinClusterVersion` in etcd's `api/version`). This placeholder is not the version of the data.
 const UNDECIDED: &str = "3.0.0";

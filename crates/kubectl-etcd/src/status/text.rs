@@ -13,8 +13,14 @@ pub(super) const NOT_PROVEN: &str = "not proven; see below";
 
 /// Whether a problem with this reason puts the restorable range in doubt.
 pub(super) fn refutes_range(reason: &str) -> bool {
-    [reason::NOT_RECOVERABLE, reason::HISTORY_DIVERGED, reason::LOG_CONFLICT, reason::BACKUPS_LOST]
-        .contains(&reason)
+    [
+        reason::NOT_RECOVERABLE,
+        reason::HISTORY_DIVERGED,
+        reason::UNRELATED_ETCD,
+        reason::LOG_CONFLICT,
+        reason::BACKUPS_LOST,
+    ]
+    .contains(&reason)
 }
 
 /// A name and a value.

@@ -3,7 +3,7 @@
 use api::condition::{self, reason, status};
 use api::current::ClusterStatus;
 use api::evidence::Evidence;
-use api::proof::{Facts, Gap, Reported, Rule, prove};
+use api::proof::{Facts, Gap, Reported, Rule, prove, unsaved_users};
 use api::sidecar::SidecarStatus;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -86,6 +86,11 @@ pub(super) fn verdict(
     } else {
         Verdict::Holds
     }
+}
+
+/// What a recovery would lack during a documented delay.
+pub(super) fn pending(report: &SidecarStatus) -> Option<String> {
+    Some(unsaved_users(evidence(report)?)?.problem.message)
 }
 
 /// Whether the gap refutes that every moment up to now can be restored. A log that is merely behind says where it ends.

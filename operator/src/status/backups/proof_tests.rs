@@ -122,3 +122,11 @@ fn the_findings_of_the_sidecar_keep_their_reasons() {
         assert!(condition.reason == reason && condition.message.contains(words), "{condition:?}");
     }
 }
+
+#[test]
+fn users_that_wait_for_their_backup_are_named_in_a_healthy_condition() {
+    let (mut status, mut report) = (ClusterStatus::default(), found(Some(26), 0));
+    report["protection"]["evidence"]["usersChanged"] = json!(at(1));
+    assert_eq!(reconcile(&mut status, report, 4), "Suspended");
+    assert!(status.conditions[0].message.contains("users or roles have changed"));
+}

@@ -12,7 +12,7 @@
 //! | Operations | |
 //! |---|---|
 //! | routine | writes, compactions, restarts of the leader or the service, `once`, restores, `put-back`, and new content in attached files |
-//! | faults | changes to the key file, root's password, the key for encryption at rest, and a store's address or objects; lost or reverted disks; a second etcd under the same name; keys in the v2 store |
+//! | faults | changes to the key file, root's password, the key for encryption at rest, and a store's address or objects; lost or reverted disks, also together with the first store; a second etcd under the same name; keys in the v2 store |
 //! | decisions | a fresh start with `--accept-uid`, or encrypted Secrets with `--keys-kept-elsewhere`. The service keeps its flags during later faults |
 //! | the disaster | SIGKILL, SIGTERM, SIGHUP, or a writer that is killed in a backup. Sometimes only a `member/snap/db` is left. One key always has a lease |
 //!
@@ -121,6 +121,7 @@ async fn perform(world: &mut World, operation: Operation) -> Result<bool> {
         Operation::Readdress { to } => world.readdress(to).await,
         Operation::LoseDisks { all } => world.lose_disks(all).await,
         Operation::RevertDisks => world.revert_disks().await,
+        Operation::RevertMachine => world.revert_machine().await,
         Operation::Rehearse => world.rehearse().await,
         Operation::WriteV2 => world.write_v2().await,
         Operation::StartAfresh { by_once } => world.start_afresh(by_once).await,

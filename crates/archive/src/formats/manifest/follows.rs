@@ -90,6 +90,13 @@ impl Follows {
         }
     }
 
+    /// Notes that a second store may have more of this archive's change log than was listed.
+    pub fn set_log_unknown(&mut self, uid: &str) {
+        if let Some(seen) = self.0.get_mut(uid) {
+            seen.is_log_unknown = true;
+        }
+    }
+
     /// `None` if the writer found nothing under this UID.
     pub fn seen(&self, uid: &str) -> Option<Seen> {
         self.0.get(uid).copied()

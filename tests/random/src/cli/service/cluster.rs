@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use etcd_client::{Client, ConnectOptions};
 use serde_json::Value;
 use testbed::{
@@ -88,10 +88,6 @@ impl Cluster {
                 let url = &self.entry().client_url;
                 let mut client = Client::connect([url], Some(options.clone())).await?;
                 client.get("/", None).await?;
-                // A new etcd sets it a moment after its start, which looks like the end of an upgrade.
-                let has_version = self.version == Version::V3_5
-                    || !client.status().await?.storage_version().is_empty();
-                ensure!(has_version, "etcd has no storage version");
                 anyhow::Ok(client)
             };
             let answer = tokio::time::timeout(Duration::from_secs(10), attempt).await;

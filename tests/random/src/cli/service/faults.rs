@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use testbed::TIMEOUT;
 
 use super::{
+    cluster::Cluster,
     host::{KEY_FILE, new_key},
     plan::{Address, Feature, Harm, KeyChange, Signal},
     watch::POLL,
@@ -13,9 +14,12 @@ use super::{
 };
 use crate::{
     cli::{program::tool, store::files_by_age},
-    ledger::Origin,
+    ledger::{Origin, StateId},
     plan::{Part, Which, from_end},
 };
+
+/// More than a seed writes before its disaster, so that the abandoned history has the higher revisions.
+const ABANDONED_WRITES: u8 = 20;
 
 impl World {
     pub fn has_store(&self, which: Which) -> bool {
@@ -135,22 +139,50 @@ impl World {
             return Ok(false);
         }
         self.note_fault();
-        let state = self.ledger.current();
+        let saved = self.save_disks()?;
+        self.write(3).await?;
+        self.await_window(self.ledger.current()).await?;
+        self.return_to(saved).await.map(|()| true)
+    }
+
+    pub async fn revert_machine(&mut self) -> Result<bool> {
+        if self.stray.is_some() || self.rehearsal.is_some() {
+            return Ok(false);
+        }
+        self.note_fault();
+        let binaries = self.host.binaries.clone();
+        let (store, saved_store) =
+            (self.host.store(Which::First).to_owned(), self.new_path("saved"));
+        self.stop(Signal::Term).await?;
+        tool(Command::new("cp").arg("-aT").args([&store, &saved_store]))?;
+        let saved = self.save_disks()?;
+        self.start(&binaries).await?;
+        self.write(ABANDONED_WRITES).await?;
+
+        self.stop(Signal::Term).await?;
+        fs::remove_dir_all(&store)?;
+        fs::rename(saved_store, store)?;
+        self.return_to(saved).await?;
+        self.start(&binaries).await.map(|()| true)
+    }
+
+    fn save_disks(&mut self) -> Result<(Cluster, StateId)> {
         let copy = self.new_cluster(self.production.places.clone(), true)?;
         self.production.kill();
         tool(Command::new("cp").arg("-aT").args([&self.production.folder, &copy.folder]))?;
         self.production.start();
         self.note_outage();
-        self.write(3).await?;
-        self.await_window(self.ledger.current()).await?;
+        Ok((copy, self.ledger.current()))
+    }
 
+    async fn return_to(&mut self, (copy, state): (Cluster, StateId)) -> Result<()> {
         let began = now();
         self.production = copy;
         self.production.start();
         self.record(&mut self.client().await?, began, Origin::Continued(state)).await?;
         self.note_outage();
         self.watch.log_began = self.ledger.current();
-        Ok(true)
+        Ok(())
     }
 
     pub async fn rehearse(&mut self) -> Result<bool> {

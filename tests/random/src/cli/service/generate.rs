@@ -46,6 +46,14 @@ pub fn plan(seed: u64) -> Plan {
     Plan { config, operations }
 }
 
+/// The same for a service that begins with an earlier release. The restart upgrades it before any fault, which that
+/// release might miss.
+pub fn upgrade_plan(seed: u64) -> Plan {
+    let mut plan = plan(seed);
+    plan.operations.insert(1, Operation::Restart { signal: Signal::Term });
+    plan
+}
+
 fn pick<T: Copy>(rng: &mut Rng, items: &[T]) -> T {
     items[rng.usize(..items.len())]
 }
@@ -95,6 +103,7 @@ fn fault(rng: &mut Rng) -> Operation {
         Operation::LoseDisks { all: true },
         Operation::LoseDisks { all: false },
         Operation::RevertDisks,
+        Operation::RevertMachine,
         Operation::Rehearse,
         Operation::WriteV2,
     ];
@@ -116,7 +125,7 @@ fn needs(fault: Operation) -> Vec<Feature> {
         Operation::Empty { store } | Operation::Readdress { to: Address::NewFolder(store) } => {
             of_store(store).into_iter().collect()
         }
-        Operation::Readdress { .. } => vec![Feature::Copy],
+        Operation::Readdress { .. } | Operation::RevertMachine => vec![Feature::Copy],
         Operation::RotateAtRest { .. } => vec![Feature::Attachments],
         Operation::ChangeKeyFile { .. } => vec![Feature::Encryption],
         Operation::ChangePassword => vec![Feature::Passwords],

@@ -87,6 +87,8 @@ pub enum Operation {
     },
     /// The disks are copied, take writes, and are reverted to the copies.
     RevertDisks,
+    /// The same together with the first store, while the service is stopped. The copy keeps the abandoned writes.
+    RevertMachine,
     /// Restores a second etcd, and runs `follow` for it under the same name.
     Rehearse,
     WriteV2,

@@ -1,7 +1,8 @@
 //! How old the newest backup may become. Pure.
 
-use api::v1beta1::BackupPolicy;
 use jiff::{SignedDuration, Timestamp};
+
+use crate::v1beta1::BackupPolicy;
 
 /// Seconds between backups if the policy names none, as in the 2017 operator.
 const DEFAULT_INTERVAL: i64 = 1800;
