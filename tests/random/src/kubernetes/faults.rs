@@ -10,7 +10,7 @@ use serde_json::json;
 use testbed::s3::SECRET_KEY;
 use tests::{
     localkube::ProcessFault,
-    scenario::{OPERATORS, Poll, SIDECARS, TIMEOUT, backup_volume, node_of, until},
+    scenario::{OPERATORS, Poll, SIDECARS, TIMEOUT, backup_volume, node_of, protected::age, until},
 };
 
 use super::{
@@ -232,6 +232,18 @@ impl World<'_> {
             self.lost_keys.extend([keys.trim_end(), "\n"]);
             self.faults.push(Fault::NoKey);
         }
+        self.disturb();
+        self.note_fault();
+        Ok(true)
+    }
+
+    pub async fn overwrite_key(&mut self) -> Result<bool> {
+        let Some(keys) = self.objects.secret(KEY_SECRET).await?.remove(KEY_FILE) else {
+            return Ok(false);
+        };
+        self.write_keys("", &age("age-keygen", &[]).await?).await?;
+        self.lost_keys.extend([keys.trim_end(), "\n"]);
+        self.faults.push(Fault::NoKey);
         self.disturb();
         self.note_fault();
         Ok(true)

@@ -34,6 +34,7 @@ const GROUPS: [&[Kind]; 11] = [
     &[
         (2, |rng| Operation::BreakCredentials { store: store(rng), delete: rng.bool() }),
         (3, delete_secret),
+        (2, |_| Operation::OverwriteKey),
     ],
     &[(3, quota), (2, restore), (1, |_| Operation::Restart)],
     &[(3, lose_namespace), (1, |_| Operation::RotateKey)],
@@ -156,7 +157,9 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         Operation::Drill => has(Feature::Drills, &[Policy::ToggleDrills]),
         Operation::Upgrade => config.minor < 7 && !before.contains(&operation),
         Operation::Change { policy: Policy::Encrypt } => !has_key,
-        Operation::RotateKey | Operation::DeleteSecret { secret: Secret::BackupKey } => has_key,
+        Operation::RotateKey
+        | Operation::OverwriteKey
+        | Operation::DeleteSecret { secret: Secret::BackupKey } => has_key,
         Operation::DeleteSecret { .. } => has(Feature::Tls, &[]),
         Operation::Pause | Operation::Hibernate => since_resume.all(|it| *it != operation),
         Operation::Resume => since_resume.any(is_stop),
@@ -180,6 +183,7 @@ fn may_remain(operation: Operation) -> bool {
         Operation::Remove { .. }
             | Operation::Hang
             | Operation::BreakCredentials { .. }
+            | Operation::OverwriteKey
             | Operation::DeleteSecret { secret: Secret::BackupKey }
             | Operation::Change { policy: Policy::CopyToNewBucket }
     )

@@ -91,6 +91,8 @@ pub enum Operation {
         store: Store,
         delete: bool,
     },
+    /// Replaces all backup keys with a new one.
+    OverwriteKey,
     DeleteSecret {
         secret: Secret,
     },

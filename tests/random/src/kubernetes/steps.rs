@@ -137,6 +137,7 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::BreakCredentials { store, delete } => {
             world.break_credentials(store, delete).await
         }
+        Operation::OverwriteKey => world.overwrite_key().await,
         Operation::DeleteSecret { secret } => world.delete_secret(secret).await,
         Operation::Quota { on, zero } => world.quota(on, zero).await,
         Operation::Repair => world.repair().await,
