@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use api::condition::reason::UNRELATED_ETCD;
+use api::standalone::UNRELATED_ETCD;
 use archive::{
     layout::{ArchivePath, OUTSIDE_KUBERNETES},
     lineage::{Marker, Verdict},

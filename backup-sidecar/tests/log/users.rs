@@ -63,7 +63,7 @@ async fn a_lockout_counts_although_a_backup_has_the_last_change() {
 async fn lock_out(version: Version, backs_up: bool) {
     let (cluster, archive) = (with_root(version).await, Archive::in_a_folder());
     // The piece with the put is still open when the login is refused.
-    let _child = follow_with(&archive, &cluster, &["--max-loss", "10m"]).await;
+    let mut child = follow_with(&archive, &cluster, &["--max-loss", "10m"]).await;
     until("the log has a backup", async || (!archive.ids().await.is_empty()).then_some(())).await;
     cluster.etcdctl("put /secret 1");
     if backs_up {
@@ -78,6 +78,18 @@ async fn lock_out(version: Version, backs_up: bool) {
         archive.run(&words).await.stderr.contains("authentication was enabled after").then_some(())
     })
     .await;
+    if !backs_up {
+        return;
+    }
+    // Further refusals add pieces without changes, which a writer that ends at the first one never stores.
+    child.kill().await.unwrap();
+    for file in archive.files() {
+        if file.to_str().unwrap().contains("/0000000000000003-0000000000000002-") {
+            std::fs::remove_file(file).unwrap();
+        }
+    }
+    let fetched = archive.run(&words).await;
+    assert!(fetched.stderr.contains("authentication was enabled after"), "{fetched:?}");
 }
 
 async fn a_lockout_after_the_last_change_counts_for_that_revision(version: Version) {

@@ -161,8 +161,6 @@ pub mod reason {
     pub const NOT_RECOVERABLE: &str = "NotRecoverable";
     /// etcd went back without a restore, so the store has writes that etcd lacks.
     pub const HISTORY_DIVERGED: &str = "HistoryDiverged";
-    /// Without the operator: the etcd at the endpoints does not succeed the one that was backed up before it.
-    pub const UNRELATED_ETCD: &str = "UnrelatedEtcd";
     /// Changes do not come into the store in time.
     pub const LOG_BEHIND: &str = "LogBehind";
     /// Two writers of the change log have stored different changes.

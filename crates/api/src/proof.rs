@@ -37,7 +37,9 @@ pub fn prove(status: &SidecarStatus, facts: &Facts, now: Timestamp) -> Result<Pr
     let found = evidence.map(|evidence| rules::broken(status, evidence, facts)).unwrap_or_default();
     for mut gap in found.into_iter().filter(|gap| !is_excused(gap.rule, facts)) {
         if let Some(due) = gap.due {
-            let is_being_repaired = gap.needs_backup && is_progressing;
+            // The change log orders the backup for changed users itself.
+            let awaits_backup = gap.needs_backup || gap.rule == Rule::Credentials;
+            let is_being_repaired = awaits_backup && is_progressing;
             gap.is_reported = now >= due && !is_being_repaired && !is_explained;
         }
         gap.needs_backup &= !facts.is_suspended && !facts.is_down;

@@ -12,6 +12,9 @@ pub const PORT: u16 = 19998;
 /// The route of the [`StandaloneStatus`]. Only clients with a loopback address get an answer.
 pub const STATUS_PATH: &str = "/status";
 
+/// The reason of the problem that the etcd at the endpoints does not succeed the one that was backed up before it.
+pub const UNRELATED_ETCD: &str = "UnrelatedEtcd";
+
 /// The answer to `GET` [`STATUS_PATH`]. It contains no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -168,7 +168,7 @@ proptest! {
     fn a_running_backup_hides_only_what_it_repairs(faults in subsequence(FAULTS, 1..5)) {
         let mut case = Case::with(&faults);
         case.status.running = Some("scheduled".into());
-        prop_assert_eq!(case.is_green(420), faults.iter().all(|fault| fault.3));
+        prop_assert_eq!(case.is_green(420), faults.iter().all(|fault| fault.3 || fault.2 == Rule::Credentials));
     }
 
     #[test]

@@ -101,14 +101,7 @@ async fn choose_in_copy(
         let destination =
             Destination::read(&owner, &copy, member.status.cluster_id, in_use).await?;
         let present = witness::read(member).await?;
-        let archive = destination.archive(&owner, &present)?;
-        // The log notices that etcd has gone back only if the first store shows it.
-        if compare::why_behind_log(&copy, &archive, member).await.is_some()
-            && compare::why_behind_log(first, &archive, member).await.is_none()
-        {
-            return Ok(owner.next_archive(member.status.cluster_id, &archive)?.unwrap_or(archive));
-        }
-        Ok(archive)
+        Ok((destination.archive(&owner, &present)?, copy))
     });
     let late = |_| Err(archive::Error::Timeout("listing the copy".into()).into());
     let chosen = timeout(COPY_TIMEOUT, choosing).await.unwrap_or_else(late);
@@ -118,7 +111,17 @@ async fn choose_in_copy(
              copy may be a history that a restore has undone"
         );
     };
-    chosen.inspect_err(warn).ok()
+    let (archive, copy) = chosen.inspect_err(warn).ok()?;
+    // The log notices that etcd has gone back only if the first store shows it.
+    let is_rolled_back = Box::pin(async {
+        compare::why_behind_log(&copy, &archive, member).await.is_some()
+            && compare::why_behind_log(first, &archive, member).await.is_none()
+    });
+    // After a timeout, the proof reports what only the copy has.
+    if timeout(COPY_TIMEOUT, is_rolled_back).await == Ok(true) {
+        return owner.next_archive(member.status.cluster_id, &archive).ok()?;
+    }
+    Some(archive)
 }
 
 async fn open(options: &Options, url: &str) -> Result<Keyed, BackupError> {

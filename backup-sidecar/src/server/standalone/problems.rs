@@ -16,7 +16,7 @@ const LOSS_SHOWN: SignedDuration = SignedDuration::from_hours(24);
 /// An election or a slow read interrupts the change log for less than this.
 const LOG_GRACE: Duration = Duration::from_secs(5);
 
-/// The time that an overdue backup gets, also after a start.
+/// The time that an overdue backup gets.
 const BACKUP_GRACE: SignedDuration = SignedDuration::from_mins(2);
 
 /// `began` is the start of the session.
@@ -59,12 +59,13 @@ fn of_age(
     if policy.schedule.is_some() && status.running.is_some() {
         return None;
     }
-    let deadline = backup_age::deadline(policy, last, status.next)?;
+    // A new session does not know of the checks that found etcd unchanged.
+    let deadline = backup_age::deadline(policy, last.max(began), status.next)?;
     let message = format!(
         "the last backup succeeded at {last:.0}, which is too long ago; check the rate limit and the \
          connection to the store"
     );
-    let is_overdue = now.duration_since(deadline.max(began)) > BACKUP_GRACE;
+    let is_overdue = now.duration_since(deadline) > BACKUP_GRACE;
     is_overdue.then(|| Gap::new(Rule::Current, reason::BACKUP_TOO_OLD, message))
 }
 
@@ -100,7 +101,7 @@ mod tests {
             ..SidecarStatus::default()
         };
         for (began, now, is_problem) in
-            [(0, 32, false), (0, 33, true), (90, 92, false), (90, 93, true)]
+            [(0, 32, false), (0, 33, true), (90, 122, false), (90, 123, true)]
         {
             let gaps = of(status.clone(), None, &policy, minute(began), minute(now));
             let is_reported =

@@ -54,7 +54,9 @@ fn is_later(place: &Place<'_>, piece: PieceName) -> bool {
     }
     if seen.is_log_unknown {
         // The piece may have been there all along. A history that was left behind is expected to be higher.
-        return is_dated_later || (is_higher && !place.is_earlier_history());
+        let is_after_listing =
+            seen.log.is_some() && place.held.backup.is_some_and(|id| piece.time > id.start());
+        return is_dated_later || is_after_listing || (is_higher && !place.is_earlier_history());
     }
     true
 }

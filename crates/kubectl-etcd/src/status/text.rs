@@ -1,6 +1,7 @@
 //! The parts of the screen that a Cluster and an installation share.
 
 use api::condition::reason;
+use api::standalone::UNRELATED_ETCD;
 use api::v1beta1::DrillStatus;
 use console::style;
 use jiff::Timestamp;
@@ -16,7 +17,7 @@ pub(super) fn refutes_range(reason: &str) -> bool {
     [
         reason::NOT_RECOVERABLE,
         reason::HISTORY_DIVERGED,
-        reason::UNRELATED_ETCD,
+        UNRELATED_ETCD,
         reason::LOG_CONFLICT,
         reason::BACKUPS_LOST,
     ]
