@@ -74,6 +74,8 @@ impl OverflowPages {
         }
         let is_record = |slot: &Slot| {
             let key = bytes.get(slot.at..slot.at + slot.key);
+            // The name of a role, such as `frontend_readonly`, may have the shape of a revision. No revision is so high.
+            let key = key.filter(|key| key.first().is_some_and(|first| *first < b' '));
             !slot.is_bucket && key.is_some_and(|key| Revision::of(key).is_some())
         };
         let fits = length <= MAX_PAGE_SIZE && self.memory() + length <= MAX_MEMORY;
@@ -188,6 +190,19 @@ impl StreamedLeaf {
 mod tests {
     use super::*;
     use crate::varint::put_text;
+
+    #[test]
+    fn a_large_role_whose_name_looks_like_a_revision_is_kept_whole() {
+        let record = Revision { main: 7, sub: 0 }.to_key(false);
+        for (key, wholes) in [(&b"frontend_readonly"[..], 1), (&record, 0)] {
+            let slot =
+                Slot { index: 0, at: 0, key: key.len(), value: 80_000, is_bucket: false, child: 0 };
+            let header = Header { id: 2, flags: 2, count: 1, overflow: 19 };
+            let mut pages = OverflowPages::default();
+            assert!(pages.begin(2, header, Kind::Leaf, vec![slot], key, 80 << 10));
+            assert_eq!(pages.wholes.len(), wholes);
+        }
+    }
 
     #[test]
     fn a_short_record_beside_a_large_one_is_read_wherever_a_page_ends() {
