@@ -9,7 +9,7 @@ use archive::{
     log::{Step, read_piece},
     store::Store,
 };
-use archive_reader::{Backup, Inventory};
+use archive_reader::{Backup, Held, Inventory, LaterKind, later};
 use futures::future::join_all;
 
 use super::{ClusterArchive, merged::is_whole};
@@ -58,11 +58,16 @@ pub(crate) fn latest(inventory: &Inventory) -> Option<(u64, Sizes)> {
     Some((revision, steps.iter().filter_map(|step| all.remove_entry(step)).collect()))
 }
 
-/// The last revision that a recovery from `copy` would read from an object that `first` lacks. The stores may have merged
-/// their pieces differently, so only the ends of the runs are compared.
+/// The last revision that a recovery from `copy` would read, or miss, in an object that `first` lacks. The stores may have
+/// merged their pieces differently, so only the ends of the runs are compared.
 pub(crate) fn only_in(copy: &Inventory, first: &Inventory) -> Option<u64> {
     let backup = copy.catalog.latest()?;
-    let (_, steps) = copy.latest_from(backup)?;
+    let (revision, mut steps) = copy.latest_from(backup)?;
+    let mut held = Held::of_backup(backup);
+    held.revision = revision;
+    if later(&held, std::slice::from_ref(copy)).iter().any(|it| it.kind == LaterKind::Log) {
+        steps = sizes(copy, &backup.archive).into_keys().collect();
+    }
     let runs = first.runs_of(&backup.archive).iter().map(|stored| &stored.run);
     let ends: BTreeMap<_, _> = runs
         .filter_map(|run| Some((run.id, run.pieces.iter().map(|it| it.name.last).max()?)))

@@ -244,40 +244,66 @@ async fn after_the_first_store_is_lost_a_restore_is_still_the_latest_in_the_copy
     running.stop().await;
 }
 
-/// As when the machine is reverted to a snapshot. Only the copy's log then shows the abandoned writes.
+/// As when the machine is reverted to a snapshot. Returns the copy too, whose log alone shows the abandoned writes.
+async fn reverted_with_the_first_store(is_store_lost: bool) -> (Scene, Archive) {
+    let mut scene = Scene::new().await;
+    let (copy, reverted) = (Archive::in_a_folder(), Archive::in_a_folder());
+    let flags = ["--copy-to", copy.url()];
+    let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+    scene.is_logged("kept").await;
+    running.stop().await;
+    scene.cluster.members[0].kill();
+    let (data, saved) = (scene.cluster.members[0].data_dir(), copy.scratch("disk"));
+    copy_folder(&data, &saved);
+    if !is_store_lost {
+        copy_folder(&folder_of(&scene.archive), &folder_of(&reverted));
+    }
+
+    start(&mut scene).await;
+    let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+    for value in ["first", "second", "abandoned"] {
+        scene.is_logged(value).await;
+    }
+    running.stop().await;
+
+    scene.cluster.members[0].kill();
+    std::fs::remove_dir_all(&data).unwrap();
+    copy_folder(&saved, &data);
+    scene.archive = reverted;
+    start(&mut scene).await;
+    scene.put("present").await;
+    (scene, copy)
+}
+
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn after_a_rollback_together_with_the_first_store_the_copy_has_the_present_history() {
     for is_store_lost in [false, true] {
-        let mut scene = Scene::new().await;
-        let (copy, reverted) = (Archive::in_a_folder(), Archive::in_a_folder());
-        let flags = ["--copy-to", copy.url()];
-        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
-        scene.is_logged("kept").await;
-        running.stop().await;
-        scene.cluster.members[0].kill();
-        let (data, saved) = (scene.cluster.members[0].data_dir(), copy.scratch("disk"));
-        copy_folder(&data, &saved);
-        if !is_store_lost {
-            copy_folder(&folder_of(&scene.archive), &folder_of(&reverted));
-        }
-
-        start(&mut scene).await;
-        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
-        for value in ["first", "second", "abandoned"] {
-            scene.is_logged(value).await;
-        }
-        running.stop().await;
-
-        scene.cluster.members[0].kill();
-        std::fs::remove_dir_all(&data).unwrap();
-        copy_folder(&saved, &data);
-        scene.archive = reverted;
-        start(&mut scene).await;
-        scene.put("present").await;
-        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+        let (scene, copy) = reverted_with_the_first_store(is_store_lost).await;
+        let running = Standalone::start(&scene, WITH_LOG, &["--copy-to", copy.url()]).await;
         has_latest(&copy, "present", &[]).await;
         passes_strictly(&copy).await;
+        running.stop().await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_rollback_is_reported_if_the_copy_could_not_be_read_at_the_start() {
+    for is_store_lost in [false, true] {
+        let (scene, copy) = reverted_with_the_first_store(is_store_lost).await;
+        let (folder, away) = (folder_of(&copy), scene.archive.scratch("copy"));
+        std::fs::rename(&folder, &away).unwrap();
+        std::fs::write(&folder, "").unwrap();
+        let running = Standalone::spawn(&scene, WITH_LOG, &["--copy-to", copy.url()]).await;
+        has_latest(&scene.archive, "present", &[]).await;
+        std::fs::remove_file(&folder).unwrap();
+        std::fs::rename(&away, &folder).unwrap();
+        until("the gap is named", async || {
+            let status = running.status().await;
+            status.pending.iter().any(|it| it.contains("that the first store lacks")).then_some(())
+        })
+        .await;
         running.stop().await;
     }
 }

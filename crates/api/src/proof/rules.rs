@@ -151,7 +151,7 @@ fn only_in_copy(status: &SidecarStatus, evidence: &Evidence) -> Option<Gap> {
     let backed_up = status.recent_backup.as_ref().map(|recent| recent.revision);
     let deleted = evidence.store.as_ref().and_then(|check| check.deleted_revision);
     let why = format!(
-        "a recovery from the copy would use data up to revision {revision} that the first store lacks (if etcd was rolled \
+        "the copy has data up to revision {revision} that the first store lacks (if etcd was rolled \
          back, it must pass that revision first)"
     );
     (Some(revision) > backed_up.max(deleted)).then(|| repairable(Rule::History, &why, since))
