@@ -7,6 +7,7 @@ use api::proof::{Facts, Gap, Rule, backup_age, prove};
 use api::sidecar::{ChangeLogReport, CopyReport, LostBackups, SidecarStatus};
 use api::v1beta1::BackupPolicy;
 use jiff::{SignedDuration, Timestamp};
+use schedule::Schedule;
 
 use crate::change_log::LogStatus;
 
@@ -55,12 +56,15 @@ fn of_age(
     now: Timestamp,
 ) -> Option<Gap> {
     let last = status.last_success?;
-    // With a schedule, the deadline is near if the last backup was taken just before this run.
-    if policy.schedule.is_some() && status.running.is_some() {
-        return None;
-    }
     // A new session does not know of the checks that found etcd unchanged.
-    let deadline = backup_age::deadline(policy, last.max(began), status.next)?;
+    let since = last.max(began);
+    let deadline = match Schedule::from_policy(policy) {
+        // The usual estimate is too near if the last backup was taken just before this run.
+        Ok(Schedule::Cron(cron)) if status.running.is_some() && policy.rpo.is_none() => {
+            cron.next_after(cron.next_after(since).max(status.next)?)?
+        }
+        _ => backup_age::deadline(policy, since, status.next)?,
+    };
     let message = format!(
         "the last backup succeeded at {last:.0}, which is too long ago; check the rate limit and the \
          connection to the store"
@@ -108,6 +112,20 @@ mod tests {
                 gaps.iter().any(|gap| gap.is_reported && gap.problem.reason == "BackupTooOld");
             assert_eq!(is_reported, is_problem, "{began} {now}");
         }
+    }
+
+    #[test]
+    fn a_scheduled_backup_may_run_until_the_next_one_is_due() {
+        let minute = |number: i64| Timestamp::from_second(number * 60).unwrap();
+        let policy = BackupPolicy { schedule: Some("0 * * * *".into()), ..BackupPolicy::default() };
+        let status = SidecarStatus {
+            last_success: Some(minute(59)),
+            next: Some(minute(60)),
+            running: Some("scheduled".into()),
+            ..SidecarStatus::default()
+        };
+        assert!(of_age(&status, &policy, minute(0), minute(122)).is_none());
+        assert!(of_age(&status, &policy, minute(0), minute(123)).is_some());
     }
 
     #[tokio::test(start_paused = true)]
