@@ -16,14 +16,13 @@ use archive::{
 use archive_reader::{Backup, Held, Inventory, LaterKind, Reader, Scope, State, StoreSource};
 use jiff::SignedDuration;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::clock::now;
 use crate::cluster_archive::both::CopyArchive;
 
 /// How long a finished upload waits for the listing, and how long the warnings may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
-const COPY_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// A larger difference between this machine's clock and the store's is reported.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(2);
 
@@ -62,12 +61,9 @@ pub(super) async fn follows(
     let Some(copy) = copy else { return follows };
     // If the first store was rolled back with etcd, only the copy has the end of the history that was left.
     let left: Vec<_> = lineage.earlier.iter().filter(|it| it.uid != archive.uid()).collect();
-    let first_listing = async {
-        while !left.is_empty() && copy.last_listed().is_none() {
-            sleep(COPY_CHECK_INTERVAL).await;
-        }
-    };
-    timeout(TIMEOUT, first_listing).await.ok();
+    if !left.is_empty() {
+        copy.await_first_listing(TIMEOUT).await;
+    }
     let copied = copy.last_listed().unwrap_or_default();
     for backup in copied.backups.iter().filter(|one| one.archive != *archive) {
         follows.add_copied_backup(&backup.archive, backup.id);

@@ -16,7 +16,8 @@ use archive::{
 };
 use archive_reader::{Backup, Catalog, RestorePlan, State, Target, newest_first};
 use bytes::Bytes;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::merged::{is_whole, steps, without_false_merges};
 use super::{ClusterArchive, with_timeout};
@@ -34,6 +35,8 @@ pub(crate) struct CopyArchive {
     /// Set if a backup was marked or otherwise changed since the last round of copying began.
     pub(crate) needs_round: AtomicBool,
     last: Mutex<LastListing>,
+    /// Cancelled when nobody should wait for the first listing any longer.
+    first_listing: CancellationToken,
 }
 
 #[derive(Debug, Default)]
@@ -56,7 +59,14 @@ impl CopyArchive {
         let mut last = self.last();
         last.failure = listed.as_ref().err().map(|error| (Instant::now(), error.clone()));
         last.catalog = listed.as_ref().ok().cloned().or(last.catalog.take());
+        self.first_listing.cancel();
         listed
+    }
+
+    /// Waits for the end of the first listing. A copy that does not answer delays only the first caller.
+    pub(crate) async fn await_first_listing(&self, limit: Duration) {
+        timeout(limit, self.first_listing.cancelled()).await.ok();
+        self.first_listing.cancel();
     }
 
     /// The result of the last listing that succeeded.
@@ -296,4 +306,19 @@ fn merge_runs(first: Vec<Run>, copied: Vec<Run>) -> Vec<Run> {
         run.pieces.dedup_by_key(|piece| piece.name);
     }
     all.into_values().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_copy_that_is_down_from_the_start_is_awaited_only_once() {
+        let copy = CopyArchive::default();
+        assert_eq!(copy.await_first_listing(LIST_TIMEOUT).now_or_never(), None);
+        copy.await_first_listing(LIST_TIMEOUT).await;
+        assert_eq!(copy.await_first_listing(LIST_TIMEOUT).now_or_never(), Some(()));
+    }
 }

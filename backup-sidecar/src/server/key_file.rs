@@ -19,10 +19,13 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) async fn watch(file: Option<&Path>, loaded: &Keys, shared: &SharedState) -> Infallible {
     let Some(file) = file else { return pending().await };
     let mut was_unreadable = false;
+    let mut hanging = None;
     loop {
         let file = file.to_owned();
-        let reading = spawn_blocking(move || Keys::read(&file).ok());
-        let read = timeout(READ_TIMEOUT, reading).await;
+        let mut reading = hanging.unwrap_or_else(|| spawn_blocking(move || Keys::read(&file).ok()));
+        let read = timeout(READ_TIMEOUT, &mut reading).await;
+        // Each further read would block another thread.
+        hanging = read.is_err().then_some(reading);
         let keys = read.ok().and_then(Result::ok).flatten().unwrap_or_default();
         // An editor empties the file for a moment.
         if !keys.is_empty() || was_unreadable {
