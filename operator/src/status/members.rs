@@ -294,6 +294,26 @@ mod tests {
     }
 
     #[test]
+    fn a_member_that_only_starts_has_no_last_error() {
+        let earlier = json!({"name": "orders-0003", "role": "Leader", "health": "Healthy"});
+        let earlier: MemberStatus = serde_json::from_value(earlier).unwrap();
+        let mut current = current("");
+        let pod = planner::MemberPod {
+            role: planner::PodRole::Seed,
+            terminating: false,
+            shutting_down: false,
+            marked: true,
+            published: true,
+            node: planner::NodeState::Ready,
+            state: PodState::Running { ready: false, restarts: 0, since: Timestamp::UNIX_EPOCH },
+        };
+        current.observed.pods.insert(3, pod);
+        current.etcd.answers.clear();
+        let row = without_quorum(&current, &earlier, Timestamp::UNIX_EPOCH);
+        assert_eq!((row.message.as_deref(), row.last_error), (Some(STARTS), None));
+    }
+
+    #[test]
     fn the_restart_for_another_image_leaves_no_last_error() {
         let image =
             planner::Image { reference: "r.test/etcd".into(), version: "3.6.16".parse().unwrap() };

@@ -144,6 +144,23 @@ fn a_log_that_the_writer_has_not_listed_is_later_only_by_its_time_or_its_revisio
     }
 }
 
+#[test]
+fn a_partly_listed_log_is_later_if_it_has_grown_since_the_backup_began() {
+    let old = backup("a", 5, 100, Some(&[]));
+    let mut new = backup("b", 1000, 500, None);
+    let log = serde_json::json!({"run": RunId::new(at(100), 1), "revision": 7});
+    let seen =
+        serde_json::json!({"a": {"backup": old.id, "revision": 7, "log": log, "logUnknown": true}});
+    new.follows = Some(serde_json::from_value(seen).unwrap());
+    let mut held = Held::of_backup(&new);
+    held.time = Some(at(900));
+    for (second, expected) in [(400, 0), (600, 1)] {
+        let mut inventory = store(&[&old, &new]);
+        add_log(&mut inventory, "a", 9, second, Usability::Usable);
+        assert_eq!(later(&held, &[inventory]).len(), expected, "{second}");
+    }
+}
+
 /// A last write before a hibernation reaches the backup, but not the log.
 #[test]
 fn an_unlisted_log_that_lags_behind_its_backup_is_later_only_by_its_time() {
