@@ -50,6 +50,9 @@ pub(super) fn build(parts: Parts<'_>) -> Manifest {
         ..archive_reader::describe(checked, archive, cluster, source, start)
     };
     streamed.record(&mut manifest);
+    if let Some(revision) = streamed.auth_revision.filter(|_| manifest.auth_enabled) {
+        manifest.set_auth_revision(revision);
+    }
     manifest
 }
 

@@ -30,7 +30,7 @@ mod check;
 mod encrypt;
 mod rate_limit;
 
-use check::{Check, Found};
+use check::Check;
 
 pub(crate) use rate_limit::{Rate, RateLimiter};
 
@@ -41,6 +41,7 @@ const MEMBERS_WAITING: usize = 2;
 #[derive(Debug)]
 pub(crate) struct Streamed {
     pub checked: Checked,
+    pub auth_revision: Option<u64>,
     pub stored_size: u64,
     pub stored_sha256: Digest,
 }
@@ -112,9 +113,7 @@ pub(crate) async fn stream(
     // The check ends because its channel is closed by now. If the other stages stopped because the check had ended, its
     // error is the cause.
     match (checking.await, done) {
-        (Ok(Ok(Found { checked, stored_size, stored_sha256 })), Ok(_)) => {
-            Ok(Streamed { checked, stored_size, stored_sha256 })
-        }
+        (Ok(Ok(streamed)), Ok(_)) => Ok(streamed),
         (Ok(Err(error)), Ok(_) | Err(Stop::NextStageEnded)) => Err(error.into()),
         (Err(error), _) => Err(StreamError::Thread(error.to_string())),
         (_, Err(Stop::Error(error))) => Err(error),

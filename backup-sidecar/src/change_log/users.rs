@@ -66,7 +66,7 @@ impl Users {
                     drop(self.events.send(Event::Auth(observed.auth)).await);
                     due = match &last {
                         Some(last) => one_order(due, self.order_after(last, &observed).await),
-                        None if observed.auth.enabled => self.order_at_start().await,
+                        None if observed.auth.enabled => self.order_at_start(&observed).await,
                         None => None,
                     };
                     has_changed = last.as_ref().is_some_and(|last| observed.auth != last.auth);
@@ -100,10 +100,16 @@ impl Users {
         drop(self.events.send(Event::Flush(oneshot::channel().0)).await);
     }
 
-    /// Returns an order ID if the newest backup lacks authentication, which was then enabled while no log was written.
-    async fn order_at_start(&self) -> Option<String> {
+    /// Returns an order ID if the newest backup lacks authentication, or has outdated users.
+    async fn order_at_start(&self, observed: &Observed) -> Option<String> {
         let manifest = self.newest_backup().await?;
-        (!manifest.auth_enabled).then(|| UsersChanged { revision: manifest.revision }.order(now()))
+        if !manifest.auth_enabled {
+            return Some(UsersChanged { revision: manifest.revision }.order(now()));
+        }
+        let is_same_etcd = manifest.cluster.etcd_cluster_id.0 == observed.cluster.0;
+        let is_outdated = manifest.auth_revision()? < observed.auth.revision;
+        (is_same_etcd && is_outdated)
+            .then(|| UsersChanged { revision: observed.revision }.order(now()))
     }
 
     /// Returns an order ID if the auth state has changed, or etcd was upgraded since the newest backup.

@@ -169,6 +169,14 @@ async fn data_that_was_behind_passwords_comes_back_behind_them(version: Version)
     let (secret, _) = (put(&root).await, put(&root).await);
     testbed::member::send_signal(child.id().unwrap(), "CONT");
     until("a backup has passwords", async || (archive.ids().await.len() == 3).then_some(())).await;
+    if version == Version::V3_6 {
+        // Turning authentication on does not use up the limit.
+        cluster.etcdctl("--user root:secret user add app:leaf");
+        until("a backup has the next user", async || {
+            (archive.ids().await.len() == 4).then_some(())
+        })
+        .await;
+    }
     stop(child).await;
     let fetched = fetch(&archive, secret).await;
     let shown = archive.json(&["show", fetched["id"].as_str().unwrap()]).await.to_string();
@@ -188,4 +196,27 @@ async fn users_that_were_changed_while_no_log_was_written_are_reported(version: 
     stop(child).await;
     assert_eq!(fetch(&archive, before).await["otherUsers"], json!(false));
     assert_eq!(fetch(&archive, after).await["otherUsers"], json!(true));
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_restart_takes_a_backup_only_if_the_users_have_changed_since_the_last() {
+    let (cluster, archive) = (with_root(Version::V3_6).await, Archive::in_a_folder());
+    cluster.etcdctl("auth enable");
+    let (root, login) = (root(&cluster, 0).await, ["--user", "root:secret"]);
+    let mut noted = 0;
+    for _ in 0..2 {
+        let child = follow_with(&archive, &cluster, &login).await;
+        let last = until_noted(&archive, &root, noted + 1).await;
+        stop(child).await;
+        noted = reaches(&archive, last).await.users.len();
+    }
+    assert_eq!(archive.ids().await.len(), 1);
+
+    let revision = put(&root).await;
+    cluster.etcdctl("--user root:secret user add fig:leaf");
+    let child = follow_with(&archive, &cluster, &login).await;
+    until("a backup has the user", async || (archive.ids().await.len() == 2).then_some(())).await;
+    stop(child).await;
+    assert_eq!(fetch(&archive, revision).await["otherUsers"], json!(false));
 }

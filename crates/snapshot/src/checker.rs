@@ -21,8 +21,7 @@ mod spread;
 mod tree;
 
 use crate::{
-    alarm::Alarm,
-    contents::Contents,
+    contents::{Contents, Details},
     error::{Error, MetaFlaw, Result},
     hasher::Hasher,
     meta::{META_BYTES, Meta},
@@ -151,10 +150,11 @@ impl Checker {
     /// Returns the result after the last byte. `size` and `sha256` are those of the file that
     /// `etcdctl snapshot save` writes.
     pub fn finish(self) -> Result<Checked> {
-        Ok(self.finish_with_alarms()?.0)
+        Ok(self.finish_with_details()?.0)
     }
 
-    pub(crate) fn finish_with_alarms(mut self) -> Result<(Checked, Vec<Alarm>)> {
+    /// The same, with what [`Checked`] has no field for.
+    pub fn finish_with_details(mut self) -> Result<(Checked, Details)> {
         let meta = self.newest()?;
         let Some(mut pages) = self.pages.take() else {
             return Err(Error::TooShort { size: self.size });
@@ -167,8 +167,8 @@ impl Checker {
         }
         self.hasher.update(&self.part);
         let shared = std::mem::take(&mut pages.shared).into_parts();
-        let (contents, alarms) = Tree::new(&pages, &meta, &shared).contents()?;
-        Ok((Checked { size: self.size, sha256: self.hasher.finish(), contents }, alarms))
+        let (contents, details) = Tree::new(&pages, &meta, &shared).contents()?;
+        Ok((Checked { size: self.size, sha256: self.hasher.finish(), contents }, details))
     }
 
     /// The memory that the checker uses, in bytes.

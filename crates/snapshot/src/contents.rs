@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::alarm::Alarm;
+
 /// The contents of a snapshot without its keys and values.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Contents {
@@ -41,4 +43,14 @@ pub struct Member {
     pub client_urls: Vec<String>,
     /// Whether the member is a learner, which has no vote.
     pub is_learner: bool,
+}
+
+/// What a snapshot has beyond its [`Contents`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct Details {
+    /// The alarms in the database.
+    pub alarms: Vec<Alarm>,
+    /// The revision of the users and roles, which etcd counts separately from that of the keys.
+    pub auth_revision: Option<u64>,
 }

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::{
-    alarm::{Alarm, alarm},
-    contents::{Contents, Member},
+    alarm::alarm,
+    contents::{Contents, Details, Member},
     error::{Error, Result},
     revision::Revision,
 };
@@ -17,8 +17,9 @@ use crate::{
 /// The buckets whose entries are needed. For other buckets, only the number of entries is needed.
 pub(crate) const WANTED: [&str; 5] = ["alarm", "auth", "cluster", "members", "meta"];
 /// The keys that are needed, except in `alarm` and `members`, whose keys contain IDs.
-pub(crate) const NAMES: [&str; 7] = [
+pub(crate) const NAMES: [&str; 8] = [
     "authEnabled",
+    "authRevision",
     "clusterVersion",
     "consistent_index",
     "finishedCompactRev",
@@ -31,7 +32,7 @@ pub(crate) const NAMES: [&str; 7] = [
 pub(crate) struct Facts {
     pub(crate) scheduled: u64,
     pub(crate) finished: u64,
-    pub(crate) alarms: Vec<Alarm>,
+    pub(crate) details: Details,
     members: BTreeMap<u64, Member>,
     contents: Contents,
 }
@@ -53,7 +54,8 @@ impl Facts {
             ("meta", b"storageVersion") => self.contents.storage_version = Some(text(value)?),
             ("cluster", b"clusterVersion") => self.contents.cluster_version = Some(text(value)?),
             ("auth", b"authEnabled") => self.contents.auth_enabled = value == [1],
-            ("alarm", key) => self.alarms.extend(alarm(key)),
+            ("auth", b"authRevision") => self.details.auth_revision = number(value),
+            ("alarm", key) => self.details.alarms.extend(alarm(key)),
             ("members", key) => {
                 let member = member(key, value)?;
                 self.members.insert(member.id, member);

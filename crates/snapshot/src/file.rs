@@ -156,9 +156,9 @@ impl<R: Read> FileReader<R> {
             return Err(self.wrong_size(rest));
         }
         checker.push(if has_digest { &tail } else { &digest })?;
-        let (found, alarms) = checker.finish_with_alarms()?;
+        let (found, details) = checker.finish_with_details()?;
         let lost_meta = self.lost.map(|(page, _)| page);
-        Ok(CheckedFile { checked: found, digest, has_digest, alarms, lost_meta })
+        Ok(CheckedFile { checked: found, digest, has_digest, alarms: details.alarms, lost_meta })
     }
 
     /// Reads what follows the last block, so that the source reaches its end.

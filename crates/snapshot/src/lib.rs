@@ -37,7 +37,7 @@ mod varint;
 
 pub use alarm::{Alarm, AlarmKind};
 pub use checker::{Checked, Checker};
-pub use contents::{Contents, Member};
+pub use contents::{Contents, Details, Member};
 pub use database::Database;
 pub use database::accounts::{Accounts, Grant};
 pub use database::alarms::Patch;

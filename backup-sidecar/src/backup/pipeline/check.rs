@@ -2,11 +2,13 @@
 
 use archive::digest::Digest;
 use bytes::Bytes;
-use snapshot::{Checked, Checker, Hasher};
+use snapshot::{Checker, Hasher};
 use tokio::{
     sync::mpsc,
     task::{JoinHandle, spawn_blocking},
 };
+
+use super::Streamed;
 
 /// Each has at most 1 MiB.
 const MAX_WAITING: usize = 2;
@@ -22,16 +24,9 @@ enum Passing {
     Stored(Bytes),
 }
 
-/// The result for a good snapshot.
-pub(super) struct Found {
-    pub(super) checked: Checked,
-    pub(super) stored_size: u64,
-    pub(super) stored_sha256: Digest,
-}
-
 impl Check {
     /// Starts the thread. It ends when all clones of the sender are dropped, or at the first error.
-    pub(super) fn start() -> (Self, JoinHandle<Result<Found, snapshot::Error>>) {
+    pub(super) fn start() -> (Self, JoinHandle<Result<Streamed, snapshot::Error>>) {
         let (passing, arriving) = mpsc::channel(MAX_WAITING);
         (Self { passing }, spawn_blocking(move || run(arriving)))
     }
@@ -47,7 +42,7 @@ impl Check {
     }
 }
 
-fn run(mut arriving: mpsc::Receiver<Passing>) -> Result<Found, snapshot::Error> {
+fn run(mut arriving: mpsc::Receiver<Passing>) -> Result<Streamed, snapshot::Error> {
     let (mut checker, mut stored_size, mut stored) = (Checker::new(), 0_u64, Hasher::new());
     while let Some(passing) = arriving.blocking_recv() {
         match passing {
@@ -59,5 +54,11 @@ fn run(mut arriving: mpsc::Receiver<Passing>) -> Result<Found, snapshot::Error> 
             }
         }
     }
-    Ok(Found { checked: checker.finish()?, stored_size, stored_sha256: Digest::from(stored) })
+    let (found, details) = checker.finish_with_details()?;
+    Ok(Streamed {
+        checked: found,
+        auth_revision: details.auth_revision,
+        stored_size,
+        stored_sha256: Digest::from(stored),
+    })
 }

@@ -45,6 +45,8 @@ const FILE: &str = "file";
 const FOLLOWS: &str = "follows";
 /// The field of [`Manifest::lineage`], also in [`Manifest::unknown`].
 const LINEAGE: &str = "lineage";
+/// The field of [`Manifest::auth_revision`], also in [`Manifest::unknown`].
+const AUTH_REVISION: &str = "authRevision";
 /// The field of [`Manifest::attachments`], also in [`Manifest::unknown`].
 pub(crate) const ATTACHED: &str = "attachments";
 
@@ -362,6 +364,16 @@ impl Manifest {
         if let Ok(value) = serde_json::to_value(lineage) {
             self.unknown.insert(LINEAGE.to_owned(), value);
         }
+    }
+
+    /// The revision of the users and roles. `None` without authentication, for an import, or from an earlier release.
+    pub fn auth_revision(&self) -> Option<u64> {
+        self.unknown.get(AUTH_REVISION)?.as_u64()
+    }
+
+    /// Records the revision of the users and roles.
+    pub fn set_auth_revision(&mut self, revision: u64) {
+        self.unknown.insert(AUTH_REVISION.to_owned(), revision.into());
     }
 
     /// The manifest's bytes, ending in a line feed.

@@ -9,8 +9,7 @@ use super::{
     run::Run,
 };
 use crate::{
-    alarm::Alarm,
-    contents::Contents,
+    contents::{Contents, Details},
     error::{Error, Flaw, Result},
     facts::{Facts, WANTED},
     meta::Meta,
@@ -72,8 +71,8 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// Walks through all trees and returns the snapshot's contents and alarms.
-    pub(super) fn contents(mut self) -> Result<(Contents, Vec<Alarm>)> {
+    /// Walks through all trees and returns the snapshot's contents.
+    pub(super) fn contents(mut self) -> Result<(Contents, Details)> {
         self.freelist()?;
         self.walk(self.meta.root, 0, Of::Root)?;
         // `key` last: its live keys depend on the last compaction.
@@ -91,8 +90,8 @@ impl<'a> Tree<'a> {
         }
         let is_within = self.facts.scheduled > self.facts.finished;
         let live = self.live.filter(|_| !is_within).and_then(|live| u64::try_from(live).ok());
-        let alarms = std::mem::take(&mut self.facts.alarms);
-        Ok((self.facts.contents(self.last.main, live)?, alarms))
+        let details = std::mem::take(&mut self.facts.details);
+        Ok((self.facts.contents(self.last.main, live)?, details))
     }
 
     fn freelist(&mut self) -> Result<()> {
