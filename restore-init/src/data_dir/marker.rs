@@ -4,13 +4,15 @@
 //! before the directory gets its final name, so a directory with the marker is complete.
 
 use std::{
+    collections::BTreeSet,
     fs, io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
 use api::restore::RestoreReport;
-use serde::{Deserialize, Serialize};
+use archive_reader::Code;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::problem::RestoreError;
 
@@ -45,6 +47,13 @@ pub(crate) struct Marker {
     /// Whether the result is inexact only because the archive had no change log. Earlier releases did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lacks_only_log: Option<bool>,
+    #[serde(default, deserialize_with = "known_codes", skip_serializing_if = "Option::is_none")]
+    pub warning_codes: Option<BTreeSet<Code>>,
+}
+
+/// A code of a later release must not make the marker invalid.
+fn known_codes<'de, D: Deserializer<'de>>(from: D) -> Result<Option<BTreeSet<Code>>, D::Error> {
+    Ok(serde_json::from_value(serde_json::Value::deserialize(from)?).ok())
 }
 
 /// The position of the remark about each alarm, such as `NOSPACE`. The operator replaces those remarks.
@@ -128,6 +137,7 @@ pub(crate) fn mark(
     report: &RestoreReport,
     remarks: &[String],
     alarm_remarks: &AlarmRemarks,
+    warning_codes: Option<BTreeSet<Code>>,
     lacks_only_log: bool,
 ) -> Result<(), RestoreError> {
     let marker_of = Marker {
@@ -137,6 +147,7 @@ pub(crate) fn mark(
         remarks: remarks.to_vec(),
         alarm_remarks: alarm_remarks.clone(),
         lacks_only_log: Some(lacks_only_log),
+        warning_codes,
     };
     let bytes =
         serde_json::to_vec(&marker_of).map_err(|error| RestoreError::Other(error.into()))?;
@@ -152,6 +163,16 @@ mod tests {
     }
 
     #[test]
+    fn a_marker_is_read_with_known_unknown_and_no_warning_codes() {
+        let mut marker = serde_json::json!({"restoreId": "a", "report": RestoreReport::default()});
+        assert_eq!(Marker::deserialize(&marker).unwrap().warning_codes, None);
+        for (code, expected) in [("Alarm", Some([Code::Alarm].into())), ("Future", None)] {
+            marker["warningCodes"] = [code].into();
+            assert_eq!(Marker::deserialize(&marker).unwrap().warning_codes, expected);
+        }
+    }
+
+    #[test]
     fn other_flags_are_another_restore_if_the_marker_has_any() {
         let data = tempfile::tempdir().unwrap();
         fs::create_dir(data.path().join("member")).unwrap();
@@ -164,6 +185,7 @@ mod tests {
                 &RestoreReport::default(),
                 &[],
                 &AlarmRemarks::new(),
+                None,
                 false,
             )
             .unwrap();
@@ -179,8 +201,16 @@ mod tests {
         fs::create_dir_all(data.join("member")).unwrap();
         let error = check(&data, &id("plum", None)).unwrap_err().to_string();
         assert!(error.contains("is not empty (it holds member)"), "{error}");
-        mark(&data, &id("plum", None), &RestoreReport::default(), &[], &AlarmRemarks::new(), false)
-            .unwrap();
+        mark(
+            &data,
+            &id("plum", None),
+            &RestoreReport::default(),
+            &[],
+            &AlarmRemarks::new(),
+            None,
+            false,
+        )
+        .unwrap();
         assert!(matches!(check(&data, &id("plum", None)).unwrap(), State::Restored(..)));
         let error = check(&data, &id("fig", None)).unwrap_err().to_string();
         assert!(error.contains("another restore (plum)"), "{error}");

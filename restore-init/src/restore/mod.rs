@@ -75,6 +75,7 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
         refused::forget(&config.data_dir);
         report.was_restored_before(marker.report, marker.remarks);
         report.alarm_remarks = marker.alarm_remarks;
+        report.warning_codes = marker.warning_codes;
         report.add_remarks(since);
         return Ok(());
     }
@@ -137,6 +138,7 @@ async fn write(
             report.known(),
             report.remarks(),
             &report.alarm_remarks,
+            report.warning_codes.clone(),
             plan.lacks_only_log,
         )?;
         report.add_remarks(data_dir::owner::keep(&data, &config.data_dir).into_iter().collect());

@@ -25,7 +25,7 @@ pub(crate) struct Outcome {
     pub report: RestoreReport,
     /// Only if this run has restored the data.
     pub waited: Option<Waits>,
-    /// Only if this run has selected data.
+    /// Only if this run has selected data, or the marker has them.
     pub warning_codes: Option<BTreeSet<Code>>,
     pub alarm_remarks: AlarmRemarks,
     pub exit: u8,
@@ -39,7 +39,7 @@ pub(crate) struct Report {
     pub alarm_remarks: AlarmRemarks,
     /// The warnings that were printed.
     warned: Vec<String>,
-    warning_codes: Option<BTreeSet<Code>>,
+    pub warning_codes: Option<BTreeSet<Code>>,
     pub waits: Waits,
 }
 
