@@ -182,7 +182,8 @@ async fn change_key_and_password(site: &Site<'_>, cluster: &TestCluster) -> Resu
         };
         cluster.until("a backup with the new key", TIMEOUT, is_in_use).await?;
     }
-    until("root's new password", TIMEOUT, async || {
+    // A change of the backup policy does not make the operator read this Secret sooner.
+    until("root's new password", Duration::from_mins(5) + TIMEOUT, async || {
         let login = cluster.client().await?.try_login(&root).await?;
         Ok(Poll::ready_if(login == Login::Accepted, || format!("{login:?}")))
     })
