@@ -74,9 +74,11 @@ impl OverflowPages {
         }
         let is_record = |slot: &Slot| {
             let key = bytes.get(slot.at..slot.at + slot.key);
-            // The name of a role, such as `frontend_readonly`, may have the shape of a revision. No revision is so high.
-            let key = key.filter(|key| key.first().is_some_and(|first| *first < b' '));
-            !slot.is_bucket && key.is_some_and(|key| Revision::of(key).is_some())
+            // The name of a role, such as `frontend_readonly`, may have the shape of a revision. But no transaction has that
+            // many changes.
+            let revision = key.and_then(Revision::of);
+            !slot.is_bucket
+                && revision.is_some_and(|(revision, _)| u32::try_from(revision.sub).is_ok())
         };
         let fits = length <= MAX_PAGE_SIZE && self.memory() + length <= MAX_MEMORY;
         let is_passing = kind == Kind::Leaf && slots.first().is_some_and(is_record);
@@ -193,7 +195,7 @@ mod tests {
 
     #[test]
     fn a_large_role_whose_name_looks_like_a_revision_is_kept_whole() {
-        let record = Revision { main: 7, sub: 0 }.to_key(false);
+        let record = Revision { main: 1 << 62, sub: 0 }.to_key(false);
         for (key, wholes) in [(&b"frontend_readonly"[..], 1), (&record, 0)] {
             let slot =
                 Slot { index: 0, at: 0, key: key.len(), value: 80_000, is_bucket: false, child: 0 };
