@@ -13,15 +13,12 @@
 use std::pin::pin;
 
 use archive::{
-    digest::Digest,
     encoding::Encoding,
-    manifest::Manifest,
     store::{PART, Parts, Upload},
 };
 use bytes::Bytes;
 use encryption::Encryptor;
 use futures::{Stream, TryStreamExt};
-use snapshot::Checked;
 use tokio::sync::mpsc;
 
 use super::job::Progress;
@@ -29,31 +26,15 @@ use super::job::Progress;
 mod check;
 mod encrypt;
 mod rate_limit;
+mod streamed;
 
 use check::Check;
 
 pub(crate) use rate_limit::{Rate, RateLimiter};
+pub(crate) use streamed::Streamed;
 
 /// Gzip members that wait for the upload; each has at most 1 MiB.
 const MEMBERS_WAITING: usize = 2;
-
-/// A complete snapshot that was checked and uploaded.
-#[derive(Debug)]
-pub(crate) struct Streamed {
-    pub checked: Checked,
-    pub auth_revision: Option<u64>,
-    pub stored_size: u64,
-    pub stored_sha256: Digest,
-}
-
-impl Streamed {
-    /// Describes the stored object in the manifest.
-    pub(super) fn record(&self, manifest: &mut Manifest) {
-        let stored = &mut manifest.stored;
-        (stored.size, stored.sha256) = (self.stored_size, self.stored_sha256);
-        stored.encodings = Encoding::default().names();
-    }
-}
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StreamError {

@@ -8,7 +8,7 @@ use tokio::{
     task::{JoinHandle, spawn_blocking},
 };
 
-use super::Streamed;
+use super::streamed::Streamed;
 
 /// Each has at most 1 MiB.
 const MAX_WAITING: usize = 2;

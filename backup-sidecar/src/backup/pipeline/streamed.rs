@@ -1,0 +1,22 @@
+//! The result of the pipeline.
+
+use archive::{digest::Digest, encoding::Encoding, manifest::Manifest};
+use snapshot::Checked;
+
+/// A complete snapshot that was checked and uploaded.
+#[derive(Debug)]
+pub(crate) struct Streamed {
+    pub checked: Checked,
+    pub auth_revision: Option<u64>,
+    pub stored_size: u64,
+    pub stored_sha256: Digest,
+}
+
+impl Streamed {
+    /// Describes the stored object in the manifest.
+    pub(crate) fn record(&self, manifest: &mut Manifest) {
+        let stored = &mut manifest.stored;
+        (stored.size, stored.sha256) = (self.stored_size, self.stored_sha256);
+        stored.encodings = Encoding::default().names();
+    }
+}
