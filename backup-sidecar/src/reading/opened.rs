@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use archive::{
-    layout::LATEST,
+    layout::{ArchivePath, LATEST},
     location::StoreUrl,
     store::{Keyed, Store},
 };
@@ -116,6 +116,15 @@ impl Opened {
             self.reader.backup(id).await.map_err(|error| self.explain(error))?;
         skipped.iter().for_each(output::warn);
         Ok(backup)
+    }
+
+    /// Reads only this archive from now on, because another one may have a backup with the same ID.
+    pub fn narrow_to(&mut self, archive: &ArchivePath) {
+        let Some(store) = self.store.clone() else { return };
+        let scope =
+            Scope::new(Some(archive.namespace()), Some(archive.cluster()), Some(archive.uid()));
+        self.reader =
+            self.reader.narrowed(StoreSource::new(store, &self.reader.source().name(), scope));
     }
 
     /// For commands that read all of an archive without a plan.

@@ -178,3 +178,20 @@ async fn leaked_leases_are_counted() {
         assert!(text.contains(words), "{text}");
     }
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_latest_backup_is_measured_although_another_uid_has_its_id() {
+    let cluster = Cluster::start(Version::V3_6, 1).await;
+    let archive = eventually("two backups begin in the same second", async || {
+        let archive = Archive::in_a_folder();
+        tokio::join!(
+            archive.take(&cluster, &["--uid", "a"]),
+            archive.take(&cluster, &["--uid", "b"])
+        );
+        let ids = archive.ids().await;
+        (ids[0] == ids[1]).then_some(archive)
+    })
+    .await;
+    assert!(number(&archive.json(&["usage"]).await, "size") > 0);
+}

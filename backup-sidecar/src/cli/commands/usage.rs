@@ -59,8 +59,9 @@ pub(super) async fn run(args: UsageArgs) -> anyhow::Result<()> {
         namespace: args.object_namespace.as_deref().map(typed),
         top: args.top.into(),
     };
-    let opened = usage::open(&args.store, &args.scope).await?;
+    let mut opened = usage::open(&args.store, &args.scope).await?;
     let backup = opened.backup(&args.backup).await?;
+    opened.narrow_to(&backup.archive);
     let plan = opened.plan(Target::new(Some(backup.id), None)).await?;
     output::note(format!("using {plan}"));
     let later = Box::pin(later_changes(&opened, &plan)).await;
