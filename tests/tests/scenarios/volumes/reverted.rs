@@ -76,7 +76,11 @@ async fn a_revert_together_with_the_first_store_is_reported_and_a_restore_settle
         let [data, saved_data] = data_folders(sandbox).await?;
         let store = backup_volume(sandbox, "kv").await?.context("no backup volume")?.join("v1");
         let saved_store = saved_data.with_file_name("store");
-        Box::pin(while_stopped(&cluster, async { copy_folder(&data, &saved_data)?; copy_folder(&store, &saved_store) })).await?;
+        Box::pin(while_stopped(&cluster, async {
+            copy_folder(&data, &saved_data)?;
+            copy_folder(&store, &saved_store)
+        }))
+        .await?;
 
         let client = Box::pin(cluster.client()).await?;
         for _ in 0..21 {
@@ -90,7 +94,12 @@ async fn a_revert_together_with_the_first_store_is_reported_and_a_restore_settle
             Ok(if is_copied { Poll::Ready(()) } else { Poll::Pending(format!("{files:?}")) })
         })
         .await?;
-        Box::pin(while_stopped(&cluster, async { copy_folder(&saved_data, &data)?; copy_folder(&saved_store, &store)?; sandbox.kubectl(&["delete", "pod", "--now", "-l", SIDECARS], "").await.map(drop) })).await?;
+        Box::pin(while_stopped(&cluster, async {
+            copy_folder(&saved_data, &data)?;
+            copy_folder(&saved_store, &store)?;
+            sandbox.kubectl(&["delete", "pod", "--now", "-l", SIDECARS], "").await.map(drop)
+        }))
+        .await?;
         Box::pin(cluster.client()).await?.put(b"balance", b"newest").await?;
         cluster.condition_that("the revert", |it| it.reason == reason::NOT_RECOVERABLE).await?;
 
