@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::localkube::{Error, cache};
 
 /// The release's commit, and the tag of its image.
-pub const COMMIT: &str = "af83306d";
+pub const COMMIT: &str = "28d06b8e";
 
 /// The folder with the release's programs and `deploy`.
 pub fn folder() -> Result<PathBuf, Error> {

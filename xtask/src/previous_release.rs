@@ -15,8 +15,8 @@ use crate::test::tools;
 
 const LIMIT: Duration = Duration::from_hours(1);
 
-/// The last release that stored neither attachments nor a spec. Some tests still need its programs.
-const BEFORE_ATTACHMENTS: &str = "dfdbd306";
+/// Earlier releases whose programs some tests need: the last one without attachments, and the last without a lineage.
+const OLDER: [&str; 2] = ["dfdbd306", "af83306d"];
 
 /// The tests embed the paths of their source and programs, so they are built where they stay. Only what running them
 /// needs is kept. `programs` is a link to the folder in which they look for the programs.
@@ -54,15 +54,17 @@ pub(crate) async fn build(progress: &Progress) -> Result<()> {
     Box::pin(build_commit(COMMIT, folder()?, progress)).await
 }
 
-/// Also builds the programs of [`BEFORE_ATTACHMENTS`].
+/// Also builds the programs of [`OLDER`].
 pub(crate) async fn build_with_older(progress: &Progress) -> Result<()> {
-    let programs = cache::folder()?.join(format!("release-{BEFORE_ATTACHMENTS}"));
-    Box::pin(build_commit(BEFORE_ATTACHMENTS, programs, progress)).await?;
-    // Its tests are never run, and a hosted runner has no room for them.
-    let source = source_of(BEFORE_ATTACHMENTS)?;
-    if source.exists() {
-        std::fs::remove_dir_all(&source)
-            .with_context(|| format!("removing {}", source.display()))?;
+    for commit in OLDER {
+        let programs = cache::folder()?.join(format!("release-{commit}"));
+        Box::pin(build_commit(commit, programs, progress)).await?;
+        // Its tests are never run, and a hosted runner has no room for them.
+        let source = source_of(commit)?;
+        if source.exists() {
+            std::fs::remove_dir_all(&source)
+                .with_context(|| format!("removing {}", source.display()))?;
+        }
     }
     build(progress).await
 }

@@ -17,17 +17,21 @@ mod eb27553c;
 mod dfdbd306;
 #[rustfmt::skip]
 mod af83306d;
+#[rustfmt::skip]
+#[path = "28d06b8e.rs"]
+mod release_28d06b8e;
 
 use std::path::Path;
 
 use archive::digest::Digest;
 
 /// The files of releases, with their SHA-256.
-const FROZEN: [(&str, &str); 8] = [
+const FROZEN: [(&str, &str); 10] = [
     ("lists/dbf227e.txt", "33cc2eefaccfa99e1d50d15108ae02903f56d278f612518b240a9708b7b94c10"),
     ("lists/eb27553c.txt", "b7b9333bdebb64ea58ccf2998da705725604f729e46ad99ad826fb9b2956c169"),
     ("lists/dfdbd306.txt", "9c1c46bef73e8b434681bf391e4bafa527e78b03cee6e9977471b3f56a94edea"),
     ("lists/af83306d.txt", "e445b46c90861d814d989d7b0a96bdc75ec28a294b769a81e3b9eb08abcbda93"),
+    ("lists/28d06b8e.txt", "792df2298e183731fe60253e0e5a63fbe0851649e7e5521bca82c532c03df1a7"),
     (
         "tests/programs/dbf227e.rs",
         "d28f46daddbcfa13907df7d7ee81f2334cb6d25d07ff91d7e51554bbac5ad597",
@@ -43,6 +47,10 @@ const FROZEN: [(&str, &str); 8] = [
     (
         "tests/programs/af83306d.rs",
         "748bdbf1095f2f0ca8c65404dfa3a719958d6214149e187668effb597c03bc91",
+    ),
+    (
+        "tests/programs/28d06b8e.rs",
+        "3fb9adb86d37046fd5b35fa2a823d27fb381a97f814072526007a7cd2e6b54e7",
     ),
 ];
 
@@ -64,6 +72,11 @@ fn the_program_of_dfdbd306_runs() {
 #[test]
 fn the_program_of_af83306d_runs() {
     af83306d::main();
+}
+
+#[test]
+fn the_program_of_28d06b8e_runs() {
+    release_28d06b8e::main();
 }
 
 /// Any other file there would count as a release, and so allow a released type to grow.
