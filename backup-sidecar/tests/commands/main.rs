@@ -58,6 +58,6 @@ mod users;
 mod verifying;
 mod warnings;
 
-#[path = "../../../crates/snapshot/tests/support/restored.rs"]
+#[path = "../../../crates/snapshot/tests/database/support/restored.rs"]
 #[allow(dead_code, reason = "some of it is only for the other tests")]
 mod restored;

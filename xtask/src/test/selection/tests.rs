@@ -66,7 +66,7 @@ async fn a_library_selects_all_that_link_it_also_through_others() {
 
 #[tokio::test]
 async fn a_file_of_tests_selects_only_the_tests_that_use_it() {
-    let selection = select(&["crates/snapshot/tests/support/restored.rs"]).await;
+    let selection = select(&["crates/snapshot/tests/database/support/restored.rs"]).await;
     assert_eq!(packages(&selection), ["etcd-backup-sidecar", "snapshot"]);
     assert_eq!(selection.on_kubernetes(), None);
     let scenarios = select(&["tests/tests/scenarios/resize.rs"]).await.on_kubernetes().unwrap();

@@ -1,20 +1,12 @@
 //! Databases that are rebuilt: random trees and histories, with and without a change log.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "tests fail by panicking"
-)]
-
-mod support;
-
 use proptest::{collection::vec, prelude::*, sample::Index};
 use snapshot::{
     Record,
     build::{self, Builder, Change, Options},
 };
-use support::{
+
+use crate::support::{
     cases::{Cut, branches_with_one_child, cut, hash, open, rebuilt, revisions, written},
     checked,
     history::History,
@@ -55,7 +47,7 @@ fn write(buckets: &Buckets, page_size: u32) -> Vec<u8> {
 }
 
 proptest! {
-    #![proptest_config(support::cases::config(150))]
+    #![proptest_config(crate::support::cases::config(150))]
 
     #[test]
     fn any_tree_is_whole_and_holds_every_row(mut buckets in buckets(), power in 10u32..17, seed: u64) {

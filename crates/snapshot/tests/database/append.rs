@@ -1,20 +1,14 @@
 //! Databases that are continued in their own file.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "tests fail by panicking"
-)]
-
-mod support;
-
 use std::collections::BTreeMap;
 
 use proptest::{prelude::*, sample::Index};
 use sha2::{Digest, Sha256};
 use snapshot::build::{self, Appended, Change, Entry, NewCluster, Options, UNKNOWN_TTL};
-use support::{
+use tempfile::NamedTempFile;
+use testbed::programs::Version;
+
+use crate::support::{
     cases::{
         Cut, branches_with_one_child, cut, cut_with_pages, hash, open, rebuilt, revisions, written,
     },
@@ -23,8 +17,6 @@ use support::{
     live,
     writer::{Buckets, Random, Writer},
 };
-use tempfile::NamedTempFile;
-use testbed::programs::Version;
 
 const KEEP: Options = Options { keep_revisions: true };
 
@@ -57,7 +49,7 @@ fn cluster() -> NewCluster {
 }
 
 proptest! {
-    #![proptest_config(support::cases::config(160))]
+    #![proptest_config(crate::support::cases::config(160))]
 
     #[test]
     fn appending_gives_the_rows_of_a_rebuild_in_a_sound_tree(

@@ -1,17 +1,9 @@
 //! Files with random trees, histories and free pages, and what random damage does to them.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "tests fail by panicking"
-)]
-
-mod support;
-
 use proptest::{collection::vec, option, prelude::*, sample::Index};
 use snapshot::{Checker, Database};
-use support::{
+
+use crate::support::{
     checked, contents,
     history::{Change, History},
     writer::{Random, Writer, reseal},
@@ -28,7 +20,7 @@ fn page_sizes() -> impl Strategy<Value = usize> {
 }
 
 proptest! {
-    #![proptest_config(support::cases::config(300))]
+    #![proptest_config(crate::support::cases::config(300))]
 
     #[test]
     fn any_history_is_read_whole_by_both(

@@ -1,14 +1,5 @@
 //! A real etcd with many changes, and the status that etcdutl prints for its snapshots.
 
-#![allow(
-    dead_code,
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::large_futures,
-    reason = "this is a part of tests, of which each uses a part"
-)]
-
 pub mod cases;
 pub mod history;
 pub mod restored;

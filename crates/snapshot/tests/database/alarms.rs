@@ -1,16 +1,8 @@
 //! Alarms are read from a database, and are removed without any other change to the database.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "tests fail by panicking"
-)]
-
-mod support;
-
 use snapshot::{Alarm, AlarmKind, Database, FileReader, Patch};
-use support::writer::{Buckets, Random, Writer};
+
+use crate::support::writer::{Buckets, Random, Writer};
 
 /// The key of an alarm: the member's ID and the alarm type.
 fn key(member: u8, kind: u8) -> Vec<u8> {

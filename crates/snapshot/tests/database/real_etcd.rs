@@ -1,20 +1,11 @@
 //! Snapshots of real etcd: the reader agrees with etcdutl, and the checker with the reader.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::large_futures,
-    reason = "tests fail by panicking"
-)]
-
-mod support;
-
 use etcd::MemberId;
 use serde_json::json;
 use snapshot::Database;
-use support::{Etcd, checked, contents};
 use testbed::{on_each_version, programs::Version, until};
+
+use crate::support::{Etcd, checked, contents};
 
 on_each_version! {
     a_snapshot_of_any_history_reads_as_etcdutl_reads_it,

@@ -1,23 +1,14 @@
 //! Databases that are rebuilt as they were at a revision, on real etcd.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::large_futures,
-    reason = "tests fail by panicking"
-)]
-
-mod support;
-
 use std::time::Duration;
 
 use snapshot::{
     Database, Record,
     build::{Options, Rebuilt, no_log, rebuild},
 };
-use support::{Etcd, checked, contents, restored::Restored, writer::Random};
 use testbed::{on_each_version, programs::Version};
+
+use crate::support::{Etcd, checked, contents, restored::Restored, writer::Random};
 
 on_each_version! {
     any_revision_since_the_compaction_comes_back_as_it_was,

@@ -1,16 +1,8 @@
 //! Damaged files: each must be refused with the right error.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "tests fail by panicking"
-)]
-
-mod support;
-
 use snapshot::{Error, Flaw, MetaFlaw};
-use support::{
+
+use crate::support::{
     checked, contents,
     history::History,
     writer::{Random, Writer, fnv1a, reseal},

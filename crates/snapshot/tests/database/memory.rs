@@ -1,16 +1,8 @@
 //! The memory that the checker needs for a gigabyte.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "tests fail by panicking"
-)]
-
-mod support;
-
 use snapshot::{Checker, Error};
-use support::{
+
+use crate::support::{
     history::varint,
     writer::{Random, meta},
 };
