@@ -243,18 +243,18 @@ impl TestCluster {
     /// As [`TestCluster::ready`], with another time limit.
     pub async fn ready_within(&self, size: usize, limit: Duration) -> Result<ReadyCluster> {
         let what = format!("{} with {size} members", self.name);
-        until(&what, limit, async || match self.read_ready(size).await {
-            Ok(ready) => Ok(Poll::Ready(ready)),
-            Err(error) => {
-                let status = self.status().await.map(|status| summary(&status));
-                Ok(Poll::Pending(format!("{error:#}; {}", status.unwrap_or_default())))
-            }
+        until(&what, limit, async || {
+            let cluster = self.get().await?;
+            let status = cluster.status.as_ref().map(summary).unwrap_or_default();
+            Ok(match Box::pin(self.check_ready(cluster, size)).await {
+                Ok(ready) => Poll::Ready(ready),
+                Err(error) => Poll::Pending(format!("{error:#}; {status}")),
+            })
         })
         .await
     }
 
-    async fn read_ready(&self, size: usize) -> Result<ReadyCluster> {
-        let cluster = self.get().await?;
+    async fn check_ready(&self, cluster: Cluster, size: usize) -> Result<ReadyCluster> {
         let status = cluster.status.unwrap_or_default();
         ensure!(status.phase == Some(Phase::Running), "the phase is not Running");
         let is_new = status.observed_generation == cluster.metadata.generation;

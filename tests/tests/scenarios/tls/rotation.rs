@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use api::objects;
+use k8s_openapi::{ByteString, api::core::v1::Secret};
 use serde_json::json;
-use tests::scenario::{Poll, Sandbox, StrictWriter, TestCluster, namespaced_operator, until};
+use tests::scenario::{
+    Poll, Sandbox, StrictWriter, TestCluster, namespaced_operator, request, until,
+};
 
 use super::{all_present_new_certificates, presented_certificates};
 use crate::data::backup_now;
@@ -102,12 +105,12 @@ async fn rotated(sandbox: &Sandbox, cluster: &TestCluster, life: Duration) -> Re
 }
 
 /// The certificates of both authorities, and those that they signed for members.
-async fn certificates(sandbox: &Sandbox, cluster: &str) -> Result<Vec<String>> {
-    let secrets = [objects::peer_ca, objects::client_ca, objects::peer_tls, objects::server_tls];
-    let [a, b, c, d] = secrets.map(|name| name(cluster));
-    let path = r"jsonpath={.items[*].data.tls\.crt}";
-    let found = sandbox.kubectl(&["get", "secret", &a, &b, &c, &d, "-o", path], "").await?;
-    let all: Vec<_> = found.split_whitespace().map(str::to_owned).collect();
-    ensure!(all.len() == secrets.len(), "{} certificates", all.len());
+async fn certificates(sandbox: &Sandbox, cluster: &str) -> Result<Vec<ByteString>> {
+    let mut all = Vec::new();
+    for name in [objects::peer_ca, objects::client_ca, objects::peer_tls, objects::server_tls] {
+        let secret = request(sandbox.api::<Secret>().get(&name(cluster))).await?;
+        let certificate = secret.data.unwrap_or_default().remove("tls.crt");
+        all.push(certificate.filter(|it| !it.0.is_empty()).context("a certificate is missing")?);
+    }
     Ok(all)
 }
