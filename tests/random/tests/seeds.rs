@@ -81,6 +81,14 @@ async fn new_seeds() {
     run("new", &["--minutes=10".to_owned()]);
 }
 
+/// CI's run of the central rule of `--service`. The plan has no fault, so the status must turn green.
+#[test]
+#[ignore = "needs etcd"]
+fn a_green_service_survives_a_disaster() {
+    let plan = format!("--replay={PACKAGE}/service/routine-work.json");
+    run("disaster", &["--service".to_owned(), plan]);
+}
+
 /// Each of these runs waits for minutes, so only `cargo xtask test --all` has them.
 mod service {
     use super::*;
