@@ -1,5 +1,5 @@
 # The image of the operator, with the programs for the pods that it makes. Any builder makes it from the sources:
-#   docker buildx build --file Containerfile --platform linux/amd64,linux/arm64 --tag REGISTRY/etcd-operator:TAG --push .
+#   docker build --file Containerfile --tag REGISTRY/etcd-operator:TAG .
 #   podman build --tag etcd-operator:dev .
 # `cargo xtask images` puts programs that are compiled by then in the place of the stage `build`.
 

@@ -21,6 +21,8 @@ use std::{
 };
 
 use ::tests::command::command;
+use ::tests::localkube::programs;
+use ::tests::progress::Progress;
 use anyhow::{Context, Result, bail};
 use serde_json::json;
 
@@ -61,13 +63,28 @@ pub(crate) fn run(check: bool) -> Result<()> {
 /// Like [`run`], but also runs Helm for the steps of a restore, and builds the binaries for the pages about commands and metrics.
 pub(crate) async fn run_all(check: bool) -> Result<()> {
     run(check)?;
-    write_or_compare(&docs(), ::tests::restore_steps::pages().await?, check)?;
     let mut build = command("cargo");
     build.args(["build", "--workspace", "--bins"]).current_dir(env!("CARGO_MANIFEST_DIR"));
     ::tests::command::run(&mut build, BUILD_TIMEOUT).await?;
     let xtask = std::env::current_exe()?;
     let binaries = xtask.parent().context("xtask is in no folder")?;
-    write_or_compare(&docs(), pages_from(binaries).await?, check)
+    write_or_compare(&docs(), pages_from(binaries).await?, check)?;
+    Box::pin(restore_steps(check)).await
+}
+
+/// Few changes affect these steps, so a machine that cannot install Helm only gets a warning. CI compares them.
+async fn restore_steps(check: bool) -> Result<()> {
+    match programs::helm(&Progress::new()).await {
+        Ok(_) => write_or_compare(&docs(), ::tests::restore_steps::pages().await?, check),
+        Err(error) if check => Err(error).context("installing Helm, which needs Go or micromamba"),
+        Err(error) => {
+            eprintln!(
+                "cannot install Helm: {error}\nwarning: the restore steps in docs/kubeadm.md were not updated. If you \
+                 have changed the chart etcd-backup, install Go or micromamba, and run this again"
+            );
+            Ok(())
+        }
+    }
 }
 
 async fn pages_from(binaries: &Path) -> Result<Vec<File>> {
