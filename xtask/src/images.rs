@@ -68,17 +68,18 @@ pub(crate) async fn pack(folder: &Path, tag: &str, progress: &Progress) -> Resul
 
 /// Builds the kubectl plugin beside this program, where [`::tests::plugin`] finds it.
 pub(crate) async fn plugin(progress: &Progress) -> Result<()> {
-    let mut cargo = cargo_build(Profile::Dev);
-    let building = command::run(cargo.args(["--bin", ::tests::plugin::NAME]), BUILD_LIMIT);
-    progress.step("compile the kubectl plugin", Duration::from_secs(10), building).await?;
-    Ok(())
+    binaries(&[::tests::plugin::NAME], progress).await
 }
 
-/// Builds `etcd-backup-sidecar` beside this program, to run its commands on this machine.
-pub(crate) async fn sidecar(progress: &Progress) -> Result<()> {
+/// Builds some of our binaries beside this program, to run them on this machine.
+pub(crate) async fn binaries(names: &[&str], progress: &Progress) -> Result<()> {
+    let folder = programs_folder(Profile::Dev)?;
+    let stale = names.iter().filter(|name| is_fresh(&folder.join(name)) != Some(true));
+    let expected: Duration = stale.map(|_| Duration::from_mins(2)).sum();
     let mut cargo = cargo_build(Profile::Dev);
-    let building = command::run(cargo.args(["--bin", "etcd-backup-sidecar"]), BUILD_LIMIT);
-    progress.step("compile etcd-backup-sidecar", Duration::from_mins(1), building).await?;
+    cargo.args(names.iter().flat_map(|name| ["--bin", name]));
+    let step = format!("compile {}", names.join(" and "));
+    progress.step(&step, expected, command::run(&mut cargo, BUILD_LIMIT)).await?;
     Ok(())
 }
 

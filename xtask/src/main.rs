@@ -24,6 +24,7 @@ mod kube;
 mod kube_schema;
 #[cfg(test)]
 mod links;
+mod machine;
 mod manifests;
 mod page;
 mod previous_release;
@@ -52,7 +53,7 @@ enum Task {
         #[arg(long, conflicts_with = "dev")]
         try_arm64: bool,
     },
-    /// Show the operator: a cluster on a real Kubernetes, and what happens when parts of it fail
+    /// Lose data and get it back: on a real Kubernetes if this machine can run one, and otherwise without
     Demo(demo::Options),
     /// Measure how fast clusters start and heal and what the operator costs, beside the goals
     #[cfg(any(test, feature = "bench"))]
@@ -60,14 +61,10 @@ enum Task {
     Bench(bench::Bench),
     /// Measure how fast clusters start and heal and what the operator costs, beside the goals
     #[cfg(not(any(test, feature = "bench")))]
-    #[command(disable_help_flag = true)]
-    Bench {
-        #[arg(allow_hyphen_values = true)]
-        arguments: Vec<std::ffi::OsString>,
-    },
+    Bench,
     Soak(soak::Options),
     Fuzz(fuzz::Options),
-    /// Check and test everything, as CI does
+    /// Run CI's checks and tests, as far as this machine allows
     Test(test::Options),
     /// Write the generated files: the CRDs, install.yaml, the Helm charts' templates and the reference pages
     #[command(alias = "crds")]
@@ -99,7 +96,9 @@ async fn main() -> ExitCode {
         #[cfg(any(test, feature = "bench"))]
         Task::Bench(bench) => Box::pin(bench.run()).await,
         #[cfg(not(any(test, feature = "bench")))]
-        Task::Bench { arguments } => with_benchmarks(&arguments),
+        Task::Bench => {
+            Err(anyhow::anyhow!("this build has no benchmarks; run `cargo xtask bench`"))
+        }
         Task::Soak(options) => Box::pin(soak::run(options)).await,
         Task::Fuzz(options) => Box::pin(fuzz::run(options)).await,
         Task::Test(options) => Box::pin(test::run(options)).await,
@@ -111,15 +110,6 @@ async fn main() -> ExitCode {
         eprintln!("error: {error:#}");
         ExitCode::FAILURE
     })
-}
-
-/// Replaces this process by a build of it that has the benchmarks.
-#[cfg(not(any(test, feature = "bench")))]
-fn with_benchmarks(arguments: &[std::ffi::OsString]) -> anyhow::Result<ExitCode> {
-    use std::os::unix::process::CommandExt;
-    let mut cargo = std::process::Command::new("cargo");
-    cargo.args(["run", "--bin", "xtask", "--features", "xtask/bench", "--", "bench"]);
-    Err(anyhow::Error::from(cargo.args(arguments).exec()).context("starting cargo"))
 }
 
 fn done((): ()) -> ExitCode {

@@ -87,10 +87,9 @@ impl Process {
         let log = self.folder.join(format!("{}.log", self.place.name));
         let log = File::options().create(true).append(true).open(log).unwrap();
         let mut etcd = Command::new(self.version.program("etcd"));
-        // nextest runs many tests at once, and these settings save about a third of their CPU time. A killed etcd still
-        // loses nothing. Benchmarks must keep the defaults.
+        // nextest runs many tests on one disk. A killed etcd still loses nothing. Benchmarks must keep the default.
         if std::env::var_os("NEXTEST").is_some() {
-            etcd.arg("--unsafe-no-fsync").env("GOMAXPROCS", "1");
+            etcd.arg("--unsafe-no-fsync");
         }
         let child = etcd
             .args(["--name", &self.place.name])
@@ -144,7 +143,9 @@ impl Drop for Process {
 
 /// Sends a signal by name to one process. After `STOP` it waits for all threads, which a busy machine stops one by one.
 pub fn send_signal(id: u32, name: &str) {
-    let sent = Command::new("kill").args([&format!("-{name}"), &id.to_string()]).status().unwrap();
+    // The shell has `kill` built in. Small container images lack the program.
+    let sent =
+        Command::new("/bin/sh").arg("-c").arg(format!("kill -{name} {id}")).status().unwrap();
     assert!(sent.success(), "no process {id} to send SIG{name} to");
     let begun = Instant::now();
     while name == "STOP" && !is_stopped(id) {

@@ -28,7 +28,7 @@ impl Version {
         let path = folder.join(name);
         assert!(
             path.is_file(),
-            "{} is missing: run `cargo xtask kube up` once, which builds it, or set {variable} to a \
+            "{} is missing: run `cargo xtask test` once, which builds it, or set {variable} to a \
              folder that holds etcd, etcdctl and etcdutl {}",
             path.display(),
             self.minor(),
@@ -58,7 +58,7 @@ pub fn of_release(commit: &str, name: &str) -> PathBuf {
     path
 }
 
-/// The path of Debian's `age` or `age-keygen`. Panics with instructions if the program is missing.
+/// The path of `age` or `age-keygen`. Panics with instructions if the program is missing.
 pub fn age(name: &str) -> PathBuf {
     let path = cache().join("tools/age/usr/bin").join(name);
     assert!(path.is_file(), "{} is missing: run `cargo xtask test`", path.display());

@@ -31,7 +31,8 @@ pub struct Reply {
 }
 
 impl StoreProcess {
-    /// `configure` gets the address and the folder. The process inherits only `PATH`, so no proxy or credentials.
+    /// `configure` gets the address and the folder. The process inherits only `PATH` and Go's tuning, so
+    /// no proxy or credentials.
     pub(crate) fn start(
         program: &Path,
         configure: impl FnOnce(&mut Command, SocketAddr, &Path),
@@ -41,7 +42,9 @@ impl StoreProcess {
         let (address, folder) = (free.unwrap().local_addr().unwrap(), tempfile::tempdir().unwrap());
         let mut command = Command::new(program);
         command.env_clear().env("HOME", folder.path()).current_dir(folder.path());
-        command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        for name in ["PATH", "GOMAXPROCS", "GOGC"] {
+            command.envs(std::env::var_os(name).map(|value| (name, value)));
+        }
         configure(&mut command, address, folder.path());
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
         Self { address, child, _folder: folder }

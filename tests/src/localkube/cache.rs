@@ -57,12 +57,22 @@ where
     if finished.is_dir() {
         return Ok(finished);
     }
-    let draft = finished.with_added_extension("unfinished");
-    files::remove_all(&draft)?;
-    files::make_dir(&draft)?;
-    make(draft.clone()).await?;
-    std::fs::rename(&draft, &finished).map_err(Error::file("rename to", &finished))?;
+    let draft = Draft(finished.with_added_extension("unfinished"));
+    files::remove_all(&draft.0)?;
+    files::make_dir(&draft.0)?;
+    make(draft.0.clone()).await?;
+    std::fs::rename(&draft.0, &finished).map_err(Error::file("rename to", &finished))?;
     Ok(finished)
+}
+
+/// A folder that is removed if its build fails or is cancelled.
+struct Draft(PathBuf);
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        // If this fails, the next build removes it.
+        files::remove_all(&self.0).ok();
+    }
 }
 
 /// Points `link` at `target` atomically, so the link is never missing.
@@ -124,6 +134,10 @@ mod tests {
         };
         folder_made_once(finished.clone(), half).await.unwrap_err();
         assert!(!finished.exists());
+        let draft = finished.with_added_extension("unfinished");
+        assert!(!draft.exists());
+        // A killed build does leave its draft.
+        files::write(draft.join("half"), "").unwrap();
         let whole = |draft: PathBuf| async move { files::write(draft.join("whole"), "") };
         folder_made_once(finished.clone(), whole).await.unwrap();
         assert!(finished.join("whole").exists());

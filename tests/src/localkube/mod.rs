@@ -5,6 +5,7 @@
 //! run inside its control namespace, find it by [`LocalKube::attach`] and inject [faults]. Nothing in it can reach, or
 //! be reached from, anything outside of the machine.
 
+pub mod age;
 mod built;
 pub mod cache;
 mod cgroup;

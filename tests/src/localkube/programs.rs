@@ -146,7 +146,7 @@ pub async fn build_for(
 ) -> Result<Programs, Error> {
     let (etcd, etcd_tools) = match versions {
         Etcd::Default => {
-            let tools = etcd("etcd-3.6").built(progress).await?;
+            let tools = default_etcd(progress).await?;
             (vec![tools.clone()], tools)
         }
         Etcd::All | Etcd::Scenarios => {
@@ -178,6 +178,16 @@ pub fn expected(versions: Etcd) -> Result<Duration, Error> {
     };
     let kubernetes = conda::KUBERNETES.expected()?.unwrap_or(KUBERNETES.remaining()?);
     etcd.iter().map(|folder| self::etcd(folder).remaining()).chain([Ok(kubernetes)]).sum()
+}
+
+/// The etcd of a cluster whose spec names no version.
+pub async fn default_etcd(progress: &Progress) -> Result<Built, Error> {
+    etcd("etcd-3.6").built(progress).await
+}
+
+/// Whether [`default_etcd`] is in the cache, so that it needs no Go.
+pub fn has_default_etcd() -> Result<bool, Error> {
+    Ok(etcd("etcd-3.6").remaining()?.is_zero())
 }
 
 /// etcd 3.5, 3.6 and 3.7 alone, for tests that need no Kubernetes.
@@ -251,7 +261,7 @@ impl Source {
 
     async fn build_all(&self, source: &Path, version: &str, draft: PathBuf) -> Result<(), Error> {
         for (package, output) in self.builds {
-            self.go_build(source, version, package, &draft.join(output)).await?;
+            self.go_build(source, version, package, &draft, output).await?;
         }
         Ok(())
     }
@@ -261,7 +271,8 @@ impl Source {
         source: &Path,
         version: &str,
         package: &str,
-        output: &Path,
+        draft: &Path,
+        output: &str,
     ) -> Result<(), Error> {
         // The build has the lowest priority, because `cargo xtask test` runs at the same time.
         let mut go = command("nice");
@@ -272,7 +283,9 @@ impl Source {
         go.env("GOGC", "400");
         go.args(["build", "-trimpath", "-ldflags", &self.linker_flags(version)]);
         go.arg(format!("-gcflags=all={}", self.compiler_flags));
-        go.arg("-o").arg(output).arg(package);
+        // The temporary files of an interrupted build are then removed with its draft.
+        go.env("GOTMPDIR", draft);
+        go.arg("-o").arg(draft.join(output)).arg(package);
         run(&mut go, BUILD_LIMIT).await?;
         Ok(())
     }

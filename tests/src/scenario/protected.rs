@@ -15,7 +15,7 @@ use super::data::lose;
 use super::sandbox::Sandbox;
 use super::wait::{Poll, until};
 use crate::command::{command, run};
-use crate::localkube::packages;
+use crate::localkube::age;
 use crate::progress::Progress;
 
 /// The bucket of the copy.
@@ -130,8 +130,8 @@ pub async fn drill(
     .await
 }
 
-/// Runs one of Debian's age programs.
+/// Runs `age` or `age-keygen`.
 pub async fn age(program: &str, args: &[&Path]) -> Result<String> {
-    let folder = packages::unpacked("age", &Progress::Silent).await?;
-    Ok(run(command(folder.join("usr/bin").join(program)).args(args), LIMIT).await?)
+    let folder = age::install(&Progress::Silent).await?;
+    Ok(run(command(folder.join(program)).args(args), LIMIT).await?)
 }

@@ -45,7 +45,7 @@ pub(super) async fn show(
     let progress = ::tests::progress::Progress::new();
     crate::images::plugin(&progress).await?;
     if backups != Backups::LeftOut {
-        crate::images::sidecar(&progress).await?;
+        crate::images::binaries(&["etcd-backup-sidecar"], &progress).await?;
     }
     let kustomization = kustomization(images)?;
     let setup = Setup::at(&client, context, &kustomization, backups).encrypted(is_encrypted);

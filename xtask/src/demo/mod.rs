@@ -6,7 +6,8 @@
 //! table        <──── its rows ─────┘
 //! ```
 //!
-//! With `--context` everything runs outside, on a Kubernetes of the user's.
+//! With `--context` everything runs outside, on a Kubernetes of the user's. A machine that cannot run the local
+//! Kubernetes gets the demo in [`small`].
 
 mod context;
 mod demo_cluster;
@@ -17,14 +18,16 @@ mod mistake;
 mod parts;
 mod report;
 mod setup;
+mod small;
 mod stored_backups;
 mod worst_day;
 
 use std::process::ExitCode;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use testbed::s3::VERSION;
 
+use crate::machine::Need;
 use report::Report;
 use setup::Backups;
 
@@ -47,7 +50,14 @@ What it shows, on a real Kubernetes, while a client writes all the time:
 It ends with a table of what was done, how long each step took and what came out, and removes
 what it made. The exit code is 0 only if every step came out as it should.
 
+The local Kubernetes needs root on Debian 12. Any other Linux gets the demo of --no-kubernetes:
+a real etcd on loopback is backed up, a deleted prefix is put back, and a destroyed data
+directory is restored and compared. It prints each command, so it is also a tutorial. It takes
+etcd from PATH if that version is supported, and otherwise builds it with Go.
+
 Examples:
+  Without Kubernetes or root, and with the history page at the end
+    cargo xtask demo --no-kubernetes --keep
   On this machine: builds what is missing, and takes about 4 minutes after that
     cargo xtask demo
   The same, and leaves it all up for you to look at
@@ -66,6 +76,9 @@ pub(crate) struct Options {
     /// Leave everything running at the end and print how to look at it
     #[arg(long)]
     keep: bool,
+    /// Run a small demo with etcd and our binaries on loopback. It needs no root
+    #[arg(long, conflicts_with_all = ["no_backups", "tls", "context", "s3_image", "inside"])]
+    no_kubernetes: bool,
     /// Leave out backups and all steps that need one
     #[arg(long)]
     no_backups: bool,
@@ -94,6 +107,23 @@ pub(crate) struct Options {
 }
 
 impl Options {
+    /// Whether to run the demo without Kubernetes. Fails if a flag needs a Kubernetes that cannot run here.
+    async fn is_small(&self) -> Result<bool> {
+        if self.no_kubernetes || self.context.is_some() {
+            return Ok(self.no_kubernetes);
+        }
+        let Some(why) = Need::Kubernetes.obstacle().await else { return Ok(false) };
+        if self.tls || self.backups() != Backups::Local {
+            bail!(
+                "this machine cannot run the local Kubernetes: {why}. Pass --context, or omit --tls, --no-backups and \
+                 --s3-image to run the demo without Kubernetes"
+            );
+        }
+        eprintln!("This machine cannot run the local Kubernetes: {why}.");
+        eprintln!("The demo runs without Kubernetes instead, as with --no-kubernetes.");
+        Ok(true)
+    }
+
     fn backups(&self) -> Backups {
         let public = || format!("docker.io/chrislusf/seaweedfs:{VERSION}");
         match &self.s3_image {
@@ -110,6 +140,9 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode> {
     let backups = options.backups();
     if options.inside {
         return Box::pin(local::inside(options.keep, options.tls, backups)).await;
+    }
+    if options.is_small().await? {
+        return Box::pin(small::show(options.keep)).await.map(|()| ExitCode::SUCCESS);
     }
     let mut report = Report::default();
     let outcome = match (&options.context, &options.operator_image) {

@@ -11,27 +11,37 @@ use anyhow::{Context, Result, ensure};
 use super::commands::cargo;
 use super::stage::Stages;
 use super::{nextest, tools};
+use crate::machine::{Machine, Need};
 
-/// The variable that `.ci/run` sets, and the script that it names.
-const WRAPPER: (&str, &str) = ("RUSTC_WORKSPACE_WRAPPER", ".ci/lint-and-compile");
+/// The variable that `xtask/start` sets, and the script that it names.
+const WRAPPER: (&str, &str) = ("RUSTC_WORKSPACE_WRAPPER", "xtask/start/lint-and-compile");
 
-pub(super) async fn all(stages: &mut Stages) -> Result<()> {
+pub(super) async fn all(stages: &mut Stages, machine: &Machine) -> Result<()> {
     format(stages).await?;
-    // The files are named because actionlint finds them only beside a folder `.git`, which a worktree does not
-    // have.
-    let folder = workspace().join(".github/workflows");
-    let mut actionlint = command(programs::actionlint(&Progress::Silent).await?);
-    actionlint.current_dir(&folder).args(["-shellcheck=", "-pyflakes="]);
-    stages.command("workflows", actionlint.args(files_in(&folder)?)).await?;
+    let name = "workflows";
+    if stages.left_out.allows_check(machine, Need::Go, name) {
+        // The files are named because actionlint finds them only beside a folder `.git`, which a worktree does not
+        // have.
+        let folder = workspace().join(".github/workflows");
+        let mut actionlint = command(programs::actionlint(&Progress::Silent).await?);
+        actionlint.current_dir(&folder).args(["-shellcheck=", "-pyflakes="]);
+        stages.command(name, actionlint.args(files_in(&folder)?)).await?;
+    }
     let generated = async { crate::manifests::run(true) };
     stages.work("generated files", "cargo xtask manifests --check", generated).await?;
-    let page = crate::page::run(true, &Progress::Silent);
-    stages.work("the history page's scripts", "cargo xtask page --check", page).await?;
+    let name = "the history page's scripts";
+    if stages.left_out.allows_check(machine, Need::Node, name) {
+        let page = crate::page::run(true, &Progress::Silent);
+        stages.work(name, "cargo xtask page --check", page).await?;
+    }
     let tree = "cargo tree --workspace --locked --invert ring";
     stages.work("one TLS provider", tree, check_tls_provider()).await?;
-    let mut deny = command(tools::deny(&Progress::Silent).await?);
-    deny.current_dir(workspace()).args(["--workspace", "check", "--hide-inclusion-graph"]);
-    stages.command("licences and sources", deny.args(["licenses", "bans", "sources"])).await?;
+    let name = "licences and sources";
+    if stages.left_out.allows_check(machine, Need::Pip, name) {
+        let mut deny = command(tools::deny(&Progress::Silent).await?);
+        deny.current_dir(workspace()).args(["--workspace", "check", "--hide-inclusion-graph"]);
+        stages.command(name, deny.args(["licenses", "bans", "sources"])).await?;
+    }
     lints(stages).await?;
     // The fuzz targets are a workspace of their own.
     let mut fuzz = cargo(&["check", "--manifest-path", "tests/fuzz/Cargo.toml", "--locked"]);
@@ -45,7 +55,7 @@ pub(super) async fn format(stages: &mut Stages) -> Result<()> {
 }
 
 pub(super) async fn lints(stages: &mut Stages) -> Result<()> {
-    // With CI's wrapper, compiling a crate also lints it.
+    // With the wrapper, compiling a crate also lints it.
     if std::env::var_os(WRAPPER.0).is_some_and(|path| Path::new(&path).ends_with(WRAPPER.1)) {
         stages.command("lint and compile the tests", &mut nextest::compile()).await?;
         let mut rest = cargo(&["build", "--workspace", "--locked", "--all-targets"]);

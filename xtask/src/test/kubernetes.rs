@@ -15,6 +15,7 @@ use tokio::process::Command;
 pub(super) async fn install_packages(progress: &Progress) -> Result<()> {
     packages::install(packages::KUBERNETES, progress).await?;
     packages::install(&["curl", "openssl"], progress).await?;
+    packages::unpacked("prometheus", progress).await?;
     localkube::patroni::install_packages(progress).await?;
     etcd_alerts::file(progress).await?;
     Ok(())

@@ -1,15 +1,17 @@
 //! `cargo xtask test`: what CI runs, and what to run before a commit.
 //!
 //! The cheap stages come first. Each shows its name, its time and, if it fails, the command that runs it alone.
-//! The last line counts the tests of all stages.
+//! The last lines name what the machine did not allow, and count the tests of all stages.
 
-mod bare;
 mod changed;
 mod checks;
 mod commands;
 mod features;
 mod filters;
+mod install;
 mod kubernetes;
+mod left_out;
+mod needs;
 mod nextest;
 mod options;
 mod parts;
@@ -17,6 +19,7 @@ mod report;
 mod results;
 mod retry;
 mod run;
+mod runner;
 mod scripts;
 mod selection;
 mod sources;
@@ -27,13 +30,21 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 
+use crate::machine::{Machine, Need};
 pub(crate) use options::Options;
 use run::Run;
 use selection::Selection;
 
 pub(crate) async fn run(options: Options) -> Result<ExitCode> {
-    let mut run = Run::new(options.keep);
-    let outcome = if options.all || !options.stage.is_empty() {
+    let machine = Machine::inspect().await;
+    options.check(&machine)?;
+    let has_parts = options.all || !options.stage.is_empty();
+    if !machine.obstacles.is_empty() && !has_parts && !options.fast {
+        let lacking = machine.describe(&Need::ALL);
+        eprintln!("This machine cannot run every test. It leaves out those that need:\n{lacking}");
+    }
+    let mut run = Run::new(machine, options.keep);
+    let outcome = if has_parts {
         Box::pin(parts::run(&mut run, &options)).await
     } else if options.fast {
         Box::pin(run.fast()).await
@@ -42,6 +53,7 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode> {
     } else {
         Box::pin(run.usual(&Selection::everything())).await
     };
+    eprint!("{}", run.stages.left_out);
     if let Some(total) = run.stages.total() {
         eprintln!("{total}");
     }

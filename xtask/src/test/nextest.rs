@@ -4,15 +4,16 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use ::tests::command::command;
+use ::tests::command::{command, run};
 use ::tests::localkube::{programs, workspace};
 use ::tests::progress::Progress;
 use anyhow::Result;
 use tokio::process::Command;
 
 use super::commands::cargo;
-use super::{bare, kubernetes, tools};
+use super::{kubernetes, tools};
 
 /// The profiles in `.config/nextest.toml`.
 const DEFAULT: &str = "default";
@@ -40,15 +41,14 @@ pub(super) struct Nextest {
 }
 
 impl Nextest {
-    /// The tests that are not ignored, where no other program is found.
-    pub(super) async fn bare(filter: &str) -> Result<Self> {
-        Ok(Self::new(&workspace(), filter).await?.args(TARGETS).args(bare::cargo_args()?))
+    /// The tests that are not ignored.
+    pub(super) async fn of_workspace(filter: &str) -> Result<Self> {
+        Ok(Self::new(&workspace(), filter).await?.args(TARGETS))
     }
 
     /// The tests that are ignored because they need other programs.
-    pub(super) async fn with_servers(filter: &str) -> Result<Self> {
-        let tests = Self::new(&workspace(), filter).await?;
-        tests.args(TARGETS).args(["--run-ignored", "only"]).with_etcd().await
+    pub(super) async fn ignored(filter: &str) -> Result<Self> {
+        Ok(Self::of_workspace(filter).await?.args(["--run-ignored", "only"]))
     }
 
     /// Scenarios, inside the local Kubernetes. It has no network, but the tests are compiled already.
@@ -89,6 +89,14 @@ impl Nextest {
         self
     }
 
+    /// How many tests there are. None of them runs.
+    pub(super) async fn count(&self) -> Result<usize> {
+        let mut list = command(&self.program);
+        list.current_dir(&self.root).args(["nextest", "list", "--message-format=oneline"]);
+        list.args(&self.args).args(["--filterset", &self.filter]);
+        Ok(run(&mut list, Duration::from_hours(1)).await?.lines().count())
+    }
+
     /// The file in which nextest reports its last run.
     pub(super) fn junit(&self) -> PathBuf {
         self.root.join("target/nextest").join(self.profile).join("junit.xml")
@@ -103,6 +111,8 @@ impl Nextest {
         };
         nextest.current_dir(&self.root).args(["nextest", "run", "--profile", self.profile]);
         nextest.args(&self.args).args(["--filterset", filter]).envs(self.env.iter().cloned());
+        // Dozens of Go programs run at once. With one thread and fewer collections, each needs less CPU time.
+        nextest.env("GOMAXPROCS", "1").env("GOGC", "300");
         Ok(nextest)
     }
 }

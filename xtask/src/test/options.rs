@@ -1,6 +1,9 @@
 //! The flags of `cargo xtask test`.
 
+use anyhow::Result;
 use clap::ValueEnum;
+
+use crate::machine::{Machine, Need};
 
 #[derive(clap::Args)]
 #[allow(clippy::struct_excessive_bools, reason = "these are flags")]
@@ -26,6 +29,29 @@ pub(crate) struct Options {
     /// Leave the local Kubernetes up
     #[arg(long, conflicts_with = "fast")]
     pub(super) keep: bool,
+    /// Fail at once if this machine cannot run every test, instead of leaving some out
+    #[arg(long)]
+    strict: bool,
+}
+
+impl Options {
+    /// Fails if a flag asks for something that the machine does not allow.
+    pub(super) fn check(&self, machine: &Machine) -> Result<()> {
+        if self.all {
+            machine.require("--all", &Need::ALL)?;
+        }
+        // `--fast` and `--stage` leave out nothing that they select.
+        if self.strict && !self.fast && self.stage.is_empty() {
+            machine.require("--strict", &Need::ALL)?;
+        }
+        if self.keep {
+            machine.require("--keep", &[Need::Kubernetes])?;
+        }
+        for part in &self.stage {
+            machine.require(&format!("--stage {}", part.name()), &part.needs())?;
+        }
+        Ok(())
+    }
 }
 
 /// The parts, in the order in which `--all` runs them. Each builds what it needs if that is missing.
@@ -75,6 +101,20 @@ pub(super) enum Part {
 }
 
 impl Part {
+    fn needs(self) -> Vec<Need> {
+        match self {
+            Self::CargoTest => Vec::new(),
+            Self::Model => vec![Need::Pip],
+            Self::Programs => vec![Need::Go],
+            Self::FirstRelease => vec![Need::Go, Need::Pip],
+            Self::Checks | Self::Azurite => vec![Need::Go, Need::Pip, Need::Node],
+            Self::Servers | Self::Scripts => {
+                Need::ALL.into_iter().filter(|need| *need != Need::Kubernetes).collect()
+            }
+            _ => vec![Need::Kubernetes],
+        }
+    }
+
     pub(super) fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }

@@ -12,8 +12,8 @@ use super::commands::cargo;
 use super::nextest::Nextest;
 use super::options::{Options, Part};
 use super::results::{Outcome, Results};
-use super::run::{Run, build_programs};
-use super::{bare, checks, filters, kubernetes, scripts};
+use super::run::Run;
+use super::{checks, filters, install, kubernetes, runner, scripts};
 use crate::images::{self, Profile};
 use crate::{arm64_image, first_release, previous_release};
 
@@ -75,7 +75,7 @@ struct Parts<'a> {
 impl Parts<'_> {
     async fn run(&mut self, part: Part) -> Result<()> {
         match part {
-            Part::Checks => checks::all(&mut self.run.stages).await,
+            Part::Checks => checks::all(&mut self.run.stages, &self.run.machine).await,
             Part::CargoTest => self.cargo_test().await,
             Part::Servers => {
                 self.with_servers("tests with etcd and stores", &filters::without_own_part()).await
@@ -112,7 +112,7 @@ impl Parts<'_> {
     /// Debian's packages 1.7, the cache 1.8, three idle nodes 1.5. Estimated: the rest of the job's container 1.0, and
     /// 25 members with 128 MB of preallocated WAL each 3.2.
     async fn build_large_things_first(&mut self) -> Result<()> {
-        build_programs(true, &self.run.progress).await?;
+        install::programs(&self.run.machine, true, &self.run.progress).await?;
         self.programs().await?;
         command::run(command("go").args(["clean", "-cache", "-modcache"]), CLEAN_LIMIT).await?;
         first_release::build(&self.run.progress).await?;
@@ -121,18 +121,19 @@ impl Parts<'_> {
 
     async fn cargo_test(&mut self) -> Result<()> {
         let mut tests = cargo(&["test", "--locked", "--no-fail-fast", "--quiet"]);
-        tests.args(bare::cargo_args()?).env(THOROUGH, "1").env(SEED, new_seed());
+        tests.args(runner::bare().await?).env(THOROUGH, "1").env(SEED, new_seed());
         self.run.stages.command("cargo test", &mut tests).await
     }
 
     async fn with_servers(&mut self, name: &str, filter: &str) -> Result<()> {
         self.run.build(false).await?;
-        let tests = Nextest::with_servers(filter).await?.env(THOROUGH, "1").env(SEED, new_seed());
+        let tests = Nextest::ignored(filter).await?.with_etcd().await?;
+        let tests = tests.env(THOROUGH, "1").env(SEED, new_seed());
         self.run.stages.tests(name, &tests).await
     }
 
     async fn model(&mut self) -> Result<()> {
-        let tests = Nextest::bare(filters::MODEL).await?.env("PLANNER_MODEL", "thorough");
+        let tests = Nextest::of_workspace(filters::MODEL).await?.env("PLANNER_MODEL", "thorough");
         self.run.stages.tests("the thorough model", &tests).await
     }
 

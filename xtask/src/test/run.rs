@@ -1,18 +1,24 @@
 //! The order of the stages in CI, and the steps that the parts of `--all` share with it.
 
-use ::tests::localkube::programs::{self, Etcd, Kubernetes};
-use ::tests::localkube::{self, LocalKube, stores};
+use std::time::Duration;
+
+use ::tests::command;
+use ::tests::localkube::programs::Kubernetes;
+use ::tests::localkube::{self, LocalKube};
 use ::tests::progress::Progress;
 use anyhow::Result;
 
 use super::commands::cargo;
+use super::needs::{self, Blocked};
 use super::nextest::{self, Nextest};
 use super::selection::Selection;
 use super::stage::Stages;
-use super::{checks, filters, kubernetes, tools};
+use super::{checks, filters, install, kubernetes, runner};
 use crate::images::{self, Profile};
+use crate::machine::{Machine, Need};
 
 pub(super) struct Run {
+    pub(super) machine: Machine,
     pub(super) stages: Stages,
     pub(super) progress: Progress,
     /// Whether the local Kubernetes stays up afterwards.
@@ -20,27 +26,38 @@ pub(super) struct Run {
 }
 
 impl Run {
-    pub(super) fn new(keep: bool) -> Self {
+    pub(super) fn new(machine: Machine, keep: bool) -> Self {
         let stays_up = keep || LocalKube::attach().is_ok();
-        Self { stages: Stages::default(), progress: Progress::new(), stays_up }
+        Self { machine, stages: Stages::default(), progress: Progress::new(), stays_up }
     }
 
     /// `--fast`.
     pub(super) async fn fast(&mut self) -> Result<()> {
         checks::format(&mut self.stages).await?;
         checks::lints(&mut self.stages).await?;
+        self.cargo_test().await
+    }
+
+    async fn cargo_test(&mut self) -> Result<()> {
         self.stages.command("cargo test", &mut cargo(&["test", "--locked", "--quiet"])).await
     }
 
-    /// What CI runs. It stops at the first stage that fails.
+    /// What CI runs, as far as the machine allows. It stops at the first stage that fails.
     pub(super) async fn usual(&mut self, selection: &Selection) -> Result<()> {
-        let filter = selection.without_kubernetes();
-        let Some(scenarios) = selection.on_kubernetes() else {
-            self.check_and_build(false).await?;
-            return self.without_kubernetes(&filter).await;
-        };
-        self.check_and_build(true).await?;
-        let outcome = Box::pin(self.with_kubernetes(&filter, &scenarios)).await;
+        if let Some(why) = self.machine.obstacles.get(&Need::Pip).cloned() {
+            return Box::pin(self.without_nextest(&why)).await;
+        }
+        let scenarios = selection.on_kubernetes();
+        let obstacle = self.machine.obstacles.get(&Need::Kubernetes).cloned();
+        Box::pin(self.check_and_build(scenarios.is_some() && obstacle.is_none())).await?;
+        Box::pin(self.without_kubernetes(&selection.without_kubernetes())).await?;
+        let Some(scenarios) = scenarios else { return Ok(()) };
+        if let Some(why) = obstacle {
+            let count = Nextest::of_workspace(&scenarios).await?.count().await?;
+            self.stages.left_out.add_tests(count, Need::Kubernetes, &why);
+            return Ok(());
+        }
+        let outcome = Box::pin(self.on_kubernetes(&scenarios)).await;
         outcome.and(self.finish().await)
     }
 
@@ -52,22 +69,33 @@ impl Run {
         Ok(())
     }
 
+    /// Tests with servers rely on nextest to give each a process of its own, so only plain `cargo test` is left.
+    async fn without_nextest(&mut self, why: &str) -> Result<()> {
+        checks::all(&mut self.stages, &self.machine).await?;
+        self.cargo_test().await?;
+        let ignored = count_listed(&["--tests", "--", "--ignored"]).await?;
+        let scenarios = count_listed(&["--test=admission", "--test=scenarios", "--"]).await?;
+        self.stages.left_out.add_tests(ignored + scenarios, Need::Pip, why);
+        Ok(())
+    }
+
     /// Runs the static checks and compiles the tests. What the tests need is installed and built meanwhile.
     async fn check_and_build(&mut self, has_scenarios: bool) -> Result<()> {
-        // The checks and `install_packages` both need these, and two runs of apt would get in each other's way.
-        let tools = async {
-            tools::nextest(&self.progress).await?;
-            crate::page::install_packages(&self.progress).await
-        };
+        // The checks and `install::packages` both need these, and two runs of apt would get in each other's way.
+        let tools = install::tools(&self.machine, &self.progress);
         self.stages.work("tools", "cargo xtask test", tools).await?;
-        let installing = async {
-            install_packages(has_scenarios, &Progress::Silent).await?;
+        let machine = self.machine.clone();
+        let installing = Box::pin(async move {
+            install::packages(&machine, has_scenarios, &Progress::Silent).await?;
             // `build` waits for this and reports its errors.
-            tokio::spawn(async move { build_programs(has_scenarios, &Progress::Silent).await });
+            tokio::spawn(async move {
+                install::programs(&machine, has_scenarios, &Progress::Silent).await
+            });
             Ok::<(), anyhow::Error>(())
-        };
+        });
         // Not `try_join`: a failed check must not kill apt in the middle of an installation.
-        let (checked, installed) = tokio::join!(checks::all(&mut self.stages), installing);
+        let checking = checks::all(&mut self.stages, &self.machine);
+        let (checked, installed) = tokio::join!(checking, installing);
         checked.and(installed)?;
         self.build(has_scenarios).await
     }
@@ -76,73 +104,61 @@ impl Run {
     pub(super) async fn build(&mut self, has_scenarios: bool) -> Result<()> {
         self.stages.command("compile the tests", &mut nextest::compile()).await?;
         let building = async {
-            install_packages(has_scenarios, &self.progress).await?;
-            build_programs(has_scenarios, &self.progress).await
+            install::packages(&self.machine, has_scenarios, &self.progress).await?;
+            install::programs(&self.machine, has_scenarios, &self.progress).await
         };
         self.stages.work("etcd and other programs", "cargo xtask test", building).await
     }
 
     async fn without_kubernetes(&mut self, filter: &str) -> Result<()> {
-        let tests = Nextest::bare(filter).await?;
+        let tests = Nextest::of_workspace(filter).await?.args(runner::bare().await?);
         self.stages.tests("tests without other programs", &tests).await?;
+
         let filter = format!("({filter}) and not ({})", filters::only_with_all());
-        let tests = Nextest::with_servers(&filter).await?;
-        self.stages.tests("tests with etcd and stores", &tests).await
+        let division = needs::divide(&filter, &self.machine);
+        for Blocked { filter, need, why } in division.blocked {
+            let count = Nextest::ignored(&filter).await?.count().await?;
+            self.stages.left_out.add_tests(count, need, why);
+        }
+        let (allowed, root) = (division.allowed, needs::with_root());
+        let ordinary = Nextest::ignored(&format!("{allowed} and not {root}")).await?;
+        let ordinary = ordinary.args(runner::without_root().await?);
+        self.with_etcd("tests with etcd and stores", ordinary).await?;
+        let privileged = Nextest::ignored(&format!("{allowed} and {root}")).await?;
+        self.with_etcd("tests with root", privileged).await
     }
 
-    /// Kubernetes starts during the tests that do not need it.
-    async fn with_kubernetes(&mut self, filter: &str, scenarios: &str) -> Result<()> {
+    async fn with_etcd(&mut self, name: &str, tests: Nextest) -> Result<()> {
+        if tests.count().await? == 0 {
+            return Ok(());
+        }
+        self.stages.tests(name, &tests.with_etcd().await?).await
+    }
+
+    /// Kubernetes starts only now, because even an idle one would take CPU time from the other tests.
+    async fn on_kubernetes(&mut self, scenarios: &str) -> Result<()> {
         let version = match LocalKube::attach() {
             Ok(running) => running.version()?,
             Err(_) => Kubernetes::usual()?,
         };
+        let progress = &self.progress;
         if version != Kubernetes::Oldest {
-            self.progress.say(
+            progress.say(
                 "warning: this run does not test the oldest Kubernetes that we promise. That needs micromamba on \
                  PATH, and no other version may be up",
             );
         }
         self.stages.work("images", "cargo xtask images --dev", images::make(Profile::Dev)).await?;
-        let starting = Box::pin(kubernetes::start(version, &Progress::Silent));
-        let (tested, started) = tokio::join!(self.without_kubernetes(filter), starting);
-        tested?;
-        let progress = &self.progress;
-        let started = async {
-            let Err(error) = started else { return Ok(()) };
-            // The tests have had both cores, so a component may have missed its deadline.
-            progress.say(&format!(
-                "starting again, because the start beside the tests failed: {error:#}"
-            ));
-            Box::pin(kubernetes::start(version, progress)).await
-        };
-        self.stages.work("local Kubernetes", "cargo xtask kube up", started).await?;
+        let starting = Box::pin(kubernetes::start(version, progress));
+        self.stages.work("local Kubernetes", "cargo xtask kube up", starting).await?;
         let name = format!("scenarios on Kubernetes {}", version.programs(progress).await?.version);
         self.stages.tests(&name, &Nextest::on_kubernetes(scenarios).await?).await
     }
 }
 
-/// Installs what the tests need from Debian and other registries.
-async fn install_packages(has_scenarios: bool, progress: &Progress) -> Result<()> {
-    tools::seaweedfs(progress).await?;
-    crate::page::install_packages(progress).await?;
-    crate::page::install_browser(progress).await?;
-    for package in ["age", "prometheus"] {
-        localkube::packages::unpacked(package, progress).await?;
-    }
-    if has_scenarios {
-        kubernetes::install_packages(progress).await?;
-    }
-    Ok(())
-}
-
-/// Builds or installs the programs that the tests need and that are missing.
-pub(super) async fn build_programs(has_scenarios: bool, progress: &Progress) -> Result<()> {
-    programs::etcd_versions(progress).await?;
-    stores::minio(progress).await?;
-    if has_scenarios {
-        programs::build(Etcd::Scenarios, progress).await?;
-        programs::helm(progress).await?;
-        localkube::patroni::patronictl(progress).await?;
-    }
-    Ok(())
+/// The number of tests that `cargo test` lists with these arguments.
+async fn count_listed(arguments: &[&str]) -> Result<usize> {
+    let mut list = cargo(&["test", "--workspace", "--locked"]);
+    list.args(arguments).args(["--list", "--format=terse"]);
+    Ok(command::run(&mut list, Duration::from_hours(1)).await?.lines().count())
 }

@@ -21,9 +21,9 @@ use crate::images::PROGRAMS;
 
 /// The packages that start the local Kubernetes and run the scenarios.
 const HARNESS: [&str; 2] = ["tests", "xtask"];
-/// The package that runs these binaries, and has no dependency on them that Cargo knows.
-const RANDOM_TESTER: (&str, [&str; 2]) =
-    ("random-tester", ["etcd-backup-sidecar", "etcd-restore-init"]);
+/// The packages that run these binaries, and have no dependency on them that Cargo knows.
+const RUNNERS: ([&str; 2], [&str; 2]) =
+    (["random-tester", "xtask"], ["etcd-backup-sidecar", "etcd-restore-init"]);
 /// A package that replaces one from the registry. Cargo's metadata does not show who depends on it.
 const PATCH: &str = "tonic-prost-build";
 
@@ -111,8 +111,9 @@ impl Repository {
         for package in &self.packages {
             let name = package.name.as_str();
             let is_linking = linking.contains(name);
-            let (tester, binaries) = RANDOM_TESTER;
-            let is_running = name == tester && binaries.iter().any(|it| linking.contains(it));
+            let (runners, binaries) = RUNNERS;
+            let is_running =
+                runners.contains(&name) && binaries.iter().any(|it| linking.contains(it));
             let is_using = package.dev_dependencies.iter().any(|it| linking.contains(&**it));
             if is_linking || is_using || is_running {
                 effects.push(Effect::Package(name.to_owned()));

@@ -12,6 +12,7 @@ use ::tests::progress::seconds;
 use anyhow::{Context, Result, anyhow, ensure};
 use tokio::process::Command;
 
+use super::left_out::LeftOut;
 use super::nextest::Nextest;
 use super::report::Report;
 use super::retry;
@@ -24,6 +25,7 @@ const LIMIT: Duration = Duration::from_hours(2);
 pub(super) struct Stages {
     tests: usize,
     failed: usize,
+    pub(super) left_out: LeftOut,
 }
 
 impl Stages {
@@ -78,7 +80,11 @@ impl Stages {
     /// The line that counts the tests of all stages; `None` if none has run.
     pub(super) fn total(&self) -> Option<String> {
         let passed = self.tests - self.failed;
-        (self.tests > 0).then(|| format!("{passed} passed, {} failed", self.failed))
+        let skipped = match self.left_out.tests {
+            0 => String::new(),
+            count => format!(", {count} skipped"),
+        };
+        (self.tests > 0).then(|| format!("{passed} passed, {} failed{skipped}", self.failed))
     }
 }
 

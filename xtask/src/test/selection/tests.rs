@@ -36,7 +36,7 @@ async fn an_unknown_path_selects_everything() {
 #[tokio::test]
 async fn a_binary_selects_its_own_tests_and_the_scenarios_of_its_areas() {
     let selection = select(&["backup-sidecar/src/backup/pipeline.rs"]).await;
-    assert_eq!(packages(&selection), ["etcd-backup-sidecar", "random-tester"]);
+    assert_eq!(packages(&selection), ["etcd-backup-sidecar", "random-tester", "xtask"]);
     assert!(selection.without_kubernetes().contains("package(=etcd-backup-sidecar)"));
     let scenarios = selection.on_kubernetes().unwrap();
     assert!(scenarios.contains(BACKUPS) && !scenarios.contains(RESIZE), "{scenarios}");
