@@ -48,8 +48,8 @@ impl Home {
         for name in ["bin", "cache", "tmp", "xtask"] {
             fs::create_dir(home.path(name)).unwrap();
         }
-        // The check of the generated files reads these.
-        for name in ["backup-sidecar", "docs"] {
+        // xtask reads these in its checkout.
+        for name in ["backup-sidecar", "docs", "tests"] {
             symlink(workspace().join(name), home.path(name)).unwrap();
         }
         // The binaries are compiled already, and other tests are running them.
