@@ -206,7 +206,25 @@ fn is_good(status: u16) -> bool {
 impl Drop for Server {
     fn drop(&mut self) {
         self.kill();
+        remove_sockets(self.port(0));
     }
+}
+
+/// Removes the sockets that a killed server has left for this block of ports. Returns false if one belongs to another
+/// user, in which case no server can start on the block.
+fn remove_sockets(block: u16) -> bool {
+    let sockets = [
+        ("master-grpc", 2),
+        ("volume-grpc", 4),
+        ("filer", 5),
+        ("filer-grpc", 6),
+        ("s3", 7),
+        ("s3-grpc", 8),
+    ];
+    sockets.iter().all(|(part, offset)| {
+        let socket = PathBuf::from(format!("/tmp/seaweedfs-{part}-{}.sock", block + offset));
+        std::fs::remove_file(&socket).is_ok() || !socket.exists()
+    })
 }
 
 /// Each test process begins with the block of ports for its ID, and tries the next ones if it is taken.
@@ -217,7 +235,10 @@ fn free_block() -> TcpListener {
         let number = own.wrapping_add(SERVERS.fetch_add(1, Ordering::Relaxed)) % BLOCKS;
         FIRST_PORT + number * PORTS
     });
-    let listening = blocks.find_map(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok());
+    let listening = blocks.find_map(|port| {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
+        remove_sockets(port).then_some(listener)
+    });
     listening.expect("a free block of ports")
 }
 
