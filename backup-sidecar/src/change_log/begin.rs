@@ -1,5 +1,6 @@
 //! Decides how the log continues, at the start and after a watch has ended. The decision is a pure function.
 
+use api::internal::Progress;
 use archive::log::Position;
 use etcd::{MAX_BEHIND, WatchEnd};
 
@@ -28,6 +29,12 @@ pub(crate) struct Present {
     pub(crate) revision: u64,
     pub(crate) cluster: u64,
     pub(crate) raft_index: u64,
+}
+
+impl Present {
+    pub(crate) fn progress(&self) -> Progress {
+        Progress::new(self.revision, self.raft_index)
+    }
 }
 
 /// Why a run cannot continue the written log. The run starts at the current revision, and a backup closes the gap.
@@ -94,9 +101,10 @@ pub(super) fn begin(
     present: &Present,
 ) -> Result<Written, RestartReason> {
     let written = written.ok_or(RestartReason::First)?;
+    let logged = Progress::new(written.end.revision, written.raft_index);
     if present.cluster != written.cluster {
         Err(RestartReason::OtherCluster)
-    } else if present.revision < written.end.revision || present.raft_index < written.raft_index {
+    } else if present.progress().gone_back_from(logged).is_some() {
         Err(RestartReason::WentBack)
     } else if present.revision - written.before.revision > MAX_BEHIND {
         Err(RestartReason::TooFar)

@@ -18,6 +18,8 @@ pub mod evidence;
 pub mod export_command;
 pub mod finalizers;
 pub mod image;
+#[doc(hidden)]
+pub mod internal;
 pub mod labels;
 pub mod later;
 pub mod leaving;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::current::ClusterStatus;
+use api::internal::Progress;
 use api::proof::{Facts, Rule, pause_after, prove};
 use api::sidecar::{BackupOrder, SidecarStatus, StoredBackup};
 use jiff::{SignedDuration, Timestamp};
@@ -77,7 +78,8 @@ fn after_revert(
         report.log.as_ref().is_some_and(|log| log.problem.is_some() || report.running.is_some());
     let is_unnoticed =
         protection.evidence.is_some() && protection.diverged.is_none() && !is_left_to_log;
-    let is_due = is_unnoticed && !facts.is_down && !facts.is_suspended && live? < recent.revision;
+    Progress::at(live?).gone_back_from(Progress::at(recent.revision))?;
+    let is_due = is_unnoticed && !facts.is_down && !facts.is_suspended;
     is_due.then(|| format!("{PREFIX}below-{}", recent.revision))
 }
 

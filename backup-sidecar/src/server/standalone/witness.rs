@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::internal::Progress;
 use etcd::{ClusterId, MemberId, Window};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -104,9 +105,10 @@ pub(super) async fn until_replaced(
                 break;
             };
             let revision = present.revision.cast_signed();
+            let is_behind = |earlier| present.progress().gone_back_from(earlier).is_some();
             let has_gone_back =
-                present.revision < last.revision || present.raft_index < last.raft_index;
-            if present.cluster != last.cluster || revision < stored || has_gone_back && !has_log {
+                is_behind(Progress::at(stored)) || !has_log && is_behind(last.progress());
+            if present.cluster != last.cluster || has_gone_back {
                 return ClusterId(present.cluster);
             }
             if !has_log && let Ok(status) = member.client.status().await {
