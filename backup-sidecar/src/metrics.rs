@@ -109,6 +109,10 @@ impl Metrics {
 
     fn register_backups(&self, registry: &mut Registry) {
         registry.register("attempts", "Attempts to take a backup", self.attempts.clone());
+        // `increase()` misses the first event of a series that starts at 1.
+        for outcome in [Outcome::Stored, Outcome::Unchanged, Outcome::Failed] {
+            self.attempts.get_or_create(&AttemptLabels { outcome }).inc_by(0);
+        }
         registry.register("failures", "Attempts that failed, by reason", self.failures.clone());
         let help = "Attempts that failed since the last success";
         registry.register("consecutive_failures", help, self.consecutive_failures.clone());
@@ -272,6 +276,7 @@ mod tests {
     fn failures_are_counted_by_reason_and_in_a_row() {
         let mut registry = Registry::default();
         let metrics = Metrics::register(&mut registry);
+        assert!(text(&registry).contains("attempts_total{outcome=\"Failed\"} 0\n"));
         metrics.failed("Full");
         metrics.failed("Denied");
         assert!(text(&registry).contains("failures_total{reason=\"Full\"} 1\n"));

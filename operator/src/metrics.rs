@@ -73,6 +73,46 @@ pub const IMAGE_PULL_BEGUN: &str = "TryImage";
 /// The same for the deletion of that pod.
 pub const IMAGE_PULL_ENDED: &str = "EndTrial";
 
+/// Every value of the label `step`.
+const STEP_NAMES: &[&str] = &[
+    IMAGE_PULL_BEGUN,
+    IMAGE_PULL_ENDED,
+    "CreateSeed",
+    "CreateJoiner",
+    "ReturnMember",
+    "MarkServed",
+    "RecordServed",
+    "RecordAdoption",
+    "FinishAdoption",
+    "RecordRestore",
+    "RecordHibernation",
+    "RecordInPlace",
+    "AbortRecovery",
+    "RecordUpgrade",
+    "FinishUpgrade",
+    "GiveUpPods",
+    "FinishRestore",
+    "OrderSnapshot",
+    "OrderBackup",
+    "DeletePod",
+    "RenewPod",
+    "DeleteClaim",
+    "AddLearner",
+    "Promote",
+    "RemoveMember",
+    "RemoveOldMember",
+    "MoveLeader",
+    "SetImage",
+    "SettleImage",
+    "Compact",
+    "Defragment",
+    "Disarm",
+    "Freeze",
+    "Unfreeze",
+    "FreezeSource",
+    "UnfreezeSource",
+];
+
 /// The name of a step, as a metric label and in fault points. Dashboards read these names, so they never change.
 pub fn step_name(step: &Step) -> &'static str {
     match step {
@@ -170,6 +210,12 @@ impl Metrics {
         );
         let help = "Changes made to clusters; the outcome is Done, Failed, or NotYet if etcd refused for now";
         registry.register("steps", help, metrics.steps.clone());
+        // `increase()` misses the first event of a series that starts at 1.
+        for &step in STEP_NAMES {
+            for outcome in [StepResult::Done, StepResult::NotYet, StepResult::Failed] {
+                metrics.steps.get_or_create(&StepLabels { step, outcome }).inc_by(0);
+            }
+        }
         registry.register("clusters", "Clusters by phase", metrics.clusters.clone());
         registry.register("cluster_members", "Members that etcd lists", metrics.members.clone());
         registry.register(

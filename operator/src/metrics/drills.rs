@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
-use api::drill::{COPY, FIRST};
+use api::drill::{COPY, DrillResult, FIRST};
 use api::v1beta1::DrillStatus;
 use jiff::Timestamp;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -54,6 +54,18 @@ impl DrillMetrics {
             "Restore drills that have ended, by result",
             metrics.ended.clone(),
         );
+        // `increase()` misses the first event of a series that starts at 1.
+        for store in [FIRST, COPY] {
+            for result in [
+                DrillResult::Proven,
+                DrillResult::TooSlow,
+                DrillResult::Disproven,
+                DrillResult::Undecided,
+            ] {
+                let labels = ResultLabels { store: store.into(), result: result.as_str().into() };
+                metrics.ended.get_or_create(&labels).inc_by(0);
+            }
+        }
         metrics
     }
 

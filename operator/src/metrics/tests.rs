@@ -111,3 +111,22 @@ fn the_series_of_a_cluster_end_with_it() {
     assert!(text.contains(r#"clusters{phase="Running"} 0"#), "{text}");
     assert!(text.contains(r#"clusters{phase="Healing"} 1"#), "{text}");
 }
+
+#[test]
+fn the_counters_of_steps_and_drills_start_at_zero() {
+    let mut registry = Registry::default();
+    let _metrics = Metrics::register(&mut registry);
+    let series = text(&registry);
+    let (_, code) = include_str!("../metrics.rs").split_once("pub fn step_name(").unwrap();
+    let (arms, _) = code.split_once("\n}\n").unwrap();
+    let mut steps: Vec<_> = arms.split('"').skip(1).step_by(2).collect();
+    steps.extend([IMAGE_PULL_BEGUN, IMAGE_PULL_ENDED]);
+    assert_eq!(steps.len(), STEP_NAMES.len());
+    for step in steps {
+        for outcome in ["Done", "NotYet", "Failed"] {
+            let line = format!(r#"steps_total{{step="{step}",outcome="{outcome}"}} 0"#);
+            assert!(series.contains(&line), "{line} is not in {series}");
+        }
+    }
+    assert!(series.contains(r#"drills_total{store="copy",result="Disproven"} 0"#), "{series}");
+}

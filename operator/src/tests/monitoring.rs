@@ -51,6 +51,22 @@ fn the_dashboard_uses_existing_metrics() {
     assert!(metrics(DASHBOARD) > 10);
 }
 
+/// A range query keeps showing the last value after the metrics have stopped, and Grafana's default color is green.
+#[test]
+fn no_panel_looks_healthy_without_metrics() {
+    let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
+    let panels = dashboard["panels"].as_array().unwrap();
+    for panel in panels.iter().filter(|it| it["type"] != "row" && it["type"] != "timeseries") {
+        let (title, defaults) = (&panel["title"], &panel["fieldConfig"]["defaults"]);
+        for target in panel["targets"].as_array().unwrap() {
+            assert!(target["instant"] == true && target["range"] == false, "{title}");
+        }
+        assert!(defaults["noValue"].is_string(), "{title} has no text for missing data");
+        let is_neutral = panel["type"] == "table" || defaults["color"]["fixedColor"] == "text";
+        assert!(is_neutral || defaults["thresholds"]["steps"][0]["color"] == "red", "{title}");
+    }
+}
+
 #[test]
 fn every_alert_uses_existing_metrics_and_conditions() {
     for rule in rules() {
