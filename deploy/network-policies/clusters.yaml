@@ -36,6 +36,9 @@ spec:
             matchExpressions: [{key: app.kubernetes.io/component, operator: In, values: [backup-sidecar, restore-reader]}]
       ports: [{port: 19999}]
     - ports: [{port: 53}, {port: 53, protocol: UDP}]
+    - to:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: openshift-dns}}
+      ports: [{port: 5353}, {port: 5353, protocol: UDP}]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -62,9 +65,20 @@ spec:
             matchExpressions: [{key: etcd_node, operator: Exists}]
       ports: [{port: 2379}]
     # The bucket, and the service with credentials for it. Write the port of your own S3 server here.
-    # Pod identity of EKS and workload identity of GKE ask the node at port 80: add that for them.
     - ports: [{port: 443}]
+    # EKS Pod Identity.
+    - to: [{ipBlock: {cidr: 169.254.170.23/32}}, {ipBlock: {cidr: "fd00:ec2::23/128"}}]
+      ports: [{port: 80}]
+    # GKE Workload Identity without Dataplane V2.
+    - to: [{ipBlock: {cidr: 169.254.169.252/32}}]
+      ports: [{port: 988}]
+    # Uncomment this for GKE Workload Identity with Dataplane V2, or to use the node's role.
+    # - to: [{ipBlock: {cidr: 169.254.169.254/32}}]
+    #   ports: [{port: 80}]
     - ports: [{port: 53}, {port: 53, protocol: UDP}]
+    - to:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: openshift-dns}}
+      ports: [{port: 5353}, {port: 5353, protocol: UDP}]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -79,3 +93,6 @@ spec:
         - podSelector: {matchLabels: {app.kubernetes.io/component: backup-sidecar}}
       ports: [{port: 19999}]
     - ports: [{port: 53}, {port: 53, protocol: UDP}]
+    - to:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: openshift-dns}}
+      ports: [{port: 5353}, {port: 5353, protocol: UDP}]

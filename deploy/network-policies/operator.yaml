@@ -20,3 +20,6 @@ spec:
     # The API server: its Service, and the port behind it.
     - ports: [{port: 443}, {port: 6443}]
     - ports: [{port: 53}, {port: 53, protocol: UDP}]
+    - to:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: openshift-dns}}
+      ports: [{port: 5353}, {port: 5353, protocol: UDP}]

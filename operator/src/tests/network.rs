@@ -24,6 +24,8 @@ struct Host {
     namespace: &'static str,
     labels: Value,
     ports: Vec<u64>,
+    /// Its address as a CIDR, if that is fixed.
+    cidr: Option<&'static str>,
 }
 
 impl Host {
@@ -36,11 +38,11 @@ impl Host {
         let ports = containers.iter().flat_map(|it| it["ports"].as_array().unwrap());
         let ports: Vec<u64> = ports.map(|port| port["containerPort"].as_u64().unwrap()).collect();
         assert!(!ports.is_empty());
-        Self { namespace, labels: pod["metadata"]["labels"].clone(), ports }
+        Self { namespace, labels: pod["metadata"]["labels"].clone(), ports, cidr: None }
     }
 
     fn other(namespace: &'static str) -> Self {
-        Self { namespace, labels: json!({"app": "other"}), ports: Vec::new() }
+        Self { namespace, labels: json!({"app": "other"}), ports: Vec::new(), cidr: None }
     }
 }
 
@@ -74,6 +76,9 @@ fn passes(side: &Host, direction: &str, peers: &str, other: &Host, port: u64) ->
         *namespace == side.namespace && selects(&policy["spec"]["podSelector"], &side.labels)
     });
     let is_peer = |peer: &Value| {
+        if let Some(block) = peer.get("ipBlock") {
+            return block["cidr"].as_str() == other.cidr;
+        }
         let is_near = match peer.get("namespaceSelector") {
             Some(selector) => {
                 selects(selector, &json!({"kubernetes.io/metadata.name": other.namespace}))
@@ -138,5 +143,31 @@ fn network_policies_allow_exactly_the_needed_connections() {
         [(sidecar(), 443), (reader(), 443), (operator(), 443), (operator(), 6443), (member(), 53)]
     {
         assert!(passes(&from, "egress", "to", &outside, port), "{} at {port}", from.labels);
+    }
+}
+
+/// A policy sees the address and port behind a Service, which differ between platforms.
+#[test]
+fn network_policies_allow_dns_and_pod_identities_on_each_platform() {
+    let labels = json!(api::labels::of_drill("kv", "uid"));
+    let at = |cidr| Host { cidr: Some(cidr), ..Host::other("") };
+    for (from, uses_store) in [
+        (Host::new("shop", MEMBER), false),
+        (Host::new("shop", SIDECAR), true),
+        (Host::new("shop", READER), true),
+        (Host::new("etcd-operator", DEPLOYMENT), false),
+        (Host { labels, ..Host::other("shop") }, false),
+    ] {
+        for (to, port, expected) in [
+            (Host::other("kube-system"), 53, true),
+            (Host::other("openshift-dns"), 5353, true),
+            (Host::other("elsewhere"), 5353, false),
+            (at("169.254.170.23/32"), 80, uses_store),
+            (at("169.254.169.252/32"), 988, uses_store),
+            (at("169.254.169.254/32"), 80, false),
+        ] {
+            let is_allowed = passes(&from, "egress", "to", &to, port);
+            assert_eq!(is_allowed, expected, "{} at {port}", from.labels);
+        }
     }
 }
