@@ -104,7 +104,8 @@ Work as root. To try again, start at step 2.
 {{- /*
 In k3s's pkg/cli/server/server.go, a reset refuses a server URL, and does not accept --token-file on a new machine. A flag
 overrides the configuration file. In pkg/cluster/bootstrap.go, a server with neither data nor a URL founds a cluster.
-Stopping RKE2's unit leaves etcd running, because it has KillMode=process.
+Stopping RKE2's unit leaves etcd running, because it has KillMode=process. In pkg/nodepassword, a name is bound to the
+password of its first machine, by a Secret that is deleted with the Node.
 */}}
 {{- define "etcd-backup.restoreRancher" }}
 {{- $isK3s := eq .preset "k3s" }}
@@ -140,16 +141,25 @@ Work as root. The first server may be any server that runs etcd. To try again, s
    If step 2 has warned of an alarm, run `etcdctl alarm disarm` in another shell as soon as etcd answers, with the
    certificates in `$data/server/tls/etcd`.
 
-5. On each other server in turn, move the old data away, and join the address of the FIRST_SERVER. Without that address, the
-   server that founded the cluster would start an empty one. If the unit has `--server`, change it there too. Join new
-   machines as usual instead, and delete the Nodes of lost ones.
+   If this is a new machine with an old NODE_NAME, delete the old node password in another shell as soon as the API server
+   answers: `kubectl -n kube-system delete secret NODE_NAME.node-password.{{ .preset }}`.
+
+5. On each other surviving server in turn, move the old data away, and join the address of the FIRST_SERVER. Without that
+   address, the server that founded the cluster would start an empty one. If the unit has `--server`, change it there too.
 
      mkdir -p {{ $dropIns }}
      token=$(cat "${data:?}/server/token") && (umask 077; printf 'server: %s\ntoken: %s\n' https://FIRST_SERVER:{{ ternary 6443 9345 $isK3s }} "$token" > {{ $dropIns }}/zz-rejoin.yaml)
      [ ! -e "${data:?}/server/db" ] || mv -T --backup=numbered "$data/server/db" "$data/server/db.old"
      systemctl start {{ $unit }} && rm {{ $dropIns }}/zz-rejoin.yaml
 
-6. {{ include "etcd-backup.checkKubernetes" 2 }}
+6. Only if servers or agents were lost, or reinstalled since the backup: delete their Nodes (LOST_NODES), but never that of
+   a running server. Otherwise, a new machine with an old name fails with "Node password rejected".
+
+     kubectl delete node --ignore-not-found LOST_NODES
+
+   Then join the new machines as usual.
+
+7. {{ include "etcd-backup.checkKubernetes" 2 }}
 {{- end }}
 
 {{- /* Talos's Bootstrap refuses a node that has etcd data, and its recoverFromSnapshot founds a cluster of one. */}}
@@ -163,8 +173,9 @@ start at step 1.
 
 2. Wipe etcd on all control-plane nodes. This erases their whole EPHEMERAL partition, so first copy what you need from /var
    with `talosctl cp`, such as local volumes and /var/lib/etcd. Give a new machine the old machine configuration instead.
+   Replace PARTITIONS by `EPHEMERAL,ETCD` on Talos 1.14 or newer, where etcd can have its own, and by `EPHEMERAL` before.
 
-     talosctl --nodes ALL_NODES reset --graceful=false --reboot --system-labels-to-wipe=EPHEMERAL
+     talosctl --nodes ALL_NODES reset --graceful=false --reboot --system-labels-to-wipe=PARTITIONS
 
 3. Repeat this until etcd is in the state Preparing on all of them.
 

@@ -63,7 +63,7 @@ async fn each_preset_finds_its_certificates_and_survives_their_renewal() -> Resu
         let mut console = Console::open(&member, &releases.key).await?;
         for name in RANCHER.repeat(2) {
             let steps = sandbox.plugin(&["restore", name, "--at", "latest"]).await?;
-            // The last step needs an API server.
+            // The last two steps need an API server.
             let output = console.follow(&steps, 1..=5).await?;
             ensure!(output.contains(&format!("reset with the token {name}")), "{output}");
         }

@@ -65,3 +65,19 @@ async fn the_store_is_one_word_for_a_shell() -> Result<()> {
     assert_eq!(words.lines().take(3).collect::<Vec<_>>(), ["fetch", "--store", store]);
     Ok(())
 }
+
+#[tokio::test]
+async fn the_steps_remove_the_old_state_that_would_keep_a_machine_out() -> Result<()> {
+    for (preset, removal, join) in [
+        ("kubeadm", "kubectl delete node", "--print-join-command"),
+        ("k3s", "kubectl delete node", "join the new machines"),
+        ("rke2", "kubectl delete node", "join the new machines"),
+        ("rke2", "NODE_NAME.node-password.rke2", "kubectl get nodes"),
+        ("talos", "EPHEMERAL,ETCD", "bootstrap --recover-from"),
+    ] {
+        let own = json!({"preset": preset, "endpoints": "https://kv:2379", "tlsSecret": "tls"});
+        let steps = steps(&own).await?;
+        ensure!(steps.find(removal).context(removal)? < steps.find(join).context(join)?, "{steps}");
+    }
+    Ok(())
+}
