@@ -204,6 +204,27 @@ async fn examples_are_accepted() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Covers each block of YAML that is a whole object.
+#[tokio::test]
+async fn samples_in_the_manual_are_accepted() -> anyhow::Result<()> {
+    let client = Box::pin(client_with_definition()).await?;
+    let mut restores_from_bucket = false;
+    for entry in fs::read_dir(deploy("../docs"))? {
+        let path = entry?.path();
+        if path.extension().is_none_or(|it| it != "md") {
+            continue;
+        }
+        let page = fs::read_to_string(&path)?;
+        let blocks = page.split("```").filter_map(|it| it.strip_prefix("yaml\n"));
+        for sample in blocks.filter(|it| it.trim_start().starts_with("apiVersion:")) {
+            accept_all(&client, sample).await.with_context(|| path.display().to_string())?;
+            restores_from_bucket |= sample.contains("backupClusterName") && sample.contains("s3:");
+        }
+    }
+    ensure!(restores_from_bucket, "no sample restores from a bucket");
+    Ok(())
+}
+
 #[tokio::test]
 async fn kustomizations_are_accepted() -> anyhow::Result<()> {
     let client = Box::pin(client_with_definition()).await?;
