@@ -32,9 +32,22 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.name }} has been without one of its members for 15 minutes."
-            description: "The cluster serves, but another failure may cost the quorum. The status message names the member and what the operator waits for."
-            runbook_url: "{{ with `` }}{{ . }}/runbook.md#a-member-is-down{{ end }}"
+            summary: "{{ $labels.namespace }}/{{ $labels.name }} has been degraded for 15 minutes."
+            description: "The condition Degraded says why. For example, a member may be down, the database may be full, or writes may reach another etcd."
+            runbook_url: "{{ with `` }}{{ . }}/status.md#degraded{{ end }}"
+        - alert: EtcdDatabaseNearlyFull
+          # etcd compares the whole file with the quota, including its free pages. One full member stops all writes.
+          expr: >-
+            max by (namespace, name) (label_replace(
+            etcd_mvcc_db_total_size_in_bytes{etcd_cluster!=""} / etcd_server_quota_backend_bytes,
+            "name", "$1", "etcd_cluster", "(.*)")) > 0.8
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: "The database of {{ $labels.namespace }}/{{ $labels.name }} has reached more than 80% of its quota."
+            description: "At the quota, etcd refuses writes. Raise spec.etcd.quotaBackendBytes, or free up space."
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#the-database-is-nearly-full{{ end }}"
         - alert: EtcdUpgradeStopped
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Progressing",status="False",reason="UpgradeStopped"}) == 1
           for: 5m
@@ -42,7 +55,7 @@ spec:
             severity: warning
           annotations:
             summary: "An upgrade of {{ $labels.namespace }}/{{ $labels.name }} has stopped."
-            description: "The cluster serves. The condition Progressing says why the upgrade stopped and what to change."
+            description: "The condition Progressing says why the upgrade stopped and what to change."
             runbook_url: "{{ with `` }}{{ . }}/operations.md#when-a-member-does-not-come-back{{ end }}"
         - alert: EtcdBackupOverdue
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="BackupHealthy",status="False"}) == 1
@@ -50,8 +63,8 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.name }} is not backed up as its policy asks."
-            description: "The condition BackupHealthy says since when and why."
+            summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} need attention."
+            description: "A recovery may fail or lose data. The condition BackupHealthy says since when and why."
             runbook_url: "{{ with `` }}{{ . }}/status.md#backuphealthy{{ end }}"
         - alert: EtcdBackupUnknown
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="BackupHealthy",status="Unknown"}) == 1
@@ -60,7 +73,7 @@ spec:
             severity: warning
           annotations:
             summary: "The backup state of {{ $labels.namespace }}/{{ $labels.name }} is unknown."
-            description: "The backup sidecar does not answer, or has not stored its first backup yet. See the pod {{ $labels.name }}-backup-sidecar-… and its log."
+            description: "The condition BackupHealthy says why. Usually the sidecar does not answer, or has not stored a backup yet. See the pod {{ $labels.name }}-backup-sidecar-… and its log."
             runbook_url: "{{ with `` }}{{ . }}/status.md#backuphealthy{{ end }}"
         - alert: EtcdRestoreUnproven
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="RestoreProven",status="False"}) == 1
@@ -69,7 +82,7 @@ spec:
             severity: warning
           annotations:
             summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} may not restore, or not in time."
-            description: "A restore drill has failed, was too slow, or is overdue. The condition RestoreProven says which."
+            description: "A restore drill has failed, was too slow, is overdue, or has an invalid schedule. The condition RestoreProven says which."
             runbook_url: "{{ with `` }}{{ . }}/backups.md#results-of-drills{{ end }}"
         - alert: EtcdLaterData
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="LaterData",status="True"}) == 1
@@ -78,7 +91,7 @@ spec:
             severity: critical
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.name }} may serve old data, or none."
-            description: "An earlier cluster of this name has left later data. The condition LaterData has the commands to restore or to ignore it."
+            description: "An earlier cluster of this name has left later data. The condition LaterData says where it is and what to do."
             runbook_url: "{{ with `` }}{{ . }}/status.md#later-data{{ end }}"
         - alert: EtcdChangeLogBehind
           # A sidecar that is down has no metrics, so its earlier ones show that the cluster has a change log. Nothing
@@ -95,8 +108,8 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "The change log of {{ $labels.namespace }}/{{ $labels.name }} does not protect new changes."
-            description: "New changes would be lost with all members. The condition BackupHealthy says why, and so does the log of the pod {{ $labels.name }}-backup-sidecar-…."
+            summary: "The change log of {{ $labels.namespace }}/{{ $labels.name }} is failing, or its sidecar does not answer."
+            description: "New changes may be lost with all members. The condition BackupHealthy says why, and so does the log of the pod {{ $labels.name }}-backup-sidecar-…."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#changes-are-not-being-stored{{ end }}"
         - alert: EtcdCertificateUnusable
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="TLSReady",status="False"}) == 1
@@ -122,7 +135,7 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "A member's volume of {{ $labels.namespace }}/{{ $labels.name }} is being deleted, or is not as the spec says."
+            summary: "A member's volume of {{ $labels.namespace }}/{{ $labels.name }} is pending, is being deleted, or is not as the spec says."
             description: "The condition StorageReady names the volume and says what to do. Read the condition before you delete a pod of this cluster."
             runbook_url: "{{ with `` }}{{ . }}/status.md#conditions{{ end }}"
         - alert: EtcdUserUnusable
@@ -132,7 +145,7 @@ spec:
             severity: warning
           annotations:
             summary: "Authentication of {{ $labels.namespace }}/{{ $labels.name }} is not as spec.auth says, or the operator cannot log in."
-            description: "The condition AuthReady says why: a change waits, the Secret is missing or incomplete, or etcd rejects the login. Without a login to an etcd that requires one, the operator cannot heal or back up the cluster."
+            description: "The condition AuthReady says why: a change waits, root's Secret or the JWT key is missing or unusable, or etcd rejects the login. Without a login to an etcd that requires one, the operator cannot heal or back up the cluster."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#the-operator-is-locked-out{{ end }}"
         - alert: EtcdOperatorAbsent
           # Each namespace has at most one operator, which manages all namespaces or only its own.
@@ -141,8 +154,8 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: "No replica of the etcd operator {{ with $labels.namespace }}in {{ . }} {{ end }}is the leader."
-            description: "Clusters keep running, but are not healed, resized or recovered. See `kubectl -n {{ or $labels.namespace \"etcd-operator\" }} logs deploy/etcd-operator`."
+            summary: "No replica of the etcd operator {{ with $labels.namespace }}in {{ . }} {{ end }}reports that it is the leader."
+            description: "There is no leader, or Prometheus cannot scrape it. Without a leader, clusters keep running, but are not healed, resized or recovered. See `kubectl -n {{ or $labels.namespace \"etcd-operator\" }} logs deploy/etcd-operator`."
             runbook_url: "{{ with `` }}{{ . }}/monitoring.md#alerts{{ end }}"
         - alert: EtcdOperatorFailing
           expr: sum by (reason) (rate(etcd_operator_reconcile_errors_total[10m])) > 0.05
@@ -151,5 +164,5 @@ spec:
             severity: warning
           annotations:
             summary: "The etcd operator keeps failing: {{ $labels.reason }}."
-            description: "The message of each cluster ends with the call that failed. OldDefinition: apply deploy/crds."
+            description: "The operator's log names the call that failed. If it was for a Cluster, so does that cluster's message. OldDefinition: apply deploy/crds."
             runbook_url: "{{ with `` }}{{ . }}/monitoring.md#alerts{{ end }}"

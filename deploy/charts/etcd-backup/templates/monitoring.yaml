@@ -39,8 +39,8 @@ spec:
           for: 5m
           labels: {severity: warning, namespace: {{ toJson $s.namespace }}, name: {{ toJson $s.name }}}
           annotations:
-            summary: "The backup pod of {{ $title }} is not running."
-            description: "Nothing is being backed up. {{ $status }} shows why."
+            summary: "The backup pod of {{ $title }} is not running, or Prometheus cannot scrape it."
+            description: "Backups may have stopped. {{ $status }} shows the state of the pod."
             {{- with $manual }}
             runbook_url: {{ print . "/existing-etcd.md#troubleshooting" | toJson }}
             {{- end }}
@@ -100,7 +100,7 @@ spec:
           labels: {severity: warning, name: {{ toJson $s.name }}}
           annotations:
             summary: "The backups of {{ $title }} may not restore, or not in time."
-            description: "The last drill of the CronJob {{ `{{ $labels.cronjob }}` }} has failed. {{ $status }} shows why."
+            description: "The last drill of the CronJob {{ `{{ $labels.cronjob }}` }} has failed or has not finished. {{ $status }} shows why."
             {{- with $manual }}
             runbook_url: {{ print . "/backups.md#results-of-drills" | toJson }}
             {{- end }}

@@ -1,4 +1,4 @@
-//! Evaluates the chart's alerts with Prometheus' `promtool`, on a simulated clock.
+//! Evaluates the alerts of the chart and of `deploy/monitoring` with Prometheus' `promtool`, on a simulated clock.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -11,6 +11,7 @@ use super::super::values::object;
 use super::{at, render};
 
 const MANUAL: &str = include_str!("../../../../../docs/metrics.md");
+const CLUSTER_ALERTS: &str = include_str!("../../../../../deploy/monitoring/alerts.yaml");
 const POD: &str = r#"job="external-backup",namespace="shop",name="kv""#;
 const FIRST: &str = r#"namespace="shop",cronjob="kv-etcd-drill""#;
 const COPY: &str = r#"namespace="shop",cronjob="kv-etcd-drill-copy""#;
@@ -86,8 +87,36 @@ async fn each_alert_fires_for_its_fault_alone_and_is_in_the_manual() -> Result<(
         ensure!(cases.iter().any(|(_, alert)| *alert == Some(name)), "{name} has no case");
     }
 
+    evaluate(rules, &cases.map(|(changed, alert)| case(changed, alert))).await
+}
+
+#[tokio::test]
+async fn an_alert_fires_before_a_member_reaches_its_quota() -> Result<()> {
+    let manifest: Value = serde_saphyr::from_str(CLUSTER_ALERTS)?;
+    let member = r#"{namespace="shop",etcd_cluster="kv",instance="kv-0000"}"#;
+    let firing = r#"count by (namespace, name) (ALERTS{alertname="EtcdDatabaseNearlyFull",alertstate="firing"})"#;
+    let alert = json!({"labels": r#"{namespace="shop",name="kv"}"#, "value": 1});
+    let tests = [
+        (member, "81x10", vec![alert]),
+        (member, "79x10", vec![]),
+        // An etcd that the operator does not manage.
+        (r#"{namespace="kube-system"}"#, "99x10", vec![]),
+    ];
+    let tests = tests.map(|(labels, sizes, expected)| {
+        json!({
+            "interval": "1m",
+            "input_series": [
+                {"series": format!("etcd_mvcc_db_total_size_in_bytes{labels}"), "values": sizes},
+                {"series": format!("etcd_server_quota_backend_bytes{labels}"), "values": "100x10"},
+            ],
+            "promql_expr_test": [{"expr": firing, "eval_time": "10m", "exp_samples": expected}],
+        })
+    });
+    evaluate(at(&manifest, "/spec"), &tests).await
+}
+
+async fn evaluate(rules: &Value, tests: &[Value]) -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let tests = cases.map(|(changed, alert)| case(changed, alert));
     let tests = json!({"rule_files": ["rules.json"], "tests": tests});
     std::fs::write(folder.path().join("rules.json"), rules.to_string())?;
     std::fs::write(folder.path().join("tests.json"), tests.to_string())?;
