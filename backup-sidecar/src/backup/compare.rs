@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::internal::Progress;
 use archive::{catalogue, layout::ArchivePath, log, manifest::Manifest, store::Store};
 
 use super::earlier;
@@ -124,9 +125,11 @@ pub(super) async fn has_same_keys(newest: &Manifest, all: &[ReachableMember]) ->
 pub(super) fn why_other_cluster(newest: &Manifest, all: &[ReachableMember]) -> Option<String> {
     let is_same = all.iter().all(|one| one.status.cluster_id.0 == newest.cluster.etcd_cluster_id.0);
     let applied = all.iter().map(|one| one.status.raft_applied_index).max()?;
-    let by_index =
-        is_same.then(|| went_back(newest, "raft index", applied, newest.raft_applied_index));
-    why_lower_revision(newest, all).or(by_index.flatten())
+    let revision = all.iter().map(revision).max()?;
+    went_back(
+        newest,
+        if is_same { Progress::new(revision, applied) } else { Progress::at(revision) },
+    )
 }
 
 /// Why etcd is not the one that wrote the end of the change log. A restore would apply that log to its backup.
@@ -148,13 +151,12 @@ pub(crate) async fn why_behind_log(
 
 /// Whether the revision of etcd is lower than that of the newest backup: a new backup would count as an older one.
 pub(super) fn why_lower_revision(newest: &Manifest, all: &[ReachableMember]) -> Option<String> {
-    went_back(newest, "revision", all.iter().map(revision).max()?, newest.revision)
+    went_back(newest, Progress::at(all.iter().map(revision).max()?))
 }
 
-fn went_back(newest: &Manifest, what: &str, now: u64, before: u64) -> Option<String> {
-    let sentence =
-        || format!("the newest backup, {}, has {what} {before}, but etcd has {now}", newest.id);
-    (now < before).then(sentence)
+fn went_back(newest: &Manifest, now: Progress) -> Option<String> {
+    let setback = now.gone_back_from(Progress::new(newest.revision, newest.raft_applied_index))?;
+    Some(format!("the newest backup, {}, has {setback}", newest.id))
 }
 
 fn revision(one: &ReachableMember) -> u64 {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::internal::Progress;
 use archive::{
     digest::Digest,
     layout::{ArchivePath, OUTSIDE_KUBERNETES},
@@ -61,17 +62,16 @@ impl NewBackup<'_> {
 
     /// Asks etcd again, because another process may have taken `previous` during this backup.
     async fn is_behind(&self, previous: &Manifest) -> bool {
-        let is_lower =
-            |revision, index| revision < previous.revision || index < previous.raft_applied_index;
-        if self.may_lack_quorum()
-            || !is_lower(self.manifest.revision, self.manifest.raft_applied_index)
-        {
+        let earlier = Progress::new(previous.revision, previous.raft_applied_index);
+        let is_lower = |now: Progress| now.gone_back_from(earlier).is_some();
+        let own = Progress::new(self.manifest.revision, self.manifest.raft_applied_index);
+        if self.may_lack_quorum() || !is_lower(own) {
             return false;
         }
         let client = &self.source.client;
         match (client.moment(READ_TIMEOUT).await, client.status().await) {
-            (Ok(moment), Ok(status)) => is_lower(moment.revision, status.raft_index),
-            _ => self.manifest.revision < previous.revision,
+            (Ok(moment), Ok(status)) => is_lower(Progress::new(moment.revision, status.raft_index)),
+            _ => is_lower(Progress::at(self.manifest.revision)),
         }
     }
 

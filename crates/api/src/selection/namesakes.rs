@@ -5,6 +5,7 @@
 use jiff::Timestamp;
 
 use super::request::Wanted;
+use crate::internal::Progress;
 use crate::restore::REVISION_JUMP;
 use crate::sidecar::StoredBackup;
 
@@ -45,8 +46,9 @@ impl<'a> Namesakes<'a> {
                 let last = newest.revision;
                 // A restore raises the revision above that of all backups of the name. So a lower one shows a fresh start.
                 let is_ahead = |one: &&StoredBackup| {
+                    let setback = Progress::at(last).gone_back_from(Progress::at(one.revision));
                     one.cluster_uid != newest.cluster_uid
-                        && (one.revision > last || last <= NEVER_WRITTEN)
+                        && (setback.is_some() || last <= NEVER_WRITTEN)
                 };
                 if let Some(earlier) = self.with_data.iter().copied().find(is_ahead) {
                     return Err(self.started_empty(newest, earlier));
