@@ -10,10 +10,11 @@ use snapshot::Record;
 
 /// The changes that are compared. The oldest ones are the most likely to be shared.
 const SAMPLED_CHANGES: usize = 10_000;
-/// An application may write the same values at each first start, as Kubernetes does with its ranges of ports. So changes
-/// up to this revision do not show that an etcd has the data of one with more than [`FEW_KEYS`].
+/// An application may write the same values at each first start, as Kubernetes does with its ranges of ports. So shared
+/// changes alone show a common origin only beyond this revision. A reverted disk leaves no other sign.
+const LONG_HISTORY: u64 = 1000;
+/// The same for an etcd that is known to have been restored.
 const FIRST_REVISIONS: u64 = 8;
-const FEW_KEYS: u64 = 100;
 
 /// What the decision needs of one database.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +28,8 @@ pub struct Sample {
     changes: BTreeMap<(u64, u64), Digest>,
     /// The revision that created each of these keys, and the hash of its name.
     creations: BTreeSet<(u64, [u8; 32])>,
+    /// The same by name, without the keys that were deleted.
+    live: BTreeMap<[u8; 32], u64>,
 }
 
 impl Sample {
@@ -40,17 +43,31 @@ impl Sample {
         let created = record.create_revision.to_be_bytes();
         let change = Digest::of(&[&name[..], &created, &record.value].concat());
         self.changes.insert((record.mod_revision, record.sub_revision), change);
-        if !record.is_deletion {
+        if record.is_deletion {
+            self.live.remove(&name);
+        } else {
+            self.live.insert(name, record.create_revision);
             self.creations.insert((record.create_revision, name));
         }
     }
 
-    /// Whether a key was created by both at the same revision, but with different values.
-    fn begins_otherwise(&self, other: &Self) -> bool {
-        self.creations.intersection(&other.creations).any(|(revision, _)| {
-            let both = self.changes.get(&(*revision, 0)).zip(other.changes.get(&(*revision, 0)));
-            both.is_some_and(|(one, other)| one != other)
-        })
+    fn differs_at(&self, other: &Self, revision: u64) -> bool {
+        let both = self.changes.get(&(revision, 0)).zip(other.changes.get(&(revision, 0)));
+        both.is_some_and(|(one, other)| one != other)
+    }
+
+    /// Whether both have created some keys at the same revisions, and none of them with different values.
+    fn begins_like(&self, other: &Self) -> bool {
+        let mut shared = self.creations.intersection(&other.creations).peekable();
+        shared.peek().is_some() && shared.all(|(revision, _)| !self.differs_at(other, *revision))
+    }
+
+    /// A key that was merely written again under the same name counts as missing.
+    fn lacks_most_of(&self, earlier: &Self) -> bool {
+        let kept = earlier.live.iter().filter(|&(&name, &created)| {
+            self.creations.contains(&(created, name)) && !self.differs_at(earlier, created)
+        });
+        2 * (kept.count() as u64) < earlier.keys.min(SAMPLED_CHANGES as u64)
     }
 
     /// The revision of the last change that both have before their first difference.
@@ -67,12 +84,11 @@ pub fn succession(earlier: &Sample, newcomer: &Sample, is_still_served: bool) ->
     if is_still_served && earlier.keys > 0 {
         return Verdict::Concurrent;
     }
-    let is_telling = |revision: u64| revision > FIRST_REVISIONS || earlier.keys <= FEW_KEYS;
-    let shares_changes = earlier.last_shared(newcomer).is_some_and(is_telling);
+    let coincidence = if newcomer.was_restored { FIRST_REVISIONS } else { LONG_HISTORY };
+    let is_telling = |revision: u64| revision > coincidence || !newcomer.lacks_most_of(earlier);
     // If every key was overwritten and compacted since the restored point, only their creations are left to compare.
-    let shares_creations = !earlier.creations.is_disjoint(&newcomer.creations);
-    let has_same_origin = shares_changes
-        || newcomer.was_restored && shares_creations && !earlier.begins_otherwise(newcomer);
+    let has_same_origin = earlier.last_shared(newcomer).is_some_and(is_telling)
+        || newcomer.was_restored && earlier.begins_like(newcomer);
     match (has_same_origin, earlier.keys) {
         (true, _) => Verdict::Restored,
         (false, 0) => Verdict::Empty,

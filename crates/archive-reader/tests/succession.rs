@@ -66,6 +66,7 @@ fn verdict(earlier: &Etcd, newcomer: &Etcd) -> Verdict {
 fn named_situations() {
     let past = || empty().put(0..20, "old");
     let present = || past().put(10..50, "new");
+    let long = || past().put([0; 1000], "busy");
     let first_start = || empty().put([0], "ports");
     for (name, earlier, newcomer, expected) in [
         ("emptied", present(), empty(), Unrelated),
@@ -79,10 +80,20 @@ fn named_situations() {
             Unrelated,
         ),
         ("the same first start", first_start().put(1..200, "a"), first_start(), Unrelated),
-        ("a reverted volume", present(), past().put([3], "x"), Restored),
+        ("a longer first start", past().put(20..250, "a"), past(), Unrelated),
+        ("a first start, and few keys", first_start().put(1..4, "a"), first_start(), Unrelated),
+        (
+            "a first start, and the same names",
+            past().put(20..99, "a"),
+            past().put(20..99, "b"),
+            Unrelated,
+        ),
+        ("a reverted volume", past().put(10..40, "new"), past().put([3], "x"), Restored),
+        ("reverted far, after a long history", long().put(20..250, "a"), long(), Restored),
+        ("restored to the first start", past().put(20..250, "a"), past().raised(), Restored),
         ("a raised revision", present(), past().raised().put([3], "x"), Restored),
         ("a later snapshot than ours", past(), present().compacted(), Restored),
-        ("an older snapshot than ours", present().compacted(), past(), Restored),
+        ("an older snapshot than ours", past().put(10..40, "new").compacted(), past(), Restored),
         ("all overwritten since", past().put(0..20, "new").compacted(), past().raised(), Restored),
         (
             "the same names anew",
@@ -137,10 +148,12 @@ fn maybe_compacted(etcd: Etcd, compacts: bool) -> Etcd {
 
 proptest! {
     #[test]
-    fn a_restore_of_any_point_succeeds(shared in keys(), undone in keys(), new in keys(), compacts: [bool; 2]) {
+    fn a_restore_succeeds_if_it_shows_or_keeps_half_of_the_keys(shared in keys(), undone in keys(), new in keys(), compacts: [bool; 2]) {
         let point = empty().put(shared, "shared");
         let earlier = point.clone().put(undone, "undone");
-        prop_assert_eq!(verdict(&earlier, &point.clone().put(new.clone(), "new")), Restored);
+        // Without a sign of the restore, it looks like a first start.
+        let reverted = if 2 * point.sample().keys < earlier.sample().keys { Unrelated } else { Restored };
+        prop_assert_eq!(verdict(&earlier, &point.clone().put(new.clone(), "new")), reverted);
         let raised = maybe_compacted(point.raised().put(new, "new"), compacts[0]);
         prop_assert_eq!(verdict(&maybe_compacted(earlier, compacts[1]), &raised), Restored);
     }
