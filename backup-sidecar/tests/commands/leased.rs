@@ -90,3 +90,31 @@ async fn without_leases_etcd_has_all_other_keys_and_the_same_revision(version: V
         assert_eq!(restored.client.put(b"/leader", b"b").await.unwrap(), last + bump + 1);
     }
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn missing_leased_keys_are_excused_only_after_a_restore_of_a_stopped_etcd() {
+    for (bump, has_stopped, verdict) in
+        [(1000, true, "empty"), (1000, false, "concurrent"), (0, true, "unrelated")]
+    {
+        let mut log = Followed::in_a_folder().await;
+        log.client.put_leased(b"/fig", b"here", log.cluster.grant_lease(900)).await.unwrap();
+        log.archive.take(&log.cluster, &[]).await;
+        let flag = format!("--bump-revision={bump}");
+        let (_, file) = fetch(&log.archive, &["latest", "--skip-leased", &flag]).await;
+        if has_stopped {
+            log.cluster.members[0].kill();
+        }
+        let restored = Restored::start(Version::V3_6, &std::fs::read(file).unwrap(), &[]).await;
+        restored.client.put(b"/fig", b"here").await.unwrap();
+        // A revision above the raft index would show the restore even without a bump.
+        for _ in 0..3 {
+            restored.client.delete(b"/missing").await.unwrap();
+        }
+        log.archive
+            .json(&["once", "--cluster=kv", "--endpoints", &restored.place.client_url])
+            .await;
+        let marker = log.archive.file("succession-").display().to_string();
+        assert!(marker.contains(&format!("-0-{verdict}")), "{marker}");
+    }
+}

@@ -28,6 +28,7 @@ impl Reader {
             for row in rows {
                 let record = row?.record;
                 sample.keys += u64::from(!record.is_deletion && !record.key.is_empty());
+                sample.leased_keys += u64::from(record.lease != 0);
             }
             Ok(sample)
         });

@@ -24,6 +24,8 @@ pub struct Sample {
     pub keys: u64,
     /// Whether its revisions show that it began with a restore.
     pub was_restored: bool,
+    /// How many of its keys have a lease.
+    pub(crate) leased_keys: u64,
     /// By revision and place in the transaction.
     changes: BTreeMap<(u64, u64), Digest>,
     /// The revision that created each of these keys, and the hash of its name.
@@ -89,7 +91,9 @@ pub fn succession(earlier: &Sample, newcomer: &Sample, is_still_served: bool) ->
     // If every key was overwritten and compacted since the restored point, only their creations are left to compare.
     let has_same_origin = earlier.last_shared(newcomer).is_some_and(is_telling)
         || newcomer.was_restored && earlier.begins_like(newcomer);
-    match (has_same_origin, earlier.keys) {
+    // A restore may leave out the keys with leases, because their clients register again.
+    let excused = if newcomer.was_restored { earlier.leased_keys } else { 0 };
+    match (has_same_origin, earlier.keys.saturating_sub(excused)) {
         (true, _) => Verdict::Restored,
         (false, 0) => Verdict::Empty,
         (false, _) => Verdict::Unrelated,
