@@ -3,6 +3,8 @@
 //! It reads stored backups, so it can be repeated at any time after a failure or a crash. Until it has succeeded, the
 //! earlier histories count as unsettled.
 
+mod probe;
+
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +12,7 @@ use std::time::Duration;
 use anyhow::Context;
 use api::standalone::UNRELATED_ETCD;
 use archive::{
+    catalogue,
     layout::{ArchivePath, OUTSIDE_KUBERNETES},
     lineage::{Marker, Verdict},
     manifest::Manifest,
@@ -17,16 +20,12 @@ use archive::{
     timeline::Moment,
 };
 use archive_reader::{Backup, Inventory, Reader, Sample, Target, last_taken, succession};
-use etcd::{ClusterId, Window};
 use tokio::time::timeout;
 
 use super::earlier;
 use crate::error::BackupError;
 use crate::members::EtcdConnection;
-use crate::members::source::ReachableMember;
 
-/// The earlier members are usually gone, and may not even refuse a connection.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A comparison downloads two databases.
 const COMPARISON_TIMEOUT: Duration = Duration::from_mins(50);
 
@@ -126,17 +125,16 @@ impl Review<'_> {
     }
 
     async fn compare(&self, earlier: &Backup, newcomer: &Backup) -> anyhow::Result<Verdict> {
-        let (earlier_manifest, earlier) = self.read(earlier, Some(Moment::Latest)).await?;
-        let (new_manifest, newcomer) = self.read(newcomer, None).await?;
-        let is_still_served = self.is_still_served(&earlier_manifest, &new_manifest).await;
+        let old = catalogue::read(&**self.store, &earlier.archive, earlier.id).await?.manifest;
+        let new = catalogue::read(&**self.store, &newcomer.archive, newcomer.id).await?.manifest;
+        // This comes first, so that a lasting refusal does not cost two downloads at each retry.
+        let is_still_served = Box::pin(probe::is_still_served(self.members, &old, &new)).await?;
+        let earlier = self.read(earlier, Some(Moment::Latest)).await?;
+        let newcomer = self.read(newcomer, None).await?;
         Ok(succession(&earlier, &newcomer, is_still_served))
     }
 
-    async fn read(
-        &self,
-        backup: &Backup,
-        moment: Option<Moment>,
-    ) -> anyhow::Result<(Manifest, Sample)> {
+    async fn read(&self, backup: &Backup, moment: Option<Moment>) -> anyhow::Result<Sample> {
         let reader = Reader::of_archive(self.store.clone(), &backup.archive);
         let mut target = Target::new(Some(backup.id), moment);
         target.or_earlier = true;
@@ -145,39 +143,6 @@ impl Review<'_> {
             tempfile::Builder::new().permissions(PermissionsExt::from_mode(0o700)).tempdir();
         let folder =
             folder.context("cannot create a temporary folder; set TMPDIR to a writable folder")?;
-        let sample = reader.sample(&mut plan, folder.path()).await?;
-        Ok((plan.manifest, sample))
-    }
-
-    /// Whether a member of the earlier etcd still has a leader, and is not a member of the new one.
-    async fn is_still_served(&self, earlier: &Manifest, newcomer: &Manifest) -> bool {
-        let cluster = earlier.cluster.etcd_cluster_id;
-        let has_stayed = |id: u64| {
-            cluster == newcomer.cluster.etcd_cluster_id
-                && newcomer.members.iter().any(|it| it.id.0 == id)
-        };
-        // The members of an imported file may be anywhere, and its cluster ID is unknown.
-        if earlier.file().is_some() {
-            return false;
-        }
-        let left = earlier.members.iter().filter(|member| !has_stayed(member.id.0));
-        let mut members = self.members.clone();
-        members.endpoints = left.flat_map(|member| member.client_urls.clone()).collect();
-        (members.known, members.server_name) = (None, None);
-        // Anybody who can write to the store can forge the addresses in a manifest without a MAC.
-        if earlier.encryption().is_none() {
-            (members.user, members.user_folder) = (None, None);
-        }
-        let finding = members.find_within(
-            Some(ClusterId(cluster.0)),
-            Window::default(),
-            Some(Duration::ZERO),
-        );
-        let serves = |ReachableMember { status, .. }: &ReachableMember| {
-            status.leader.is_some()
-                && !has_stayed(status.member_id.0)
-                && status.revision.unsigned_abs() >= earlier.revision
-        };
-        matches!(timeout(PROBE_TIMEOUT, Box::pin(finding)).await, Ok(Ok(found)) if found.iter().any(serves))
+        Ok(reader.sample(&mut plan, folder.path()).await?)
     }
 }

@@ -46,6 +46,7 @@ mod put_back_guards;
 mod quiet;
 mod released;
 mod source;
+mod succession;
 mod surroundings;
 mod taking;
 mod tls;
