@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use api::saved::{SECRETS, SPEC};
 use archive::{
-    Error,
     attachments::{self, Attached, Files, MAX_SIZE, Name},
     manifest::Manifest,
     store::Store,
@@ -154,8 +153,7 @@ pub(super) async fn are_stored(
     if lacks_spec || files.differ_from(attached.as_ref(), &store.keys()) {
         return false;
     }
-    let read = attachments::read(store, backup).await;
-    !matches!(read, Err(Error::NotFound(_) | Error::Damaged { .. }))
+    attachments::read(store, backup).await.is_ok()
 }
 
 /// Limits how often changed files cause a backup.

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::internal::Progress;
-use archive::{catalogue, layout::ArchivePath, log, manifest::Manifest, store::Store};
+use archive::{
+    catalogue, inventory::Usability, layout::ArchivePath, log, manifest::Manifest, store::Store,
+};
 
 use super::earlier;
 use crate::error::BackupError;
@@ -19,13 +21,39 @@ use crate::members::source::ReachableMember;
 const HASH_TIMEOUT: Duration = Duration::from_mins(1);
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The manifest of the newest good backup. Nothing if it cannot be read: then a new backup is taken.
+/// `None` if the error is about the object itself, so that a retry would not help.
+pub(super) fn readable<T>(read: archive::Result<T>) -> archive::Result<Option<T>> {
+    match read {
+        Err(error) if Usability::of(&error).is_some() => Ok(None),
+        read => read.map(Some),
+    }
+}
+
+/// Retries a check that must not prevent a backup. `None` if it fails again.
+pub(super) async fn retried<T, F: Future<Output = Result<T, BackupError>>>(
+    check: impl Fn() -> F,
+) -> Option<T> {
+    if let Ok(found) = Box::pin(check()).await {
+        return Some(found);
+    }
+    let warn =
+        |error: &BackupError| tracing::warn!("cannot check whether etcd has gone back: {error}");
+    Box::pin(check()).await.inspect_err(warn).ok()
+}
+
+/// The manifest of the newest good backup. Nothing if it is not [`readable`]: then a new backup is taken.
 pub(crate) async fn newest(
     store: &dyn Store,
     archive: &ArchivePath,
 ) -> Result<Option<Manifest>, BackupError> {
-    let backups = catalogue::list(store, archive).await?;
-    let newest = catalogue::newest_whole(store, &backups).await.ok().flatten();
+    newest_in(store, &catalogue::list(store, archive).await?).await
+}
+
+pub(super) async fn newest_in(
+    store: &dyn Store,
+    backups: &[catalogue::Listed],
+) -> Result<Option<Manifest>, BackupError> {
+    let newest = readable(catalogue::newest_whole(store, backups).await)?.flatten();
     Ok(newest.map(|newest| newest.committed.manifest))
 }
 
@@ -45,11 +73,14 @@ pub(crate) async fn refuse_unencrypted(
     archive: &ArchivePath,
 ) -> Result<(), BackupError> {
     let Some(newest) = newest_of_name(store, archive).await? else { return Ok(()) };
-    if !is_encrypted(&**store, &newest).await {
+    let is_encrypted = is_encrypted(&**store, &newest).await;
+    if !store.keys().is_empty() {
+        if matches!(is_encrypted, Ok(true)) {
+            warn_of_other_keys(&**store, &newest).await;
+        }
         return Ok(());
     }
-    if !store.keys().is_empty() {
-        warn_of_other_keys(&**store, &newest).await;
+    if !is_encrypted? {
         return Ok(());
     }
     let message = format!(
@@ -60,13 +91,13 @@ pub(crate) async fn refuse_unencrypted(
 }
 
 /// The name of its data tells, unless the data is lost.
-async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> bool {
+async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> archive::Result<bool> {
     if backup.stored_size.is_some() {
-        return backup.is_encrypted();
+        return Ok(backup.is_encrypted());
     }
     match catalogue::read(store, &backup.archive, backup.id).await {
-        Ok(committed) => committed.manifest.encryption().is_some(),
-        Err(error) => error.reason() == "KeyMissing",
+        Err(error) if error.reason() == "KeyMissing" => Ok(true),
+        read => Ok(readable(read)?.is_some_and(|it| it.manifest.encryption().is_some())),
     }
 }
 
@@ -137,16 +168,32 @@ pub(crate) async fn why_behind_log(
     store: &dyn Store,
     archive: &ArchivePath,
     member: &ReachableMember,
-) -> Option<String> {
-    let run = log::list(store, archive).await.ok()?.pop()?;
-    let end = run.pieces.iter().map(|piece| piece.name.last).max()?;
-    if run.info?.cluster.etcd_cluster_id.0 != member.status.cluster_id.0 || revision(member) >= end
-    {
-        return None;
+) -> Result<Option<String>, BackupError> {
+    let Some(end) = end_of_log(store, archive, member.status.cluster_id).await? else {
+        return Ok(None);
+    };
+    if Progress::at(revision(member)).gone_back_from(end).is_none() {
+        return Ok(None);
     }
     // A running log has moved on since the member was asked.
-    let now = member.client.moment(READ_TIMEOUT).await.ok()?.revision;
-    (now < end).then(|| format!("the change log has revision {end}, but etcd has {now}"))
+    let now = member.client.moment(READ_TIMEOUT).await;
+    let now = now.map_err(|error| BackupError::new(error.reason(), error))?;
+    let setback = Progress::at(now.revision).gone_back_from(end);
+    Ok(setback.map(|setback| format!("the change log has {setback}")))
+}
+
+/// `None` if the last run is of another cluster, or if these keys and credentials cannot restore it.
+async fn end_of_log(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    cluster: etcd::ClusterId,
+) -> archive::Result<Option<Progress>> {
+    let Some(run) = readable(log::list(store, archive).await)?.unwrap_or_default().pop() else {
+        return Ok(None);
+    };
+    let end = run.pieces.iter().map(|piece| piece.name.last).max();
+    let is_own = run.info.is_some_and(|info| info.cluster.etcd_cluster_id.0 == cluster.0);
+    Ok(end.filter(|_| is_own).map(Progress::at))
 }
 
 /// Whether the revision of etcd is lower than that of the newest backup: a new backup would count as an older one.
@@ -161,4 +208,49 @@ fn went_back(newest: &Manifest, now: Progress) -> Option<String> {
 
 fn revision(one: &ReachableMember) -> u64 {
     u64::try_from(one.status.revision).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use archive::store::objects::Objects;
+
+    use super::*;
+    use crate::scheduler::tests::hooked::{Call, Hook, Hooked};
+    use crate::scheduler::tests::world::{manifest, put};
+
+    /// While it is set, it fails the next read or listing.
+    #[derive(Debug)]
+    struct FailsOnce(AtomicBool);
+
+    impl Hook for FailsOnce {
+        fn before(&self, call: Call<'_>) -> archive::Result<()> {
+            if matches!(call, Call::Get(_) | Call::List) && self.0.swap(false, Ordering::SeqCst) {
+                return Err(archive::Error::Throttled("slow down".into()));
+            }
+            Ok(())
+        }
+    }
+
+    #[tokio::test]
+    async fn an_error_of_the_store_passes_no_check() {
+        let store: Hooked<FailsOnce> =
+            Hooked { store: Objects::memory().into(), hook: FailsOnce(false.into()).into() };
+        let archive = ArchivePath::new("shop", "kv", "u-1").unwrap();
+        let time = "2026-11-24T03:00:00Z".parse().unwrap();
+        let mut one = manifest(&archive, 7, time, time);
+        one.stored.size = 5;
+        put(&store, &archive, &one, "plums".into()).await;
+        let mut listed = catalogue::list(&store, &archive).await.unwrap();
+        let fail = || store.hook.0.store(true, Ordering::SeqCst);
+
+        fail();
+        assert!(end_of_log(&store, &archive, etcd::ClusterId(1)).await.is_err());
+        fail();
+        assert_eq!(retried(|| newest_in(&store, &listed)).await.flatten().unwrap().id, one.id);
+        fail();
+        listed[0].stored_size = None;
+        assert!(is_encrypted(&store, &listed[0]).await.is_err());
+    }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Result;
 use api::internal::Progress;
 use archive::{
     digest::Digest,
@@ -13,8 +14,9 @@ use archive::{
 };
 use archive_reader::Inventory;
 use encryption::KeyId;
-use etcd::{Fingerprint, MemberId};
+use etcd::{Error, Fingerprint, MemberId};
 
+use super::compare::readable;
 use crate::cluster_archive::both::CopyArchive;
 use crate::members::source::ReachableMember;
 
@@ -48,40 +50,37 @@ impl NewBackup<'_> {
             || matches!(self.manifest.reason, Reason::BeforeRecovery | Reason::Final)
     }
 
-    pub(super) async fn continues(
-        &self,
-        previous: &Manifest,
-        stored: &Inventory,
-    ) -> archive::Result<bool> {
+    pub(super) async fn continues(&self, previous: &Manifest, stored: &Inventory) -> Result<bool> {
         let has_broken = !self.has_id_of(previous)
             || !self.is_managed() && has_lost_majority(&voters(previous), &voters(self.manifest))
-            || self.is_behind(previous).await
-            || self.has_other_keys_than(previous).await;
+            || self.is_behind(previous).await?
+            || self.has_other_keys_than(previous).await?;
         Ok(!has_broken && !self.has_log_restarted_since(previous, stored).await?)
     }
 
     /// Asks etcd again, because another process may have taken `previous` during this backup.
-    async fn is_behind(&self, previous: &Manifest) -> bool {
+    async fn is_behind(&self, previous: &Manifest) -> Result<bool> {
         let earlier = Progress::new(previous.revision, previous.raft_applied_index);
         let is_lower = |now: Progress| now.gone_back_from(earlier).is_some();
         let own = Progress::new(self.manifest.revision, self.manifest.raft_applied_index);
         if self.may_lack_quorum() || !is_lower(own) {
-            return false;
+            return Ok(false);
         }
         let client = &self.source.client;
-        match (client.moment(READ_TIMEOUT).await, client.status().await) {
-            (Ok(moment), Ok(status)) => is_lower(Progress::new(moment.revision, status.raft_index)),
-            _ => is_lower(Progress::at(self.manifest.revision)),
-        }
+        let moment = answer(client.moment(READ_TIMEOUT).await)?;
+        let status = answer(client.status().await)?;
+        let now =
+            moment.zip(status).map(|(it, status)| Progress::new(it.revision, status.raft_index));
+        Ok(is_lower(now.unwrap_or_else(|| Progress::at(self.manifest.revision))))
     }
 
     /// Notices an etcd with the same IDs that has already passed the earlier one's revision.
-    async fn has_other_keys_than(&self, previous: &Manifest) -> bool {
+    async fn has_other_keys_than(&self, previous: &Manifest) -> Result<bool> {
         let Some(stored) = previous.lineage().and_then(|lineage| lineage.sample) else {
-            return false;
+            return Ok(false);
         };
         let key = previous.encryption().map(|encryption| encryption.key);
-        self.sample(previous.revision, key).await.is_some_and(|live| live != stored)
+        Ok(self.sample(previous.revision, key).await?.is_some_and(|live| live != stored))
     }
 
     /// Whether the change log has found another history.
@@ -89,7 +88,7 @@ impl NewBackup<'_> {
         &self,
         previous: &Manifest,
         stored: &Inventory,
-    ) -> archive::Result<bool> {
+    ) -> Result<bool> {
         for run in stored.runs_of(self.archive).iter().map(|stored| stored.run.id) {
             let seen = previous
                 .follows()
@@ -99,13 +98,10 @@ impl NewBackup<'_> {
             if known.map_or(run.start() < previous.id.start(), |known| run <= known) {
                 continue;
             }
-            match RunInfo::read(&**self.store, self.archive, run).await {
-                Ok(info) if info.is_other_history() => return Ok(true),
-                Err(error @ (archive::Error::Timeout(_) | archive::Error::Unavailable(_))) => {
-                    return Err(error);
-                }
-                // No restore uses a run that cannot be read.
-                _ => {}
+            // No restore uses a run that cannot be read.
+            let info = readable(RunInfo::read(&**self.store, self.archive, run).await)?;
+            if info.as_ref().is_some_and(RunInfo::is_other_history) {
+                return Ok(true);
             }
         }
         Ok(false)
@@ -113,18 +109,32 @@ impl NewBackup<'_> {
 
     /// A hash of the first keys at a revision. With a key it is a MAC, so that nobody can test a guess against it. `None`
     /// if etcd has compacted the revision or refuses the read.
-    pub(super) async fn sample(&self, revision: u64, key: Option<KeyId>) -> Option<Digest> {
+    pub(super) async fn sample(&self, revision: u64, key: Option<KeyId>) -> Result<Option<Digest>> {
         if self.is_managed() || self.may_lack_quorum() {
-            return None;
+            return Ok(None);
         }
-        let pages = self.source.client.pages(b"", revision.max(1).try_into().ok()?);
-        let first = pages.between(b"", None, SAMPLED_KEYS).next().await.ok()?.unwrap_or_default();
-        let fingerprints = first.into_iter().map(Fingerprint::from);
+        let pages = self.source.client.pages(b"", revision.max(1).try_into()?);
+        let first = pages.between(b"", None, SAMPLED_KEYS).next().await;
+        let Some(first) = answer(first)? else { return Ok(None) };
+        let fingerprints = first.into_iter().flatten().map(Fingerprint::from);
         let bytes: Vec<u8> = fingerprints.flat_map(|it| [it.key, it.hash]).flatten().collect();
-        match key {
+        Ok(match key {
             Some(key) => self.store.keys().sign(key, "lineage/sample", &bytes).map(Digest::from),
             None => Some(Digest::of(&bytes)),
+        })
+    }
+}
+
+/// `None` if etcd refuses the read, as it would for the next backup. Fails if it has not answered.
+fn answer<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
+    match read {
+        Err(error)
+            if error.is_wait()
+                || matches!(error, Error::Timeout(_) | Error::Unreachable { .. }) =>
+        {
+            Err(error)
         }
+        read => Ok(read.ok()),
     }
 }
 
@@ -137,4 +147,19 @@ pub(crate) fn has_lost_majority(earlier: &[MemberId], present: &[MemberId]) -> b
 fn voters(manifest: &Manifest) -> Vec<MemberId> {
     let voters = manifest.members.iter().filter(|member| !member.is_learner);
     voters.map(|member| MemberId(member.id.0)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_is_unknown_and_a_lasting_refusal_is_not_retried() {
+        for error in [Error::Timeout("reading".into()), Error::NoLeader, Error::Busy] {
+            assert!(answer::<()>(Err(error)).is_err());
+        }
+        for error in [Error::Compacted, Error::AuthRequired("permission denied".into())] {
+            assert_eq!(answer::<()>(Err(error)), Ok(None));
+        }
+    }
 }

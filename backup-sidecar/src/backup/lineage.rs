@@ -1,12 +1,12 @@
 //! Finds the history of a new backup, for its manifest.
 //!
 //! This takes only a few small reads. If the history does not continue, [`super::succession`] compares the data later.
-//! If a store does not answer, the record is provisional, and the next backup asks again.
+//! If etcd or a store does not answer, the record is provisional, and the next backup asks again.
 
 use std::time::Duration;
 
+use anyhow::{Context, Result};
 use archive::{
-    Error, Result,
     inventory::{Listing, Obstacle, Usability},
     lineage::{Lineage, Verdict},
 };
@@ -30,14 +30,19 @@ impl NewBackup<'_> {
         let limit = if self.may_lack_quorum() { TIMEOUT_WITHOUT_QUORUM } else { TIMEOUT };
         let mut lineage = Lineage::first(self.manifest.id);
         let searched = timeout(limit, Box::pin(self.search(before, &mut lineage))).await;
-        let late = |_| Err(Error::Timeout("reading the earlier backups".into()));
-        if let Err(error) = searched.unwrap_or_else(late) {
+        let searched = searched.context("timed out reading the earlier backups").flatten();
+        let sample = self.sample(self.manifest.revision, self.store.keys().current()).await;
+        if sample.is_err() && !lineage.is_provisional && lineage.began != self.manifest.id {
+            // The next backup appends the record that this one has copied, which would list each history twice.
+            lineage = Lineage::first(self.manifest.id);
+        }
+        lineage.sample = sample.as_ref().ok().copied().flatten();
+        if let Err(error) = searched.and(sample) {
             tracing::warn!(
                 "cannot tell yet whether this is the etcd of the earlier backups: {error}"
             );
             lineage.is_provisional = true;
         }
-        lineage.sample = self.sample(self.manifest.revision, self.store.keys().current()).await;
         lineage
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use archive::{
     attachments::Files,
     attempt::Attempt,
+    catalogue,
     digest::Digest,
     inventory::Listing,
     keep,
@@ -138,7 +139,9 @@ impl EtcdBackup {
         if !is_scheduled && !is_by_etcd && !has_no_operator {
             return Ok(false);
         }
-        let Some(newest) = compare::newest(store, archive).await? else { return Ok(false) };
+        let listed = catalogue::list(store, archive).await?;
+        let newest = compare::retried(|| compare::newest_in(store, &listed)).await;
+        let Some(newest) = newest.flatten() else { return Ok(false) };
         let needs_spec = self.attached_spec(store).await.is_some();
         if has_no_operator && self.attachments.is_empty() && newest.attachments().is_some() {
             tracing::warn!(
@@ -157,7 +160,9 @@ impl EtcdBackup {
             && has_no_operator
             && !job.is_for_log()
         {
-            why_other = Box::pin(compare::why_behind_log(store, archive, member)).await;
+            let checked = compare::retried(|| compare::why_behind_log(store, archive, member));
+            let Some(why) = checked.await else { return Ok(false) };
+            why_other = why;
         }
         match why_other {
             Some(why) if is_by_etcd && job.reason != Reason::BeforeRecovery => {

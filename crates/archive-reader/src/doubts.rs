@@ -84,8 +84,8 @@ impl Reader {
             return;
         }
         if lineage.is_provisional && plan.archive.namespace() == OUTSIDE_KUBERNETES {
-            let text = "a store did not answer during this backup, so it was not checked that this etcd has the data of \
-                        the earlier one";
+            let text = "etcd or a store did not answer during this backup, so it was not checked that this etcd has the \
+                        data of the earlier one";
             plan.warn(Code::Unchecked, text.to_owned());
         }
         let error = match self.inventory_of_backups().await {
