@@ -96,6 +96,7 @@ impl Attachments {
         Self { secrets: Some((folder, Turn::default())), ..Self::default() }
     }
 
+    #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         self.files.is_empty() && self.secrets.is_none()
     }

@@ -117,6 +117,10 @@ fn warnings(before: &Inventory, archive: &ArchivePath, stored: Option<&Manifest>
     if let Some((previous, stored)) = previous.zip(stored) {
         warnings.extend(outranked(before, previous, stored));
     }
+    // After a restore, the previous backup has another UID.
+    if let Some((previous, stored)) = previous.or_else(|| before.catalog.latest()).zip(stored) {
+        warnings.extend(dropped_files(previous, stored));
+    }
     let has_plain_log =
         before.runs_of(archive).iter().any(|it| it.usability == Usability::Unsigned);
     let mut is_plain_log_live = previous.is_none_or(|it| it.usability() == Usability::Unsigned);
@@ -153,6 +157,23 @@ fn warnings(before: &Inventory, archive: &ArchivePath, stored: Option<&Manifest>
         ));
     }
     warnings
+}
+
+/// Leaves out the files that could not be read, which are reported with the reason.
+fn dropped_files(previous: &Backup, stored: &Manifest) -> Option<String> {
+    let attached = stored.attachments();
+    let mut dropped: Vec<_> = previous.attachments.as_ref()?.names().collect();
+    if let Some(now) = &attached {
+        dropped.retain(|name| !now.files.contains_key(*name) && !now.missing.contains_key(*name));
+    }
+    (!dropped.is_empty()).then(|| {
+        format!(
+            "this backup lacks files that backup {} has: {}; if you still need them, pass --attach for every file, \
+             because the flag replaces ETCD_BACKUP_ATTACH",
+            previous.id,
+            dropped.join(", ")
+        )
+})
 }
 
 /// Within an archive the higher ID is the newer backup. For the same revision that matters only if it lets another

@@ -143,11 +143,6 @@ impl EtcdBackup {
         let newest = compare::retried(|| compare::newest_in(store, &listed)).await;
         let Some(newest) = newest.flatten() else { return Ok(false) };
         let needs_spec = self.attached_spec(store).await.is_some();
-        if has_no_operator && self.attachments.is_empty() && newest.attachments().is_some() {
-            tracing::warn!(
-                "the newest backup has attachments, but new ones will have none; pass --attach"
-            );
-        }
         if let Some(why) =
             compare::why_lower_revision(&newest, all).filter(|_| has_no_operator && !is_by_etcd)
         {

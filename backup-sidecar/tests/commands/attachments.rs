@@ -230,6 +230,20 @@ async fn an_unreadable_file_is_reported_and_the_data_is_still_stored() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd and age"]
+async fn a_backup_names_the_files_that_only_the_previous_one_has() {
+    let site = Site::new().await;
+    let fewer = format!("--attach=token={}", site.token.display());
+    for flags in [&[&*fewer][..], &[&fewer, "--uid=restored"]] {
+        site.take().await;
+        let run = site.once(flags).await;
+        assert!(run.code == Some(0) && run.stderr.contains("has: etcd/ca.key;"), "{run:?}");
+        let again = site.once(flags).await;
+        assert!(!again.stderr.contains("lacks files"), "{again:?}");
+    }
+}
+
+#[tokio::test]
 async fn nothing_is_attached_without_a_key() {
     let archive = Archive::in_a_folder();
     let etcd = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
