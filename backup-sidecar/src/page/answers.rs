@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
 use archive::catalogue::Listed;
-use archive_reader::{Backup, Reader, Target};
+use archive_reader::{Backup, Catalog, Reader, Target};
 use encryption::AtRest;
 use kube_objects::Names;
 use serde_json::{Value, json};
@@ -15,8 +15,9 @@ use tokio::sync::Semaphore;
 
 use super::counting::{Counting, Counts};
 use super::measuring::Measuring;
+use super::query::{Query, backup_name, find_backup};
 use super::undo::{Keys, Undo};
-use super::{query::Query, value};
+use super::value;
 use crate::clock;
 use crate::error::Usage;
 use crate::reading::usage::Question;
@@ -78,7 +79,7 @@ impl Answers {
             "logged": outline.logged(),
             "grain": self.counting.read(|counts| counts.activity.grain()),
             "restores": outline.restores(),
-            "backups": backups.iter().map(|it| backup(it)).collect::<Value>(),
+            "backups": backups.iter().map(|it| backup(&outline.catalog, it)).collect::<Value>(),
             "warnings": outline.warnings,
         }))
     }
@@ -138,9 +139,14 @@ impl Answers {
         let outline = self.reader.outline().await?;
         let newest = outline.catalog.backups.first().context("the store has no backup any more")?;
         let cluster = newest.archive.cluster();
+        let undo_for = |at: Target, uid: &str| {
+            let is_shared = at.backup.is_some_and(|id| outline.catalog.by_id(id).is_err());
+            undo.with_uid(is_shared.then_some(uid))
+        };
         if query.has("backup") {
-            let backup = outline.catalog.by_id(query.get("backup")?)?;
+            let backup = find_backup(&outline.catalog, &query.get::<String>("backup")?)?;
             let at = Target::new(Some(backup.id), None);
+            let undo = undo_for(at, backup.archive.uid());
             return Ok(
                 json!({"object": null, "putBack": null, "restore": undo.restore(cluster, at)}),
             );
@@ -156,7 +162,9 @@ impl Answers {
             }
             _ => None,
         };
-        let at = self.reader.target(&outline, &query.point()?).await?;
+        let point = query.point()?;
+        let at = self.reader.target(&outline, &point).await?;
+        let undo = undo_for(at, outline.archive_of(&point)?.uid());
         let put_back = undo.put_back(cluster, &keys, at);
         Ok(json!({"object": object, "putBack": put_back, "restore": undo.restore(cluster, at)}))
     }
@@ -166,11 +174,11 @@ impl Answers {
     }
 }
 
-fn backup(backup: &Backup) -> Value {
+fn backup(catalog: &Catalog, backup: &Backup) -> Value {
     let drills = backup.listed.iter().flat_map(Listed::drills);
     let drill = |(time, passed): (jiff::Timestamp, bool)| json!({"time": time.as_second(), "passed": passed});
     json!({
-        "id": backup.stored.id,
+        "id": backup_name(catalog, backup),
         "time": backup.id.start().as_second(),
         "revision": backup.id.revision(),
         "size": backup.stored.stored_size,

@@ -4,16 +4,16 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context;
-use archive::layout::BackupId;
 use archive_reader::{Reader, Target};
 use kube_objects::Names;
 
+use super::query::find_backup;
 use crate::reading::moment::blocking;
 use crate::reading::usage::{Measured, Question, Report};
 
 pub(super) struct Measuring {
     names: Vec<Names>,
-    last: tokio::sync::Mutex<Option<(BackupId, Arc<Mutex<Measured>>)>>,
+    last: tokio::sync::Mutex<Option<(String, Arc<Mutex<Measured>>)>>,
 }
 
 impl Measuring {
@@ -24,7 +24,7 @@ impl Measuring {
     pub async fn report(
         &self,
         reader: &Reader,
-        backup: BackupId,
+        backup: String,
         question: Question,
         scratch: &Path,
     ) -> anyhow::Result<Report> {
@@ -32,7 +32,7 @@ impl Measuring {
         let measured = if let Some((_, measured)) = last.take().filter(|(id, _)| *id == backup) {
             measured
         } else {
-            Arc::new(Mutex::new(Box::pin(self.measure(reader, backup, scratch)).await?))
+            Arc::new(Mutex::new(Box::pin(self.measure(reader, &backup, scratch)).await?))
         };
         *last = Some((backup, measured.clone()));
         // The work goes on if the browser drops the request, so it has its own lock.
@@ -43,10 +43,12 @@ impl Measuring {
     async fn measure(
         &self,
         reader: &Reader,
-        backup: BackupId,
+        name: &str,
         scratch: &Path,
     ) -> anyhow::Result<Measured> {
-        let plan = reader.plan(Target::new(Some(backup), None)).await?;
+        let backup = find_backup(&reader.catalog().await?, name)?;
+        let plan =
+            reader.plan_in(Some(&backup.archive), Target::new(Some(backup.id), None)).await?;
         let folder = tempfile::tempdir_in(scratch).context("cannot create a temporary folder")?;
         Measured::new(reader, plan, self.names.clone(), folder.path(), &|_, _| {}).await
     }

@@ -1,8 +1,9 @@
 //! The query parameters of a request.
 
 use std::str::FromStr;
+use std::sync::Arc;
 
-use archive_reader::{Point, parse_key};
+use archive_reader::{Backup, Catalog, Point, parse_key};
 
 use crate::error::Usage;
 
@@ -37,6 +38,22 @@ impl Query {
     pub fn point(&self) -> Result<Point, Usage> {
         Ok(Point::new(&self.get::<String>("history")?, self.get("revision")?))
     }
+}
+
+/// The value of the parameter `backup`: the ID, or `UID/ID` if several archives have it.
+pub(super) fn backup_name(catalog: &Catalog, backup: &Backup) -> String {
+    match catalog.by_id(backup.id) {
+        Ok(_) => backup.id.to_string(),
+        Err(_) => format!("{}/{}", backup.archive.uid(), backup.id),
+    }
+}
+
+/// The reverse of [`backup_name`].
+pub(super) fn find_backup(catalog: &Catalog, name: &str) -> anyhow::Result<Arc<Backup>> {
+    let (uid, id) = name.split_once('/').unwrap_or(("", name));
+    let mut meant = catalog.clone();
+    meant.backups.retain(|one| uid.is_empty() || one.archive.uid() == uid);
+    Ok(meant.by_id(id.parse().map_err(|_| invalid("backup"))?)?.clone())
 }
 
 fn invalid(name: &str) -> Usage {

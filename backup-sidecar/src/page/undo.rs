@@ -10,6 +10,7 @@ use kube_objects::{Names, Namespaces};
 use crate::flags::args::{KeyArgs, ScopeArgs};
 use crate::flags::etcd_prefix::EtcdPrefixArgs;
 
+#[derive(Clone)]
 pub(super) struct Undo {
     program: Program,
     /// The flags with which `put-back` finds and reads Kubernetes objects.
@@ -17,6 +18,7 @@ pub(super) struct Undo {
 }
 
 /// The program that the commands run.
+#[derive(Clone)]
 enum Program {
     Plugin {
         /// The start of a command of the kubectl plugin, already quoted.
@@ -65,6 +67,15 @@ impl Undo {
             object_flags.extend(["--encryption-config".to_owned(), file]);
         }
         Ok(Self { program: Program::Direct(set.flatten().collect()), object_flags })
+    }
+
+    /// Makes the commands select one archive. The plugin chooses the UID itself.
+    pub fn with_uid(&self, uid: Option<&str>) -> Self {
+        let mut undo = self.clone();
+        if let (Program::Direct(flags), Some(uid)) = (&mut undo.program, uid) {
+            flags.extend(["--uid", uid].map(str::to_owned));
+        }
+        undo
     }
 
     pub fn is_plugin(&self) -> bool {

@@ -280,3 +280,27 @@ async fn a_port_that_is_in_use_is_named() {
     assert!(second.fails(1).starts_with(&expected), "{second:?}");
     stop(first.child).await;
 }
+
+#[tokio::test]
+async fn backups_with_the_same_id_are_measured_and_restored_by_their_uids() {
+    let archive = Archive::golden();
+    for file in archive.files().iter().filter(|it| it.to_str().unwrap().contains("/snapshots/")) {
+        let twin = file.to_str().unwrap().replace("0e1f-77", "twin");
+        std::fs::create_dir_all(Path::new(&twin).parent().unwrap()).unwrap();
+        std::fs::copy(file, &twin).unwrap();
+        if let Ok(text) = std::fs::read_to_string(file) {
+            std::fs::write(twin, text.replace("0e1f-77", "twin")).unwrap();
+        }
+    }
+    let page = Page::start(&archive, &[]).await;
+    let overview = page.json("overview").await;
+    for (index, uid) in ["twin", "0e1f-77"].into_iter().enumerate() {
+        let name = overview["backups"][index]["id"].as_str().unwrap();
+        page.json(&format!("usage?backup={name}")).await;
+        let commands = page.json(&format!("commands?backup={name}")).await;
+        assert!(
+            commands["restore"].as_str().unwrap().ends_with(&format!("--uid {uid}")),
+            "{commands}"
+        );
+    }
+}

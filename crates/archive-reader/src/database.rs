@@ -126,7 +126,7 @@ impl Reader {
                 Ok(pieces) => return Ok(pieces.through(joint)),
                 Err(archive::Error::NotFound(_)) if relists.next().is_some() => {
                     let target = Target::new(Some(backup), Some(Moment::Revision(revision)));
-                    let again = self.plan(target).await?;
+                    let again = self.plan_in(Some(&plan.archive), target).await?;
                     (steps, joint) = (again.pieces, again.joint);
                     continue;
                 }

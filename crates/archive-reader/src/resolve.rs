@@ -50,7 +50,17 @@ struct Candidates {
 impl Reader {
     /// Finds the backup and the log pieces for a target. Reads no data of a backup. See [`RestorePlan::inexact`].
     pub async fn plan(&self, target: Target) -> Result<RestorePlan> {
-        let candidates = self.candidates(target).await?;
+        self.plan_in(None, target).await
+    }
+
+    /// Like [`Self::plan`], for a caller that knows the archive of the target's backup. Two UIDs may have the same ID.
+    #[doc(hidden)]
+    pub async fn plan_in(
+        &self,
+        archive: Option<&ArchivePath>,
+        target: Target,
+    ) -> Result<RestorePlan> {
+        let candidates = self.candidates(archive, target).await?;
         let mut plan = match (&candidates.forced, target.moment) {
             (Some((backup, committed)), None) if target.backup.is_some() => {
                 RestorePlan::alone(target, backup.archive.clone(), committed.clone())
@@ -98,9 +108,13 @@ impl Reader {
         own.chain(latest.later.into_iter().map(Warning::from)).collect()
     }
 
-    async fn candidates(&self, target: Target) -> Result<Candidates> {
+    async fn candidates(
+        &self,
+        archive: Option<&ArchivePath>,
+        target: Target,
+    ) -> Result<Candidates> {
         if let Some(id) = target.backup {
-            let mut named = self.named(id).await?;
+            let mut named = self.named(archive, id).await?;
             // A named backup can be restored without permission to list.
             if target.is_latest()
                 && let Ok(Some(listing)) = self.source.names().await
@@ -123,7 +137,7 @@ impl Reader {
         Ok(Candidates { catalog, archives, forced, rows, overview: Some(overview) })
     }
 
-    async fn named(&self, id: BackupId) -> Result<Candidates> {
+    async fn named(&self, within: Option<&ArchivePath>, id: BackupId) -> Result<Candidates> {
         let (backup, committed, rows) = if let Some(archive) = self.source.only_archive() {
             let committed = self.source.manifest(&archive, id).await?;
             let uid = &committed.manifest.cluster.uid;
@@ -132,7 +146,9 @@ impl Reader {
             (backup, committed, Vec::new())
         } else {
             let mut rows = self.rows().await?;
-            let backup = self.by_id(rows.clone(), id).await?;
+            let mut meant = rows.clone();
+            meant.retain(|row| within.is_none_or(|archive| row.archive() == archive));
+            let backup = self.by_id(meant, id).await?;
             let committed = self.source.manifest(&backup.archive, id).await?;
             rows.retain(|row| is_namesake(row.archive(), &backup.archive));
             (backup, committed, rows)

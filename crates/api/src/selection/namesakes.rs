@@ -37,7 +37,7 @@ impl<'a> Namesakes<'a> {
         let all = || self.all.iter().copied();
         let Some(newest) = all().next() else { return Ok(None) };
         let found = match wanted {
-            Wanted::Backup(id) => all().find(|one| one.id == id),
+            Wanted::Backup(id) => self.with_id(id)?.or_else(|| all().find(|one| one.id == id)),
             Wanted::Time(time) => {
                 all().find(|one| one.start_time <= time).or_else(|| all().next_back())
             }
@@ -57,6 +57,21 @@ impl<'a> Namesakes<'a> {
             }
         };
         Ok(Some(&found.unwrap_or(newest).cluster_uid))
+    }
+
+    /// An ID is only a revision and a second. It stands for the same data under two UIDs only if the etcd is the same.
+    fn with_id(&self, id: &str) -> Result<Option<&'a StoredBackup>, String> {
+        let mut found = self.with_data.iter().copied().filter(|one| one.id == id);
+        let Some(one) = found.next() else { return Ok(None) };
+        match found.find(|it| {
+            it.cluster_uid != one.cluster_uid && it.etcd_cluster_id != one.etcd_cluster_id
+        }) {
+            Some(other) => Err(format!(
+                "backup {id} exists under both UID {} and UID {}",
+                one.cluster_uid, other.cluster_uid
+            )),
+            None => Ok(Some(one)),
+        }
     }
 
     /// A backup of the cluster that had this revision, or else of the one that came closest to it.

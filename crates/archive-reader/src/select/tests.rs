@@ -234,3 +234,21 @@ async fn no_older_backup_silently_takes_the_place_of_a_damaged_one() {
     ];
     site.check(&table).await;
 }
+
+#[tokio::test]
+async fn an_id_that_two_clusters_have_needs_its_archive() {
+    let site = Site::new(Keys::default());
+    site.back_up("first", 500, 5).await;
+    site.back_up("second", 500, 5).await;
+    let reader = site.reader(None);
+    let mut catalog = reader.catalog().await.unwrap();
+    let by_id = Target::new(Some(catalog.backups[0].id), None);
+    for archive in catalog.archives() {
+        assert_eq!(Box::pin(reader.plan_in(Some(&archive), by_id)).await.unwrap().archive, archive);
+    }
+    Arc::make_mut(&mut catalog.backups[0]).stored.etcd_cluster_id = Some("77".into());
+    for (uid, expected) in [(None, "asks"), (Some("first"), "first 500")] {
+        let selection = catalog.select(by_id, uid, Purpose::NewCluster, |_| site.plan(by_id, uid));
+        assert_eq!(in_words(selection.await), expected);
+    }
+}

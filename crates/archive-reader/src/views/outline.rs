@@ -118,10 +118,13 @@ impl Reader {
 
     /// The target that restores exactly this point. It names a backup only if the revision alone is ambiguous.
     pub async fn target(&self, outline: &Outline, point: &Point) -> Result<Target> {
-        let backup = outline.history(&point.history)?.choose(point.revision)?.snapshot.id;
+        let history = outline.history(&point.history)?;
+        let backup = history.choose(point.revision)?.snapshot.id;
         let moment = Some(Moment::Revision(point.revision));
         let plain = self.plan(Target::new(None, moment)).await;
-        let is_clear = plain.is_ok_and(|plan| plan.inexact.is_none() && plan.manifest.id == backup);
+        let is_clear = plain.is_ok_and(|plan| {
+            plan.inexact.is_none() && plan.manifest.id == backup && plan.archive == history.archive
+        });
         Ok(Target::new((!is_clear).then_some(backup), moment))
     }
 
@@ -167,6 +170,12 @@ impl Outline {
     /// The seconds at which a history begins that does not continue the one before.
     pub fn restores(&self) -> Vec<i64> {
         self.histories.iter().skip(1).map(History::start).collect()
+    }
+
+    /// The archive that has this point.
+    #[doc(hidden)]
+    pub fn archive_of(&self, point: &Point) -> Result<&ArchivePath> {
+        Ok(&self.history(&point.history)?.archive)
     }
 
     pub(super) fn history(&self, name: &str) -> Result<&History> {
