@@ -138,7 +138,9 @@ async fn fetch_time_needs_the_key_of_an_encrypted_archive() {
 async fn a_time_after_the_log_means_the_newer_of_its_last_mark_and_the_last_backup() {
     let archive = Archive::golden();
     let used = "revision 10 as of 2026-12-26T18:21:43Z";
-    is_inexact(&archive, "2026-12-26T18:22:30Z", "no change log covers", used).await;
+    for why in ["no change log covers", "changes in between are missing"] {
+        is_inexact(&archive, "2026-12-26T18:22:30Z", why, used).await;
+    }
     for piece in ["0000000000000007-0000000000000007", LAST_PIECE, "000000000000000b-"] {
         remove(&archive, piece);
     }
@@ -345,4 +347,16 @@ async fn a_backup_right_after_the_end_of_the_log_is_the_later_state() {
 
     assert_eq!(log.archive.run(&["get", "/fig", &moment]).await.stdout, "only in the backup");
     assert!(log.refusal(&[&moment]).await.contains("no change log covers"));
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_time_that_the_log_of_an_idle_etcd_has_not_reached_says_when_to_retry() {
+    let log = Followed::in_a_folder().await;
+    let child = log.begin().await;
+    log.put("/fig", "last").await;
+    tokio::time::sleep(std::time::Duration::from_secs(6)).await;
+    let refusal = log.refusal(&["--at=1s ago"]).await;
+    assert!(refusal.contains("try again in a minute") && !refusal.contains("missing"), "{refusal}");
+    crate::logged::stop(child).await;
 }

@@ -3,17 +3,14 @@
 use archive::layout::OUTSIDE_KUBERNETES;
 use archive::lineage::{Earlier, Verdict};
 use archive::timeline::{Log, Moment, Timeline};
-use jiff::SignedDuration;
 
 use crate::backup::Backup;
 use crate::catalog::Catalog;
+use crate::inexact::LONGEST_PAUSE;
 use crate::inventory::Inventory;
 use crate::plan::{RestorePlan, seconds};
 use crate::reader::Reader;
 use crate::warning::{Code, Warning};
-
-/// A running log stores its marks at least once a minute.
-const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
 
 impl Reader {
     /// Why `--strict` refuses this plan, with the flag that settles it.

@@ -12,6 +12,8 @@ use crate::plan::{missing_after, seconds};
 
 /// Marks are half a second apart. A mark that is older than this at the wanted time means that the log had a gap.
 const TOLERANCE: SignedDuration = SignedDuration::from_secs(2);
+/// A running log stores its marks at least once a minute.
+pub(crate) const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
 
 /// When the latest choice was last seen to be etcd's state.
 pub(crate) fn end_time(choice: &Choice<'_>, since_backup: &[Step]) -> Timestamp {
@@ -126,6 +128,27 @@ fn is_in_hole(timeline: &Timeline, choice: &Choice<'_>, wanted: Timestamp) -> bo
     log::path(&runs, last, last.saturating_add(1)).is_err()
         && names().any(|name| name.last > last)
         && !names().any(|name| name.last == last && name.time >= wanted)
+}
+
+/// Whether the log ends before `wanted`, but so recently that it may still be running.
+pub(crate) fn is_pending(
+    timeline: &Timeline,
+    choice: &Choice<'_>,
+    wanted: Timestamp,
+    now: Timestamp,
+) -> bool {
+    let runs = timeline.runs(choice.snapshot);
+    let end = runs.iter().flat_map(|run| &run.pieces).map(|listed| listed.name.time).max();
+    end.is_some_and(|end| end <= wanted && now.duration_since(end) < LONGEST_PAUSE)
+}
+
+/// The sentence for a time that [is pending](is_pending).
+pub(crate) fn pending(wanted: Timestamp, seen: Timestamp) -> String {
+    let (wanted, seen) = (seconds(wanted), seconds(seen));
+    format!(
+        "no change log covers {wanted} yet; the last known state is from {seen}. The log may not have reached that \
+         time, because it is stored only once a minute while etcd is idle; try again in a minute"
+    )
 }
 
 /// The sentence for a time that no mark covers.

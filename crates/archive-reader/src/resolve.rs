@@ -285,8 +285,10 @@ impl Reader {
             Moment::Time(wanted) => {
                 let (seen, is_exact) = inexact::time(timeline, choice, wanted);
                 plan.time = Some(seen);
+                let is_pending = inexact::is_pending(timeline, choice, wanted, now());
+                let why = if is_pending { inexact::pending } else { inexact::uncovered };
                 inexact::clock(timeline, choice, wanted)
-                    .or_else(|| (!is_exact).then(|| inexact::uncovered(wanted, seen)))
+                    .or_else(|| (!is_exact).then(|| why(wanted, seen)))
             }
             Moment::Revision(revision) => {
                 if revision != plan.manifest.revision {
