@@ -44,6 +44,7 @@ mod pruning;
 mod put_back;
 mod put_back_guards;
 mod quiet;
+mod release_28d06b8e;
 mod released;
 mod source;
 mod succession;
