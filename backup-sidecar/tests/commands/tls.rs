@@ -6,6 +6,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair,
 };
 use testbed::{
+    internal::{V1_CA, V1_CERTIFICATE, V1_KEY},
     member::{Place, Process},
     programs::Version,
     until,
@@ -26,7 +27,7 @@ impl Files {
         let key = KeyPair::generate().unwrap();
         let authority = CertifiedIssuer::self_signed(params, key).unwrap();
         let files = Self { folder: tempfile::tempdir().unwrap(), authority };
-        std::fs::write(files.path("ca.crt"), files.authority.pem()).unwrap();
+        std::fs::write(files.path("ca.crt"), files.authority.pem() + V1_CA).unwrap();
         files
     }
 
@@ -92,6 +93,11 @@ async fn etcdctls_flags_lead_to_an_etcd_that_asks_for_a_certificate() {
 
     let untrusted = Files::new();
     once(&[untrusted.flag("--cacert", "ca.crt"), cert, key]).await.fails(1);
-    once(&[cacert]).await.fails(1);
+    once(std::slice::from_ref(&cacert)).await.fails(1);
     assert_eq!(archive.ids().await.len(), 1);
+
+    std::fs::write(files.path("v1.crt"), V1_CERTIFICATE).unwrap();
+    std::fs::write(files.path("v1.key"), V1_KEY).unwrap();
+    let run = once(&[cacert, files.flag("--cert", "v1.crt"), files.flag("--key", "v1.key")]).await;
+    assert_eq!(run.code, Some(0), "X.509 version 1: {run:?}");
 }

@@ -1,10 +1,13 @@
 //! Opens the connection to a member.
 
-use std::{error::Error as StdError, time::Duration};
+use std::{error::Error as StdError, io, time::Duration};
 
-use hyper_util::client::legacy::connect::HttpConnector;
-use tokio::time::timeout;
+use hyper_util::{client::legacy::connect::HttpConnector, rt::TokioIo};
+use rustls::pki_types::ServerName;
+use tokio::{net::TcpStream, time::timeout};
+use tokio_rustls::{TlsConnector, client::TlsStream};
 use tonic::transport::{Channel, Uri};
+use tower::{ServiceExt, service_fn};
 
 use crate::{
     endpoint::{Endpoint, Timeouts},
@@ -43,10 +46,16 @@ pub(crate) async fn open(
     window: Window,
     timeouts: &Timeouts,
 ) -> Result<Channel, Error> {
-    let target = target(endpoint, tls)?.connect_timeout(timeouts.connect);
-    let target = target.initial_stream_window_size(window.bytes());
-    let connecting = target.connect_with_connector(connector(timeouts.connect));
-    match timeout(timeouts.connect, connecting).await {
+    let limit = timeouts.connect;
+    let (target, secure) = target(endpoint, tls)?;
+    let target = target.connect_timeout(limit).initial_stream_window_size(window.bytes());
+    let connected = if let Some(secure) = secure {
+        let dial = service_fn(move |_: Uri| Box::pin(secure.clone().connect(limit)));
+        timeout(limit, Box::pin(target.connect_with_connector(dial))).await
+    } else {
+        timeout(limit, Box::pin(target.connect_with_connector(connector(limit)))).await
+    };
+    match connected {
         Ok(Ok(channel)) => Ok(channel),
         Ok(Err(error)) if is_timeout(&error) => Err(too_slow(endpoint, timeouts)),
         Ok(Err(error)) => Err(unreachable(&endpoint.url, &error)),
@@ -54,8 +63,31 @@ pub(crate) async fn open(
     }
 }
 
+/// Opens TLS connections to one member. The TLS of tonic refuses client certificates of X.509 version 1.
+#[derive(Clone)]
+struct Secure {
+    uri: Uri,
+    /// The member's certificate must be for this name.
+    name: ServerName<'static>,
+    tls: TlsConnector,
+}
+
+impl Secure {
+    async fn connect(self, limit: Duration) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
+        let tcp = connector(limit).oneshot(self.uri).await.map_err(io::Error::other)?;
+        let stream = self.tls.connect(self.name, tcp.into_inner()).await?;
+        if stream.get_ref().1.alpn_protocol().is_none() {
+            return Err(io::Error::other("HTTP/2 was not negotiated"));
+        }
+        Ok(TokioIo::new(stream))
+    }
+}
+
 /// Checks the URL: http without certificates, https with them. Uses the server name if there is one.
-fn target(endpoint: &Endpoint, tls: Option<&Tls>) -> Result<tonic::transport::Endpoint, Error> {
+fn target(
+    endpoint: &Endpoint,
+    tls: Option<&Tls>,
+) -> Result<(tonic::transport::Endpoint, Option<Secure>), Error> {
     let bad = |detail: String| Error::BadEndpoint { endpoint: endpoint.url.clone(), detail };
     let uri: Uri = endpoint.url.parse().map_err(|e| bad(format!("{e}")))?;
     let scheme = match (uri.scheme_str(), tls) {
@@ -68,16 +100,20 @@ fn target(endpoint: &Endpoint, tls: Option<&Tls>) -> Result<tonic::transport::En
         (Some("https"), None) => return Err(bad("https needs certificates".into())),
         _ => return Err(bad("it is not a plain HTTP URL".into())),
     };
-    let mut target = tonic::transport::Endpoint::from(uri);
-    if let Some(name) = &endpoint.server_name {
-        let origin: Uri =
-            format!("{scheme}://{name}").parse().map_err(|e| bad(format!("{name}: {e}")))?;
-        target = target.origin(origin);
-    }
-    let Some(tls) = tls else { return Ok(target) };
-    let name = endpoint.server_name.as_deref().map(without_port);
-    let target = target.tls_config_with_verifier(tls.config(name), tls.verifier());
-    target.map_err(|error| bad(format!("{error}")))
+    let origin: Uri = match &endpoint.server_name {
+        Some(name) => {
+            format!("{scheme}://{name}").parse().map_err(|e| bad(format!("{name}: {e}")))?
+        }
+        None => uri.clone(),
+    };
+    let Some(tls) = tls else {
+        return Ok((tonic::transport::Endpoint::from(uri).origin(origin), None));
+    };
+    let host = origin.host().unwrap_or_default().trim_matches(['[', ']']);
+    let name = ServerName::try_from(host.to_owned()).map_err(|e| bad(format!("{host}: {e}")))?;
+    // For an https URL tonic would add its own TLS. This one is never dialled, and requests name the origin.
+    let target = tonic::transport::Endpoint::from(Uri::from_static("http://unused.invalid"));
+    Ok((target.origin(origin), Some(Secure { uri, name, tls: TlsConnector::from(tls.config()) })))
 }
 
 /// Removes the port, because certificates are for hosts.
@@ -90,7 +126,7 @@ pub(crate) fn without_port(name: &str) -> &str {
 
 fn connector(limit: Duration) -> HttpConnector {
     let mut http = HttpConnector::new();
-    // This connector only opens TCP connections; tonic adds TLS.
+    // This connector only opens TCP connections, also for https URLs.
     http.enforce_http(false);
     http.set_connect_timeout(Some(limit));
     http.set_nodelay(true);
@@ -110,8 +146,8 @@ fn too_slow(endpoint: &Endpoint, timeouts: &Timeouts) -> Error {
 fn is_timeout(error: &(dyn StdError + 'static)) -> bool {
     let mut cause = Some(error);
     while let Some(error) = cause {
-        if let Some(io) = error.downcast_ref::<std::io::Error>()
-            && io.kind() == std::io::ErrorKind::TimedOut
+        if let Some(io) = error.downcast_ref::<io::Error>()
+            && io.kind() == io::ErrorKind::TimedOut
         {
             return true;
         }

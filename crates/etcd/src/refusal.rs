@@ -50,7 +50,7 @@ pub(crate) async fn dial(endpoint: &Endpoint) -> Option<(ServerName<'static>, Tc
 /// Opens a connection and waits for an error without sending a request.
 async fn ask(endpoint: &Endpoint, tls: Option<&Tls>) -> Option<io::Error> {
     let (name, stream) = dial(endpoint).await?;
-    let config = tls.map_or_else(without_trusted_certificates, |tls| Some(tls.plain_config()))?;
+    let config = tls.map_or_else(without_trusted_certificates, |tls| Some(tls.config()))?;
     match TlsConnector::from(config).connect(name, stream).await {
         Ok(mut stream) => stream.read_u8().await.err(),
         Err(error) => Some(error),

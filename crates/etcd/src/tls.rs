@@ -8,20 +8,15 @@ use std::{fmt, io, path::Path, sync::Arc};
 use credentials::TextFile;
 use rustls::{
     ClientConfig, RootCertStore,
-    client::danger::ServerCertVerifier,
     crypto::aws_lc_rs,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
-use tonic::transport::{ClientTlsConfig, Identity};
-use trust::Bundle;
+use trust::{Bundle, internal::client_identity};
 
 /// The certificates for connections to members.
 #[derive(Clone)]
 pub struct Tls {
-    trusted: Arc<Bundle>,
-    identity: Option<Identity>,
-    /// For connections without tonic.
-    plain: Arc<ClientConfig>,
+    config: Arc<ClientConfig>,
 }
 
 /// The chart `etcd-backup` drops all capabilities, so even root cannot read another user's private files.
@@ -91,54 +86,33 @@ impl Tls {
         let pem = |what: &str, text: &[u8]| Pem { what: what.to_owned(), text: text.to_vec() };
         let own = own
             .map(|(chain, key)| (pem("the client certificate", chain), pem("the client key", key)));
-        Self::check(&pem("the CA bundle", authorities), own)
+        Self::check(&pem("the CA bundle", authorities), own.as_ref())
     }
 
     /// Like [`Self::from_pem`], but from files. The files are read only once.
     pub fn from_files(authorities: &Path, own: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
         let own = own.map(|(chain, key)| Ok((Pem::read(chain)?, Pem::read(key)?))).transpose()?;
-        Self::check(&Pem::read(authorities)?, own)
+        Self::check(&Pem::read(authorities)?, own.as_ref())
     }
 
-    fn check(authorities: &Pem, own: Option<(Pem, Pem)>) -> Result<Self, TlsError> {
-        let trusted = Arc::new(authorities.bundle()?);
-        let plain = Arc::new(plain(Arc::clone(&trusted), authorities, own.as_ref())?);
-        let identity = own.map(|(chain, key)| Identity::from_pem(&chain.text, &key.text));
-        Ok(Self { trusted, identity, plain })
+    fn check(authorities: &Pem, own: Option<&(Pem, Pem)>) -> Result<Self, TlsError> {
+        Ok(Self { config: Arc::new(client_config(authorities, own)?) })
     }
 
     /// Whether there is a client certificate.
     pub(crate) fn has_identity(&self) -> bool {
-        self.identity.is_some()
+        self.config.client_auth_cert_resolver.has_certs()
     }
 
-    /// For a connection without tonic.
-    pub(crate) fn plain_config(&self) -> Arc<ClientConfig> {
-        Arc::clone(&self.plain)
-    }
-
-    /// Verifies the certificates of members.
-    pub(crate) fn verifier(&self) -> Arc<dyn ServerCertVerifier> {
-        Arc::<Bundle>::clone(&self.trusted)
-    }
-
-    /// The configuration for tonic. The certificate of the member must be for `name`.
-    pub(crate) fn config(&self, name: Option<&str>) -> ClientTlsConfig {
-        let mut config = ClientTlsConfig::new();
-        if let Some(identity) = &self.identity {
-            config = config.identity(identity.clone());
-        }
-        match name {
-            Some(name) => config.domain_name(name),
-            None => config,
-        }
+    pub(crate) fn config(&self) -> Arc<ClientConfig> {
+        Arc::clone(&self.config)
     }
 }
 
 /// Shows only whether there is a client certificate.
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tls").field("identity", &self.identity.is_some()).finish_non_exhaustive()
+        f.debug_struct("Tls").field("identity", &self.has_identity()).finish_non_exhaustive()
     }
 }
 
@@ -196,11 +170,7 @@ impl Pem {
 }
 
 /// Fails if the key does not belong to the certificate.
-fn plain(
-    trusted: Arc<Bundle>,
-    authorities: &Pem,
-    own: Option<&(Pem, Pem)>,
-) -> Result<ClientConfig, TlsError> {
+fn client_config(authorities: &Pem, own: Option<&(Pem, Pem)>) -> Result<ClientConfig, TlsError> {
     let mismatch = |error: rustls::Error| TlsError::Mismatch {
         what: own.map_or(authorities, |(chain, _)| chain).what.clone(),
         detail: error.to_string(),
@@ -209,11 +179,13 @@ fn plain(
         .with_safe_default_protocol_versions()
         .map_err(mismatch)?
         .dangerous()
-        .with_custom_certificate_verifier(trusted);
+        .with_custom_certificate_verifier(Arc::new(authorities.bundle()?));
     let mut config = match own {
-        Some((chain, key)) => {
-            builder.with_client_auth_cert(chain.certificates()?, key.key()?).map_err(mismatch)?
-        }
+        Some((chain, key)) => match client_identity(chain.certificates()?, key.key()?) {
+            Ok(identity) => builder.with_client_cert_resolver(identity),
+            Err(rustls::Error::InvalidCertificate(why)) => return Err(chain.damaged(&why)),
+            Err(error) => return Err(mismatch(error)),
+        },
         None => builder.with_no_client_auth(),
     };
     // A gRPC server closes a connection that does not negotiate HTTP/2.

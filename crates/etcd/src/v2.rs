@@ -17,7 +17,7 @@ pub async fn has_v2_keys(endpoint: &Endpoint, tls: Option<&Tls>, limit: Duration
     let asking = async {
         let (name, stream) = dial(endpoint).await?;
         let Some(tls) = tls else { return ask(stream).await };
-        let mut config = ClientConfig::clone(&tls.plain_config());
+        let mut config = ClientConfig::clone(&tls.config());
         config.alpn_protocols.clear();
         ask(TlsConnector::from(Arc::new(config)).connect(name, stream).await.ok()?).await
     };

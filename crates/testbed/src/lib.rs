@@ -23,6 +23,8 @@ pub mod cluster;
 mod deprecated;
 mod endless;
 mod etcdctl;
+#[doc(hidden)]
+pub mod internal;
 pub mod kubeadm;
 pub mod member;
 pub mod minio;

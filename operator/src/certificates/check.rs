@@ -5,7 +5,10 @@ use rustls::CertificateError;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use x509_parser::certificate::X509Certificate;
+use x509_parser::error::X509Error;
 use x509_parser::parse_x509_certificate;
+use x509_parser::x509::X509Version;
 
 use crate::certificates::secrets::SecretContent;
 use crate::certificates::x509::chain;
@@ -70,6 +73,13 @@ fn verified(
     now: Timestamp,
 ) -> Result<(), rustls::Error> {
     let (own, between) = split(chain)?;
+    if parse_x509_certificate(&own).is_ok_and(|(_, it)| it.version() == X509Version::V1) {
+        return match shown {
+            // Names are in an extension, and version 1 has none.
+            CertificateUse::As(_) => Err(CertificateError::NotValidForName.into()),
+            CertificateUse::ByClient => verified_v1(chain, authorities, now).map_err(Into::into),
+        };
+    }
     let trusted = trust::Bundle::new(certificates(authorities))?;
     let seconds = u64::try_from(now.as_second()).unwrap_or_default();
     let at = UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds));
@@ -82,6 +92,41 @@ fn verified(
         CertificateUse::ByClient => trusted.accepts_client(&own, &between, at)?,
     }
     if is_for(&own, shown) { Ok(()) } else { Err(CertificateError::InvalidPurpose.into()) }
+}
+
+/// etcd accepts a client certificate of X.509 version 1, which webpki cannot read. This only predicts etcd's answer.
+fn verified_v1(chain: &str, authorities: &str, now: Timestamp) -> Result<(), CertificateError> {
+    let (chain, authorities) = (certificates(chain), certificates(authorities));
+    let (links, trusted) = (parsed(&chain), parsed(&authorities));
+    let mut next = links.first();
+    // Certificates may have signed each other, so no more are followed than there are.
+    for _ in &links {
+        let Some(own) = next else { break };
+        if now.as_second() < own.validity().not_before.timestamp() {
+            return Err(CertificateError::NotValidYet);
+        }
+        if now.as_second() > own.validity().not_after.timestamp() {
+            return Err(CertificateError::Expired);
+        }
+        if trusted.iter().any(|it| it.as_raw() == own.as_raw() || has_signed(it, own)) {
+            return Ok(());
+        }
+        next = links.iter().find(|it| it.is_ca() && has_signed(it, own));
+    }
+    Err(CertificateError::UnknownIssuer)
+}
+
+fn parsed<'a>(all: &'a [CertificateDer<'static>]) -> Vec<X509Certificate<'a>> {
+    all.iter().filter_map(|der| Some(parse_x509_certificate(der).ok()?.1)).collect()
+}
+
+/// A signature that cannot be checked here, such as one with P-521, is left to etcd.
+fn has_signed(issuer: &X509Certificate<'_>, own: &X509Certificate<'_>) -> bool {
+    issuer.subject().as_raw() == own.issuer().as_raw()
+        && matches!(
+            own.verify_signature(Some(issuer.public_key())),
+            Ok(()) | Err(X509Error::SignatureUnsupportedAlgorithm)
+        )
 }
 
 /// Whether the extended key usage fits. webpki does not check this if the certificate itself is trusted, and etcd does.
@@ -163,4 +208,26 @@ fn refused(content: &SecretContent, why: &str, is_name: bool) -> RefusedCertific
         content.keys.certificate, content.secret
     );
     RefusedCertificate { message, is_name }
+}
+
+#[cfg(test)]
+mod tests {
+    use testbed::internal::{V1_CA, V1_CERTIFICATE};
+
+    use super::*;
+
+    #[test]
+    fn a_client_certificate_of_version_1_is_checked_like_any_other() {
+        let check = |ca: &str, year: u32| {
+            let now = format!("{year}-06-01T00:00:00Z").parse().unwrap();
+            verified(V1_CERTIFICATE, ca, CertificateUse::ByClient, now)
+        };
+        assert_eq!(check(V1_CA, 2026), Ok(()));
+        assert_eq!(check(V1_CA, 2019), Err(CertificateError::NotValidYet.into()));
+        assert_eq!(check(V1_CA, 2121), Err(CertificateError::Expired.into()));
+        let mut namesake = rcgen::CertificateParams::default();
+        namesake.distinguished_name.push(rcgen::DnType::CommonName, "ca");
+        let namesake = namesake.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+        assert_eq!(check(&namesake.pem(), 2026), Err(CertificateError::UnknownIssuer.into()));
+    }
 }

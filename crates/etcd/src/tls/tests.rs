@@ -84,3 +84,13 @@ fn a_certificate_that_windows_has_saved_is_read() {
         Tls::from_files(file.path(), None).unwrap();
     }
 }
+
+#[test]
+fn a_certificate_of_version_1_needs_its_own_key() {
+    use testbed::internal::{V1_CA, V1_CERTIFICATE, V1_KEY};
+    let with = |key: &str| {
+        Tls::from_pem(V1_CA.as_bytes(), Some((V1_CERTIFICATE.as_bytes(), key.as_bytes())))
+    };
+    with(V1_KEY).unwrap();
+    assert_eq!(with(&pair().key).unwrap_err().reason(), "CertificateMismatch");
+}
