@@ -5,4 +5,5 @@ pub(crate) mod at_rest;
 pub(crate) mod attach;
 pub(crate) mod config;
 pub(crate) mod etcd_prefix;
+pub(crate) mod etcdctl;
 pub(crate) mod user;

@@ -4,12 +4,14 @@ use clap::builder::{BoolishValueParser, TypedValueParser};
 use clap::{Arg, ArgAction, Command, CommandFactory};
 
 use super::commands::Args;
+use crate::flags::etcdctl;
 
 const HELP: &str = include_str!("../help.txt");
 
 /// Like `Parser::parse`, but an empty variable counts as unset: templates and env files leave them so.
 pub(crate) fn parse() -> Args {
-    help::parse(|| with_lenient_variables(Args::command()), HELP, std::env::args_os())
+    let define = || with_lenient_variables(Args::command());
+    help::internal::parse_with_tips(define, HELP, std::env::args_os(), etcdctl::instead_of)
 }
 
 fn with_lenient_variables(command: Command) -> Command {

@@ -9,6 +9,7 @@ use credentials::TextFile;
 use encryption::Keys;
 
 use super::args::{EtcdArgs, KeyArgs, OwnerArgs};
+use super::etcdctl::NEEDS_CA;
 use crate::backup::Owner;
 use crate::error::Usage;
 use crate::members::announcement_file::AnnouncementFile;
@@ -120,7 +121,7 @@ pub(crate) fn client_url(flag: &str, url: &str, is_tls: bool) -> Result<String, 
     let bad = |what: &str| Err(Usage(format!("{flag} {url}: {what}")));
     let parsed = url::Url::parse(&url).ok().filter(url::Url::has_host);
     match parsed.as_ref().map(url::Url::scheme) {
-        Some("https") if !is_tls => bad("https needs a CA certificate; pass --cacert FILE"),
+        Some("https") if !is_tls => bad(NEEDS_CA),
         Some("http") if is_tls => bad("with --cacert it must begin with https://"),
         Some("http" | "https") => Ok(url),
         _ => bad("invalid endpoint; use the form http://HOST:PORT or https://HOST:PORT"),

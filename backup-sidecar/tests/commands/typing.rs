@@ -196,3 +196,16 @@ async fn a_revision_bump_may_have_underscores() {
     let fetch = ["fetch", "latest", "--bump-revision=1_000_000_000", "-o", file.to_str().unwrap()];
     assert_eq!(archive.json(&fetch).await["bumpedRevision"], 1_000_000_010);
 }
+
+#[tokio::test]
+async fn a_flag_that_only_etcdctl_has_is_answered_with_what_to_do() {
+    for (flag, tip) in [
+        ("--insecure-skip-tls-verify", "fixtures/client/cert.pem"),
+        ("--insecure-skip-tls-verify=true", "pass --cacert FILE"),
+        ("--discovery-srv=kv.invalid", "one member as --endpoints"),
+        ("--dial-timeout=5s", "omit it"),
+    ] {
+        let run = Archive::in_a_folder().run(&["once", flag]).await;
+        assert!(run.code == Some(2) && run.stderr.contains(tip), "{run:?}");
+    }
+}

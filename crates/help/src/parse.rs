@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ErrorKind};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, Error, FromArgMatches};
 
 use crate::guide::Guide;
@@ -14,14 +14,35 @@ pub fn parse<T: FromArgMatches>(
     guide: &'static str,
     words: impl IntoIterator<Item = OsString>,
 ) -> T {
+    parse_with_tips(define, guide, words, |_| None)
+}
+
+/// Like [`parse`]. `tip` says what to do instead of passing an unknown flag.
+pub fn parse_with_tips<T: FromArgMatches>(
+    define: impl Fn() -> Command,
+    guide: &'static str,
+    words: impl IntoIterator<Item = OsString>,
+    tip: fn(&str) -> Option<&'static str>,
+) -> T {
     let words: Vec<_> = words.into_iter().collect();
     let mut command = define();
     match command.try_get_matches_from_mut(&words) {
         Ok(matches) => {
             T::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
         }
-        Err(error) => explain(error, define(), Guide(guide), &words).exit(),
+        Err(error) => explain(with_tip(error, tip), define(), Guide(guide), &words).exit(),
     }
+}
+
+fn with_tip(mut error: Error, tip: fn(&str) -> Option<&'static str>) -> Error {
+    if error.kind() == ErrorKind::UnknownArgument
+        && let Some(text) =
+            error.get(ContextKind::InvalidArg).and_then(|flag| tip(&flag.to_string()))
+    {
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![text.into()]));
+    }
+    error
 }
 
 /// The layout is applied only here, so it cannot change what a command line means.
