@@ -123,13 +123,13 @@ impl EtcdConnection {
     /// Whether etcd has keys in its v2 store. `None` if no endpoint answers.
     pub async fn has_v2_keys(&self) -> Option<bool> {
         let tls = self.tls.as_ref().map(TlsFiles::read).transpose().ok()?;
-        for url in &self.endpoints {
-            let endpoint = Endpoint { url: url.clone(), server_name: self.server_name.clone() };
-            if let Some(answer) = etcd::has_v2_keys(&endpoint, tls.as_ref(), V2_TIMEOUT).await {
-                return Some(answer);
-            }
-        }
-        None
+        let user = self.user().ok()?;
+        let endpoints: Vec<_> = self
+            .endpoints
+            .iter()
+            .map(|url| Endpoint { url: url.clone(), server_name: self.server_name.clone() })
+            .collect();
+        etcd::internal::find_v2_keys(&endpoints, tls.as_ref(), user.as_ref(), V2_TIMEOUT).await
     }
 
     /// For the commands that have no status.

@@ -54,3 +54,9 @@ pub use tls::{Tls, TlsError};
 pub use user::User;
 pub use v2::has_v2_keys;
 pub use watch::{AuthState, KeyChange, MAX_BEHIND, Moment, Revision, Watch, WatchEnd};
+
+/// What only the crates of this workspace use. It may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::v2::find_v2_keys;
+}

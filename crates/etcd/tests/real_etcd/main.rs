@@ -22,5 +22,6 @@ mod network;
 mod quorum;
 mod snapshot;
 mod tls;
+mod v2;
 mod voters;
 mod watch;
