@@ -102,6 +102,9 @@ fn started_empty(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> O
         .is_some_and(|it| it.asked.is_some() || it.cause == RestoreCause::Manual)
         || cluster.spec.adoption().is_some()
         || cluster.annotations().contains_key(annotations::TAKE_OVER);
+    // These are the two answers to the condition `LaterData`.
+    let has_decided = origin::is_acknowledged(cluster)
+        || status.in_place_restores.iter().any(|row| row.has_succeeded() && row.selected.external);
     let is_young = now.duration_since(cluster.creation_timestamp()?.0) < EMPTY_WARNING;
     let name = cluster.name_any();
     // Only that condition knows whether a restore can read the data.
@@ -114,7 +117,7 @@ fn started_empty(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> O
         "this cluster started empty, although its store holds backups of an earlier cluster named {name}: if you need \
          that data, {advice}"
     );
-    (earlier > 0 && is_young && !has_source)
+    (earlier > 0 && is_young && !has_source && !has_decided)
         .then(|| warning(condition::STARTED_EMPTY, reason::EARLIER_BACKUPS, message))
 }
 
@@ -228,5 +231,26 @@ mod tests {
         let status = json!({"served": true, "hibernation": hibernation});
         assert_eq!(reasons(json!({}), &status), ["NoBackupPolicy"]);
         assert!(reasons(json!({"backup": {"pv": {"volumeSizeInMB": 64}}}), &status).is_empty());
+    }
+
+    #[test]
+    fn an_empty_cluster_stops_warning_once_the_user_has_followed_the_advice() {
+        let after = |external: bool, failure: Option<&str>| {
+            let selected =
+                json!({"backup": backup(), "revision": 7, "message": "", "external": external});
+            let row = json!({"name": "kv-later", "uid": "r-1", "began": CREATED, "finished": CREATED,
+                             "failure": failure, "selected": selected});
+            let service = json!({"backups": 1, "backupSize": 0.1, "earlierBackups": 2});
+            let status =
+                json!({"served": true, "inPlaceRestores": [row], "backupServiceStatus": service});
+            cluster(json!({}), &status)
+        };
+        assert!(reasons_after(1, &after(true, None)).is_empty());
+        assert_eq!(reasons_after(1, &after(true, Some("cancelled"))), ["EarlierBackups"]);
+        let mut own_data = after(false, None);
+        assert_eq!(reasons_after(1, &own_data), ["EarlierBackups"]);
+        own_data.metadata.uid = Some("u-1".into());
+        own_data.annotations_mut().insert(annotations::IGNORE_LATER_DATA.into(), "u-1".into());
+        assert!(reasons_after(1, &own_data).is_empty());
     }
 }
