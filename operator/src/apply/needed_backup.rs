@@ -1,4 +1,4 @@
-//! Keeps a change of `spec.backup` from cutting a cluster off from its data, while that is only in a backup.
+//! Keeps retention and changes of `spec.backup` from cutting a cluster off from its data, while that is only in a backup.
 //!
 //! A sidecar with a key refuses unencrypted backups, and one without a key cannot read encrypted ones. So turning
 //! encryption on or off waits until the cluster runs again, unless the backup needs that very change.
@@ -10,6 +10,7 @@ use api::condition::{self, reason};
 use api::objects;
 use api::sidecar::SidecarConfig;
 use api::v1beta1::{EncryptionPolicy, PinnedBackup};
+use jiff::Timestamp;
 use planner::Archive;
 
 use crate::apply::sidecar::BackupContext;
@@ -17,6 +18,8 @@ use crate::error::SidecarError;
 use crate::observe::restore_kind::{RestoreKind, Server};
 use crate::observe::state::ClusterState;
 use crate::resources::sidecar::CONFIG_KEY;
+use crate::sidecar::client::SidecarClient;
+use crate::sidecar::pins::BackupPin;
 use crate::spec::held_encryption::HeldEncryption;
 use crate::spec::{SpecProblem, in_place};
 
@@ -36,6 +39,29 @@ pub async fn held_encryption(current: &ClusterState, at: &BackupContext<'_>) -> 
     hold(running, is_encrypted)
 }
 
+/// Keeps retention away from the backup that the members will start from. Any later backup could push it out, even one
+/// of the same revision.
+pub async fn pin(
+    current: &ClusterState,
+    sidecar: &SidecarClient,
+    pinned: &mut BackupPin,
+    now: Timestamp,
+) {
+    // The last backup before a restore in place is already kept for good.
+    let Some(backup) = own_target(current).or(needed(current)) else { return };
+    if !pinned.is_due(&backup.id, now) {
+        return;
+    }
+    match sidecar.manifest(&backup.id, None).await {
+        Ok(_) => pinned.pinned(&backup.id, None, now),
+        Err(error) => {
+            let (namespace, name) = (&current.name.namespace, &current.name.name);
+            tracing::debug!(namespace, name, "backup {} is not pinned yet: {error}", backup.id);
+            pinned.failed(&backup.id, now);
+        }
+    }
+}
+
 /// The backup that the cluster's own sidecar will have to serve.
 fn needed(current: &ClusterState) -> Option<&PinnedBackup> {
     let status = current.cluster.status.as_ref()?;
@@ -44,9 +70,13 @@ fn needed(current: &ClusterState) -> Option<&PinnedBackup> {
         Server::Sidecar => status.restore.as_ref().and_then(|it| it.backup.as_ref()),
         Server::ForSpec | Server::ForRequest => None,
     };
-    let selected = in_place::running(&current.cluster).map(|row| &row.selected);
-    let target = selected.filter(|it| !it.external).map(|it| &it.backup);
-    last.or(read).or(target)
+    last.or(read).or(own_target(current))
+}
+
+/// The backup that the running restore in place has selected, if it is one of this cluster.
+fn own_target(current: &ClusterState) -> Option<&PinnedBackup> {
+    let selected = &in_place::running(&current.cluster)?.selected;
+    (!selected.external).then_some(&selected.backup)
 }
 
 fn configuration(at: &BackupContext<'_>) -> Option<SidecarConfig> {

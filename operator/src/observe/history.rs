@@ -45,6 +45,8 @@ pub struct History {
     pub refused_sizes: RefusedSizes,
     /// The backup that a restore keeps from being pruned.
     pub pinned_backup: BackupPin,
+    /// The same for a backup that the cluster's own sidecar will serve.
+    pub needed_backup: BackupPin,
     /// What the sidecar has said about later data.
     pub comparisons: Comparisons,
     /// Before this time, the backups of the cluster whose volumes were taken over are not listed again.

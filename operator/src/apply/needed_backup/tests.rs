@@ -1,12 +1,17 @@
 //! Changes of `spec.backup` while the data is only in a backup.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use axum::{Router, routing::get};
 use http::StatusCode;
 use planner::OrderState;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::certificates::x509::authority::{CertificateAuthority, OF_SIDECARS};
 use crate::observe::state::fixture::{pinned, state};
 use crate::record::restore::backup;
+use crate::sidecar::client::tests::{client, sidecar};
 
 fn hibernated(last: &Value) -> ClusterState {
     let hibernation = json!({"began": "2026-11-24T03:00:00Z", "ending": true, "backup": last});
@@ -58,4 +63,31 @@ fn a_store_without_the_last_backup_is_reported_before_the_cluster_wakes() {
     };
     assert_eq!(reasons(Vec::new()), [reason::LAST_BACKUP_MISSING]);
     assert!(reasons(vec![backup(&serde_json::from_value(last).unwrap())]).is_empty());
+}
+
+#[tokio::test]
+async fn the_backup_that_members_will_start_from_is_pinned_every_hour() {
+    static PINS: AtomicUsize = AtomicUsize::new(0);
+    let now = crate::clock::now();
+    let authorities = CertificateAuthority::first(&OF_SIDECARS, now).unwrap();
+    let manifest = || async { PINS.fetch_add(1, Ordering::SeqCst).to_string() };
+    let routes = Router::new().route("/v1/backups/b/manifest", get(manifest));
+    let (address, _server) = sidecar(&authorities, routes).await;
+    let own = client(address, &authorities);
+
+    let (began, wanted) = ("2026-11-24T03:00:00Z", pinned("u-1", "b"));
+    let selected = json!({"backup": wanted, "revision": 42, "message": ""});
+    for status in [
+        json!({"hibernation": {"began": began, "ending": true, "backup": wanted}}),
+        json!({"restore": {"cause": "Recovery", "firstMember": 3, "stage": "Restoring", "backup": wanted}}),
+        json!({"hibernation": {"began": began, "ending": true, "backup": pinned("u-1", "undo")},
+               "inPlaceRestores": [{"name": "back", "uid": "r-1", "began": began, "selected": selected}]}),
+    ] {
+        let (current, mut known) = (state(&json!({"size": 1}), &status), BackupPin::default());
+        for minutes in [0, 59, 60] {
+            let time = now + jiff::SignedDuration::from_mins(minutes);
+            Box::pin(pin(&current, &own, &mut known, time)).await;
+        }
+        assert_eq!(PINS.swap(0, Ordering::SeqCst), 2, "{status}");
+    }
 }

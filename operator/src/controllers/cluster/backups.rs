@@ -1,6 +1,7 @@
 //! The backups' part in the reconcile of a cluster.
 
-use crate::apply::announcement;
+use crate::apply::{announcement, needed_backup};
+use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context};
 use crate::observe::history::History;
@@ -19,6 +20,11 @@ pub async fn apply(
     let may_change = may_change && current.certificates.problem().is_none();
     let applying = backup_context.apply(&current.cluster, may_change, &mut history.refused_sizes);
     let (backups, object) = Box::pin(applying).await;
+    if backups.seen.unreachable.is_none()
+        && let Some(sidecar) = ctx.backup.watches.client(&cluster.uid)
+    {
+        Box::pin(needed_backup::pin(current, &sidecar, &mut history.needed_backup, now())).await;
+    }
     if may_change
         && let Err(error) = Box::pin(announcement::send(&backup_context, current, &backups)).await
     {
