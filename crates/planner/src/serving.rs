@@ -59,7 +59,13 @@ pub(crate) fn plan(
         .or_else(|| spread::step(&view, is_healthy))
         .or_else(|| step_of(maintenance::next(&view)))
         .or_else(|| step_of(rollout::next(&view, is_healthy)));
-    if let Some((step, why)) = step {
+    if let Some((step, mut why)) = step {
+        // An older etcd refuses learners for as long as any voter is down.
+        if matches!(step, Step::AddLearner { .. })
+            && let Some(cause) = needs_user(&view)
+        {
+            why = format!("{cause}; {why}");
+        }
         return Plan { image_to_pull, ..Plan::act(phase, step, why) };
     }
     waits.extend(rollout::failed_template(desired, observed));
@@ -131,6 +137,12 @@ fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
     let is_joining = view.count() < size || view.learners().next().is_some();
     let is_short = phase == Phase::Upgrading || maintenance::is_running(view) || is_joining;
     Plan::wait(phase, if is_short { Requeue::Soon } else { Requeue::Later }, message)
+}
+
+/// What the user must do about a member that the operator does not manage.
+fn needs_user(view: &ClusterView<'_>) -> Option<String> {
+    let mut unmanaged = view.all().filter(|member| view.health(member) == MemberHealth::Unmanaged);
+    unmanaged.find_map(|member| problem(view, member, &view.name(member)))
 }
 
 /// What is wrong with the members. Those with the same problem are named together.

@@ -34,11 +34,16 @@ pub fn conditions(
     for problem in &cluster.problems {
         let holds = if is_good_when_true(problem.condition) { status::FALSE } else { status::TRUE };
         match all.iter_mut().find(|(type_, ..)| *type_ == problem.condition) {
-            // Another problem stays the reason, unless the cluster has failed because of this one.
+            // Another problem stays the reason, unless the cluster has failed because of this one, or only
+            // waits for a member.
             Some(condition) if problem.condition == condition::DEGRADED => {
                 if condition.1 == status::FALSE || has_failed_for(problem, cluster, plan) {
                     *condition =
                         (problem.condition, status::TRUE, problem.reason, problem.message.clone());
+                } else if [reason::MEMBER_UNHEALTHY, reason::MEMBER_MISSING].contains(&condition.2)
+                {
+                    condition.2 = problem.reason;
+                    condition.3 = format!("{}; {}", problem.message, condition.3);
                 } else if !condition.3.contains(&problem.message) {
                     condition.3 = format!("{}; {}", condition.3, problem.message);
                 }
@@ -379,6 +384,26 @@ mod tests {
         current.observed.record = planner::Record::default();
         assert!(!degraded(Phase::Creating, false, &current).0, "the first member starts");
         assert_eq!(degraded(Phase::Creating, true, &current), expected(reason::FAILED_CREATE));
+    }
+
+    #[test]
+    fn a_problem_that_needs_the_user_outranks_a_member_that_is_being_replaced() {
+        let mut current = current("");
+        Arc::make_mut(&mut current.cluster).spec.size = 3;
+        let mut cluster = validate(&current.cluster);
+        cluster.problems = vec![SpecProblem {
+            condition: condition::DEGRADED,
+            reason: reason::SERVICE_CLASH,
+            message: "change the Service".into(),
+            blocks: false,
+        }];
+        let degraded = found_in(Phase::Healing, false, &cluster, &current)(condition::DEGRADED);
+        assert_eq!(degraded.reason, reason::SERVICE_CLASH);
+        let message = degraded.message;
+        assert!(
+            message.starts_with("change the Service; ") && message.ends_with("said"),
+            "{message}"
+        );
     }
 
     #[test]

@@ -17,6 +17,7 @@ pub mod ready;
 pub mod recovery;
 pub mod rollout_events;
 pub mod root_user;
+pub mod sidecar_wait;
 pub mod spec_problems;
 
 use api::current::ClusterStatus;

@@ -14,7 +14,7 @@ use crate::status::conditions::since;
 /// Default of `progressDeadlineSeconds` of a Deployment.
 const PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
 
-/// What a condition says about the way to the spec. The first of these that applies is reported.
+/// What a condition says about the way to the spec. [`first`] chooses the one that is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Progress {
     /// Something is missing that may still appear, such as a Secret or room in a quota.
@@ -93,8 +93,24 @@ fn derived_conditions(
     [ready].into_iter().chain(progress).collect()
 }
 
+/// A cause that only the user can end outranks any that waits or works. Of those that wait, the oldest stalls first.
 fn first<'a>(all: impl Iterator<Item = &'a Condition>) -> Option<(Progress, &'a Condition)> {
-    all.filter_map(|one| Some((progress(one)?, one))).min_by_key(|(progress, _)| *progress)
+    let mut all: Vec<_> = all.filter_map(|one| Some((progress(one)?, one))).collect();
+    if all.iter().any(|(progress, one)| *progress == Progress::Stopped && is_lasting(one)) {
+        all.retain(|(progress, _)| *progress == Progress::Stopped);
+    }
+    all.into_iter().min_by_key(|(progress, one)| {
+        (*progress, (*progress == Progress::Waiting).then_some(one.last_transition_time.0))
+    })
+}
+
+/// Whether a stop remains after everything that the cluster waits for or works on.
+fn is_lasting(stop: &Condition) -> bool {
+    // These may only repeat that a Secret is missing.
+    let echoes = [reason::WAITING, reason::AUTH_REQUIRED, reason::QUORUM_LOST];
+    // The replacement of a member or the running upgrade may end these.
+    let passing = [reason::CORRUPT, reason::VOLUME_GOING, reason::VERSION_CHANGE];
+    !echoes.contains(&stop.reason.as_str()) && !passing.contains(&stop.reason.as_str())
 }
 
 /// The progress that a condition stands for. `None` if the condition is good, or becomes so without any change.
@@ -105,8 +121,8 @@ fn progress(of: &Condition) -> Option<Progress> {
     };
     use reason::{
         AS_SPECIFIED, CORRUPT, FAILED_CREATE, FREEZE_TIMED_OUT, HIBERNATED, INVALID_POLICY,
-        KUBERNETES_REFUSED, NAME_CLASH, NO_BACKUP_POLICY, NO_QUORUM, PAUSED, RESTORE_FAILS,
-        RESTORE_STORE_FAILS, VOLUME_GROWING, VOLUME_NOT_KEPT, VOLUME_PENDING,
+        KUBERNETES_REFUSED, LAST_BACKUP_MISSING, NAME_CLASH, NO_BACKUP_POLICY, NO_QUORUM, PAUSED,
+        RESTORE_FAILS, RESTORE_STORE_FAILS, VOLUME_GROWING, VOLUME_NOT_KEPT, VOLUME_PENDING,
     };
     let progress = match (&*of.type_, &*of.status, &*of.reason) {
         (PROGRESSING, status::FALSE, AS_SPECIFIED | HIBERNATED | PAUSED | NO_QUORUM) => {
@@ -120,7 +136,11 @@ fn progress(of: &Condition) -> Option<Progress> {
         | (STORAGE_READY, status::FALSE, VOLUME_GROWING | VOLUME_NOT_KEPT) => Progress::Working,
         (PROGRESSING | STORAGE_READY, status::FALSE, _)
         | (UNRECOVERABLE | UNSUPPORTED_FIELD | UNSUPPORTED_VERSION, status::TRUE, _)
-        | (DEGRADED, status::TRUE, NAME_CLASH | CORRUPT | FREEZE_TIMED_OUT | NO_BACKUP_POLICY)
+        | (
+            DEGRADED,
+            status::TRUE,
+            NAME_CLASH | CORRUPT | FREEZE_TIMED_OUT | NO_BACKUP_POLICY | LAST_BACKUP_MISSING,
+        )
         | (BACKUP_HEALTHY, status::FALSE, INVALID_POLICY) => Progress::Stopped,
         _ => return None,
     };
@@ -418,6 +438,26 @@ mod tests {
             assert_eq!(all.collect::<Vec<_>>().join(" "), expected);
             assert_eq!(after.observed_generation, Some(1));
             assert!(has_status(&Backup { status: Some(after), ..before }, &status));
+        }
+    }
+
+    #[test]
+    fn a_cause_that_needs_the_user_outranks_any_that_waits() {
+        for waits in [
+            "Progressing=True/Healing",
+            "TLSReady=False/CertificateMissing",
+            "StorageReady=False/VolumeGrowing",
+        ] {
+            for (cause, reason) in [
+                ("Degraded=True/NameClash", "NameClash"),
+                ("Degraded=True/LastBackupMissing", "LastBackupMissing"),
+                ("Unrecoverable=True/NoUsableBackup", "NoUsableBackup"),
+                ("BackupHealthy=False/InvalidPolicy", "InvalidPolicy"),
+                ("AuthReady=False/SecretUnusable!", "SecretUnusable"),
+            ] {
+                let found = added(READY, 3, &format!("{SERVES} {waits} {cause}"));
+                assert_eq!(found, format!("{READY} Stalled=True/{reason}"), "{waits}");
+            }
         }
     }
 }

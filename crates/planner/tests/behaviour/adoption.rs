@@ -222,3 +222,12 @@ fn a_surplus_member_that_shuts_down_is_removed_although_an_old_member_is_down() 
     all.last_mut().unwrap().healthy = false;
     assert_eq!(cluster.step(), Some(Step::RemoveMember { id: id(number), number }));
 }
+
+#[test]
+fn an_old_member_that_is_down_is_named_while_etcd_may_refuse_a_learner() {
+    let mut cluster = beside(1).waiting(FIRST + 1);
+    members(&mut cluster).members.last_mut().unwrap().healthy = false;
+    let plan = cluster.plan();
+    assert_eq!(plan.step, Some(Step::AddLearner { number: FIRST + 1 }));
+    assert!(plan.message.contains("does not answer: start it again"), "{}", plan.message);
+}
