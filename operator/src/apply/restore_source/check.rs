@@ -133,7 +133,7 @@ async fn restore_server(
     at: &BackupContext<'_>,
 ) -> Result<Arc<SidecarClient>, Unchecked> {
     if let Some(problem) = restore_source::missing_volume(query, at).await {
-        return Err(Unchecked::Refused(problem));
+        return Err(Unchecked::Refused(in_place::own_fields(&problem)));
     }
     let access = at.with_restore_access(&query.place).await;
     access.map_err(|error| Unchecked::Waiting(error.message()))?;

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use api::current::Cluster;
 use api::labels;
 use api::selection::Purpose;
-use api::v1beta1::{LastRestoreStatus, PinnedBackup, RestoreCause};
+use api::v1beta1::{LastRestoreStatus, PinnedBackup, RestoreCause, RestoreLocation};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt};
@@ -290,8 +290,31 @@ async fn missing_volume(query: &BackupQuery, at: &BackupContext<'_>) -> Option<S
         }
     };
     Some(format!(
-        "PersistentVolumeClaim {claim} does not exist, and it should hold the backups of {}; {there}",
-        query.cluster
+        "PersistentVolumeClaim {claim} does not exist, and it should hold the backups of {}; {there}{}",
+        query.cluster,
+        how_to_use_copy(query).unwrap_or_default()
+    ))
+}
+
+/// The restore server reads both stores, but cannot start without the volume. The copy may lag, so the user decides.
+fn how_to_use_copy(query: &BackupQuery) -> Option<String> {
+    let copy = query.place.policy.copy.clone()?;
+    let location = RestoreLocation {
+        cluster_name: query.cluster.clone(),
+        namespace: Some(query.namespace.clone()),
+        uid: query.uid.clone(),
+        pv: None,
+        s3: copy.s3,
+        gcs: copy.gcs,
+        azure: copy.azure,
+    };
+    let location = serde_json::to_string(&location).ok()?;
+    let target = query.id.as_ref().map_or_else(String::new, |id| {
+        format!(", and spec.restore.target.revision to that of backup {id}")
+    });
+    Some(format!(
+        "; to restore from the copy, which may lack the latest changes, set spec.restore.location to {location} \
+         instead{target}"
     ))
 }
 
@@ -353,5 +376,22 @@ mod tests {
         assert!(!is("Manual", Some(&hash), &Value::Null), "a removed one asks for nothing");
         assert!(!is("Manual", None, &tuesday), "an earlier operator recorded it");
         assert!(!is("Recovery", Some(&hash), &tuesday), "a recovery goes back to just that one");
+    }
+
+    #[test]
+    fn without_the_backup_volume_the_advice_leads_to_the_copy() {
+        let read = |cluster: &Cluster| restore::read(cluster, &defaults(), |_| None).unwrap();
+        let mut new = cluster("Manual", None, &json!({"backupClusterName": "kv"}));
+        assert_eq!(how_to_use_copy(&read(&new)), None);
+        let copy = json!({"s3": {"bucket": "far", "credentialsSecret": "far-keys"}});
+        new.spec.backup.as_mut().unwrap().copy = serde_json::from_value(copy).unwrap();
+        let lost = read(&new);
+
+        let advice = how_to_use_copy(&lost).unwrap();
+        let location = advice.split(' ').find(|word| word.starts_with('{')).unwrap();
+        new.spec.restore = serde_json::from_str(&format!(r#"{{"location": {location}}}"#)).unwrap();
+        let followed = read(&new);
+        assert_eq!((&*followed.cluster, followed.claim), ("kv", None));
+        assert_eq!(followed.place.store, lost.place.copy.unwrap().store);
     }
 }
