@@ -13,6 +13,7 @@
 //! | `Exact` | etcd drops writes only on request, or after the loss of all members. A restore gives the requested state, its undo has every write, and a `Backup` keeps its data |
 //! | `LaterData` | A recreated cluster serves the data of the last one, or has a condition that says that it does not |
 //! | `Quiet` | `BackupHealthy` does not become false during backups, drills, scaling, restarts, upgrades, hibernations and restores, as long as nothing else has happened |
+//! | `Lasting` | If `BackupHealthy` is false because a bucket is missing, hangs or refuses the credentials, it does not become true in the minute after the sidecar or the operator is killed |
 //! | `Serving` | No request stops a cluster that serves, whichever faults were there before |
 //! | `Available` | In a run without faults, a backup and its restore succeed |
 //! | `Recovers` | Once the faults are repaired, all work ends and the status becomes healthy. The tester may request a drill, or revert `spec.backup` |

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 pub enum Rule {
     Protected,
     Quiet,
+    Lasting,
     Serving,
     Recovers,
     Exact,

@@ -80,14 +80,12 @@ impl Store {
         let filler = self.path.with_file_name("filler");
         match self.condition {
             Condition::Writable => {}
-            Condition::ReadOnly => drop(tool(Command::new("umount").arg("-l").arg(&self.path))?),
+            Condition::ReadOnly => unmount(&self.path)?,
             Condition::Full => fs::remove_file(&filler)?,
         }
         match condition {
             Condition::Writable => {}
-            Condition::ReadOnly => {
-                tool(Command::new("mount").args(["-o", "bind,ro"]).args([&self.path; 2]))?;
-            }
+            Condition::ReadOnly => mount_read_only(&self.path)?,
             Condition::Full => {
                 let copied =
                     io::copy(&mut io::repeat(0).take(u64::MAX), &mut File::create(filler)?);
@@ -106,6 +104,15 @@ pub fn mount_memory(folder: &Path, size: &str) -> Result<()> {
     tool(Command::new("mount").args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(folder)).map(drop)
 }
 
+/// Unlike permissions, this also stops root.
+pub fn mount_read_only(folder: &Path) -> Result<()> {
+    tool(Command::new("mount").args(["-o", "bind,ro"]).args([folder; 2])).map(drop)
+}
+
+pub fn unmount(folder: &Path) -> Result<()> {
+    tool(Command::new("umount").arg("-l").arg(folder)).map(drop)
+}
+
 /// The paths of a store's files of one kind, oldest first.
 pub fn files_by_age(store: &Path, part: Part) -> Vec<PathBuf> {
     let names = files(store).into_iter().filter(|it| part_of(it) == Some(part));
@@ -114,8 +121,11 @@ pub fn files_by_age(store: &Path, part: Part) -> Vec<PathBuf> {
     paths
 }
 
-/// `None` for a file that is being written.
+/// `None` for a file that is being written, or that only tests whether the store accepts writes.
 pub fn part_of(path: &str) -> Option<Part> {
+    if path.contains("/write-checks/") {
+        return None;
+    }
     let name = path.rsplit('/').next().filter(|it| !it.contains('#'))?;
     let starts = [
         ("data.", Part::Data),

@@ -1,6 +1,9 @@
 //! What goes wrong, and how a user repairs it.
 
-use std::{io::ErrorKind, time::Instant};
+use std::{
+    io::ErrorKind,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result};
 use futures::future::{join_all, try_join_all};
@@ -10,7 +13,7 @@ use serde_json::json;
 use testbed::s3::SECRET_KEY;
 use tests::{
     localkube::ProcessFault,
-    scenario::{OPERATORS, Poll, SIDECARS, TIMEOUT, backup_volume, node_of, protected::age, until},
+    scenario::{Poll, SIDECARS, TIMEOUT, backup_volume, node_of, protected::age, until},
 };
 
 use super::{
@@ -18,13 +21,16 @@ use super::{
     objects::{CLAIM, NAME, POD, QUOTA, SECRET, text},
     plan::{Resource, Secret, Share, Store},
     requests::{KEY_FILE, KEY_SECRET},
+    settle::POLL,
     setup::credentials,
     world::{Fault, World},
 };
-use crate::{cli::files_by_age, plan::Part};
+use crate::{cli::files_by_age, plan::Part, rules::Rule};
 
 const ROOT_SECRET: &str = "kv-root";
 const QUOTA_NAME: &str = "limits";
+/// A killed program is back by then, and has reported what it finds.
+const RESTART: Duration = Duration::from_mins(1);
 
 impl World<'_> {
     /// Starts the time in which the status may still look healthy.
@@ -103,14 +109,40 @@ impl World<'_> {
         try_join_all(names.iter().map(|name| self.objects.delete(POD, name))).await.map(drop)
     }
 
-    pub async fn kill_sidecar(&mut self) -> Result<bool> {
+    /// Kills the program in the pod with these labels, and checks the rule `Lasting`.
+    pub async fn kill(&mut self, labels: &str) -> Result<bool> {
+        let view = self.look().await?;
+        let health = view.condition("BackupHealthy");
+        let reason = text(&health["reason"]);
+        let must_last = view.is_running() && health["status"] == "False" && self.has_cause(reason);
         self.note_fault();
-        Ok(self.sandbox.kill_process(SIDECARS).await?.is_some())
+        if self.sandbox.kill_process(labels).await?.is_none() {
+            return Ok(false);
+        }
+        if must_last {
+            self.sandbox.say(&format!("    {reason} must outlast the restart"));
+            let start = Instant::now();
+            while start.elapsed() < RESTART {
+                if self.look().await?.condition("BackupHealthy")["status"] == "True" {
+                    let details = format!("backups are healthy despite {:?}", self.faults);
+                    return self.fail(Rule::Lasting, reason, &details);
+                }
+                tokio::time::sleep(POLL / 4).await;
+            }
+        }
+        Ok(true)
     }
 
-    pub async fn kill_operator(&mut self) -> Result<bool> {
-        self.note_fault();
-        Ok(self.sandbox.kill_process(OPERATORS).await?.is_some())
+    /// Whether a remaining fault explains this reason of `BackupHealthy`.
+    fn has_cause(&self, reason: &str) -> bool {
+        let store = match reason {
+            "Credentials" | "Denied" | "NoBucket" | "NotFound" | "Unavailable" | "Timeout"
+            | "LogBehind" => Store::First,
+            "CopyBehind" => Store::Copy,
+            _ => return false,
+        };
+        let is_refused = self.faults.contains(&Fault::Credentials(store));
+        self.is_bucket(store) && (is_refused || self.live_bucket(store).is_none())
     }
 
     pub fn is_bucket(&self, store: Store) -> bool {

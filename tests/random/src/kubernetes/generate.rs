@@ -205,7 +205,10 @@ fn ending(config: &Config, operations: &[Operation], rng: &mut Rng) -> Vec<Opera
         );
     }
     let change = pick(rng, &changes);
-    [first, Some(Operation::Repair), change, Some(check(rng))].into_iter().flatten().collect()
+    // The first check gives the status the time to report the faults, which no restart may then hide.
+    let before = first.map(|it| [it, Operation::KillSidecar, Operation::KillOperator]);
+    let after = [Some(Operation::Repair), change, Some(check(rng))];
+    before.into_iter().flatten().chain(after.into_iter().flatten()).collect()
 }
 
 fn interruption(rng: &mut Rng) -> Option<Operation> {

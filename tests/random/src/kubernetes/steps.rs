@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use tests::scenario::fault_points::{Answer, FaultPoints};
+use tests::scenario::{
+    OPERATORS, SIDECARS,
+    fault_points::{Answer, FaultPoints},
+};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -126,8 +129,8 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::Recreate { from } => world.recreate(from).await,
         Operation::Lose { members, with_volumes } => world.lose(members, with_volumes).await,
         Operation::LoseNamespace { from, twist } => world.lose_namespace(from, twist).await,
-        Operation::KillSidecar => world.kill_sidecar().await,
-        Operation::KillOperator => world.kill_operator().await,
+        Operation::KillSidecar => world.kill(SIDECARS).await,
+        Operation::KillOperator => world.kill(OPERATORS).await,
         Operation::Empty { store } => world.empty(store).await,
         Operation::Remove { store } => world.remove(store).await,
         Operation::DeleteObject { of_log } => world.delete_object(of_log).await,

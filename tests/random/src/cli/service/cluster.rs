@@ -59,6 +59,12 @@ impl Cluster {
         self.members.clear();
     }
 
+    pub fn signal(&self, name: &str) {
+        for member in &self.members {
+            member.signal(name);
+        }
+    }
+
     /// Runs the printed `etcdutl snapshot restore` for each member.
     pub fn restore(&self, file: &Path) -> Result<()> {
         for place in &self.places {

@@ -1,13 +1,11 @@
 //! Problems that only the user can settle. The status must name a flag, and that flag must end the problem.
 
-use std::time::Instant;
-
 use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::{
     plan::Signal,
-    watch::{POLL, PROMISE, is_green},
+    watch::is_green,
     world::{World, now},
 };
 use crate::{ledger::Origin, rules::Rule};
@@ -18,7 +16,7 @@ const KEYS_KEPT_ELSEWHERE: &str = "--keys-kept-elsewhere";
 impl World {
     pub async fn start_afresh(&mut self, by_once: bool) -> Result<bool> {
         let began = now();
-        if !self.can_decide() || !self.lose_disks(true).await? {
+        if !self.is_predictable() || !self.lose_disks(true).await? {
             return Ok(false);
         }
         let Some(uid) = self.await_advice(ACCEPT_UID).await else { return Ok(true) };
@@ -36,13 +34,13 @@ impl World {
             self.host.added_flags.insert(ACCEPT_UID, Some(uid));
             self.restart(Signal::Term).await?;
         }
-        self.await_green(ACCEPT_UID).await;
+        self.await_recovery(ACCEPT_UID, is_green).await;
         self.write(1).await
     }
 
     /// Beside an attached configuration, the flag must change nothing.
     pub async fn keep_keys_elsewhere(&mut self) -> Result<bool> {
-        if !self.can_decide() {
+        if !self.is_predictable() {
             return Ok(false);
         }
         if !self.has_secrets {
@@ -54,13 +52,8 @@ impl World {
         }
         self.host.added_flags.insert(KEYS_KEPT_ELSEWHERE, None);
         self.restart(Signal::Term).await?;
-        self.await_green(KEYS_KEPT_ELSEWHERE).await;
+        self.await_recovery(KEYS_KEPT_ELSEWHERE, is_green).await;
         Ok(true)
-    }
-
-    /// After another fault, the status need not become green.
-    fn can_decide(&self) -> bool {
-        !self.is_earlier_release && !self.watch.has_fault
     }
 
     /// Waits for a problem that names the flag, and returns the word after it.
@@ -71,27 +64,6 @@ impl World {
             self.violate(Rule::Explained, flag, format!("no problem names the flag: {status}"));
         }
         word
-    }
-
-    async fn await_green(&mut self, flag: &str) {
-        let status = self.await_status(is_green).await;
-        if is_green(&status) {
-            self.end_fault();
-        } else {
-            self.violate(Rule::Recovers, flag, format!("the status is not green: {status}"));
-        }
-    }
-
-    /// Returns the first status that fits, or the last one when the time is up.
-    async fn await_status(&mut self, fits: impl Fn(&Value) -> bool) -> Value {
-        let start = Instant::now();
-        loop {
-            let status = self.look().await;
-            if fits(&status) || start.elapsed() > PROMISE {
-                return status;
-            }
-            tokio::time::sleep(POLL).await;
-        }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::{fs, process::Command, time::Instant};
 
 use anyhow::{Result, ensure};
+use etcd_client::{PutOptions, Txn, TxnOp};
 use testbed::TIMEOUT;
 
 use super::{
@@ -14,12 +15,16 @@ use super::{
 };
 use crate::{
     cli::{program::tool, store::files_by_age},
-    ledger::{Origin, StateId},
+    ledger::{Origin, StateId, as_bytes},
     plan::{Part, Which, from_end},
 };
 
 /// More than a seed writes before its disaster, so that the abandoned history has the higher revisions.
 const ABANDONED_WRITES: u8 = 20;
+/// What an application writes at each first start.
+const FIRST_WRITES: usize = 12;
+/// Enough that an etcd with only the first writes lacks most keys.
+const USER_WRITES: u8 = 40;
 
 impl World {
     pub fn has_store(&self, which: Which) -> bool {
@@ -131,6 +136,42 @@ impl World {
         self.watch.backups_due += u64::from(password.is_some());
         self.stray = Some(stray);
         self.note_outage();
+        Ok(true)
+    }
+
+    pub async fn replay_first_writes(&mut self) -> Result<bool> {
+        if !self.is_predictable() {
+            return Ok(false);
+        }
+        self.write(USER_WRITES).await?;
+        if !self.has(Feature::ChangeLog) {
+            self.back_up().await?;
+        }
+        self.await_window(self.ledger.current()).await?;
+        self.stop(Signal::Term).await?;
+        self.note_fault();
+        self.production.kill();
+
+        let mut stray = self.new_cluster(self.production.places.clone(), true)?;
+        let password = self.host.password.as_deref();
+        stray.found(password).await?;
+        let mut client = stray.connect(password).await?;
+        let lease = client.lease_grant(3600, None).await?.id();
+        for id in self.lineage().into_iter().take(FIRST_WRITES) {
+            let state = &self.ledger[id];
+            // `write` also puts the keys of a transaction in alphabetical order.
+            let written = state.data.iter().filter(|(_, it)| it.modified == state.revision);
+            let puts = written.map(|(key, it)| {
+                let options = (it.lease != 0).then(|| PutOptions::new().with_lease(lease));
+                TxnOp::put(key.as_str(), as_bytes(&it.value), options)
+            });
+            client.txn(Txn::new().and_then(puts.collect::<Vec<_>>())).await?;
+        }
+        self.stray = Some(stray);
+        // The first process must find the problem, and the second must not forget it.
+        for _ in 0..2 {
+            self.restart_during("UnrelatedEtcd", Signal::Kill).await?;
+        }
         Ok(true)
     }
 

@@ -43,6 +43,13 @@ pub fn plan(seed: u64) -> Plan {
             [Operation::StartAfresh { by_once: rng.bool() }, Operation::KeepKeysElsewhere];
         operations.insert(before_faults, pick(rng, &decisions));
     }
+    if rng.u8(..3) == 0 {
+        let incidents = [
+            Operation::RefuseWrites { signal: pick(rng, &SIGNALS) },
+            Operation::PauseEtcd { milliseconds: pick(rng, &[700, 3000]) },
+        ];
+        operations.insert(before_faults, pick(rng, &incidents));
+    }
     Plan { config, operations }
 }
 
@@ -102,6 +109,7 @@ fn fault(rng: &mut Rng) -> Operation {
         Operation::Readdress { to },
         Operation::LoseDisks { all: true },
         Operation::LoseDisks { all: false },
+        Operation::ReplayFirstWrites,
         Operation::RevertDisks,
         Operation::RevertMachine,
         Operation::Rehearse,

@@ -85,6 +85,16 @@ pub enum Operation {
     LoseDisks {
         all: bool,
     },
+    /// While the service is stopped, etcd loses all disks, and the application repeats its first writes.
+    ReplayFirstWrites,
+    /// The first store is read-only for a while, during which the service is restarted.
+    RefuseWrites {
+        signal: Signal,
+    },
+    /// All members freeze repeatedly, each time for this long.
+    PauseEtcd {
+        milliseconds: u16,
+    },
     /// The disks are copied, take writes, and are reverted to the copies.
     RevertDisks,
     /// The same together with the first store, while the service is stopped. The copy keeps the abandoned writes.

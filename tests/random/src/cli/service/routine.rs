@@ -71,13 +71,18 @@ impl World {
         Ok(true)
     }
 
-    /// Starts the service, and waits until it is ready or has said why it is not.
-    pub async fn start(&mut self, binaries: &Path) -> Result<()> {
+    pub fn launch(&mut self, binaries: &Path) -> Result<()> {
         let call = self.host.serve(&self.production.places[0]);
         self.service = Some(self.host.spawn(binaries, &call)?);
         self.is_earlier_release = binaries != self.host.binaries || !self.host.has_strict;
         self.watch.backups_due += 1;
         self.watch.log_began = self.ledger.current();
+        Ok(())
+    }
+
+    /// Starts the service, and waits until it is ready or has said why it is not.
+    pub async fn start(&mut self, binaries: &Path) -> Result<()> {
+        self.launch(binaries)?;
         let start = Instant::now();
         while self.look().await["ready"] != true {
             if self.has_exited()? || start.elapsed() > TIMEOUT {

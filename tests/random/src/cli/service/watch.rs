@@ -6,7 +6,10 @@ use anyhow::Result;
 use serde_json::Value;
 use testbed::TIMEOUT;
 
-use super::{plan::Feature, world::World};
+use super::{
+    plan::{Feature, Signal},
+    world::World,
+};
 use crate::{
     cli::{folders::files, http, store::part_of},
     plan::{Part, Which},
@@ -21,6 +24,9 @@ const LIMIT: Duration = Duration::from_mins(6);
 /// The least time between two backups that repair something.
 const REPAIR_INTERVAL: Duration = Duration::from_mins(5);
 const WRITE_INTERVAL: Duration = Duration::from_secs(10);
+/// For how long, and how often, the tester looks at a new process that must not turn green.
+const STARTUP: Duration = Duration::from_secs(20);
+const STARTUP_POLL: Duration = Duration::from_millis(100);
 /// What is true while etcd is down.
 const OUTAGE_REASONS: [&str; 2] = ["EtcdUnreachable", "LogFailing"];
 
@@ -28,14 +34,24 @@ pub fn is_green(status: &Value) -> bool {
     status["ready"] == true && status["problems"].as_array().is_some_and(Vec::is_empty)
 }
 
+/// Whether the status is green, and no check or backup is outstanding.
+pub fn is_proven(status: &Value) -> bool {
+    is_green(status) && status["pending"].as_array().is_none_or(Vec::is_empty)
+}
+
 impl World {
+    /// After a fault, or with an earlier release, the tester cannot tell what the status must say next.
+    pub fn is_predictable(&self) -> bool {
+        !self.is_earlier_release && !self.watch.has_fault
+    }
+
     /// From now on, the status may report a problem, and one more backup may repair it.
     pub fn note_fault(&mut self) {
         self.watch.has_fault = true;
         self.watch.backups_due += 1;
     }
 
-    /// The user has settled the only fault, so the rules of a healthy installation apply again.
+    /// The only fault has ended, so the rules of a healthy installation apply again.
     pub fn end_fault(&mut self) {
         self.watch.has_fault = false;
         self.watch.backups_due = self.watch.backups_due.max(self.watch.backups.len() as u64);
@@ -96,6 +112,50 @@ impl World {
     pub fn has_exited(&mut self) -> Result<bool> {
         let Some(service) = &mut self.service else { return Ok(true) };
         Ok(service.try_wait()?.is_some())
+    }
+
+    pub async fn await_recovery(&mut self, subject: &str, is_well: fn(&Value) -> bool) {
+        let status = self.await_status(is_well).await;
+        if is_well(&status) {
+            self.end_fault();
+        } else {
+            self.violate(Rule::Recovers, subject, format!("the status is not green: {status}"));
+        }
+    }
+
+    /// Returns the first status that fits, or the last one when the time is up.
+    pub async fn await_status(&mut self, fits: impl Fn(&Value) -> bool) -> Value {
+        let start = Instant::now();
+        loop {
+            let status = self.look().await;
+            if fits(&status) || start.elapsed() > PROMISE {
+                return status;
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Restarts the service while the cause of a problem lasts, and checks the rule `Lasting`.
+    pub async fn restart_during(&mut self, reason: &str, signal: Signal) -> Result<()> {
+        self.stop(signal).await?;
+        self.launch(&self.host.binaries.clone())?;
+        let start = Instant::now();
+        loop {
+            let status = self.look().await;
+            let is_reported = self.watch.last_reasons.iter().any(|it| it == reason);
+            if is_reported && start.elapsed() > STARTUP {
+                return Ok(());
+            }
+            if is_proven(&status) || start.elapsed() > PROMISE {
+                self.violate(
+                    Rule::Lasting,
+                    reason,
+                    format!("the cause lasts, but it says {status}"),
+                );
+                return Ok(());
+            }
+            tokio::time::sleep(STARTUP_POLL).await;
+        }
     }
 
     /// Returns the status once it has been green for long enough, or `None` if it does not stay green.
