@@ -266,3 +266,14 @@ fn without_a_usable_etcd_or_go_the_demo_says_so_before_it_builds() {
     assert!(refusal.contains("3.4.23 on PATH is not supported"), "{refusal}");
     assert!(!home.path("bin/cargo-ran").exists());
 }
+
+#[test]
+fn without_a_static_glibc_the_linker_uses_the_shared_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let cc = folder.path().join("cc");
+    // This compiler finds no library, and prints its arguments.
+    symlink(tests::command::on_path("echo").unwrap(), cc).unwrap();
+    let mut linker = Command::new(workspace().join(".cargo/static-if-possible"));
+    linker.env("PATH", folder.path()).args(["main.o", "-Wl,-Bstatic", "-lc", "-static-pie"]);
+    assert_eq!(linker.output().unwrap().stdout, b"main.o -lc -pie\n");
+}

@@ -270,7 +270,6 @@ async fn the_plugins_server_exits_when_its_input_closes_and_leaves_no_files() {
 }
 
 #[tokio::test]
-#[ignore = "needs kill"]
 async fn a_port_that_is_in_use_is_named() {
     let archive = Archive::golden();
     let first = Page::start(&archive, &[]).await;

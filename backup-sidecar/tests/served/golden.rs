@@ -70,7 +70,6 @@ async fn commands_about_keys() {
 }
 
 #[tokio::test]
-#[ignore = "needs kill"]
 async fn routes() {
     let archive = Archive::golden();
     let site = Site::new(&archive, &[], 3600, 5);

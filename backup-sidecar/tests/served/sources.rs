@@ -25,7 +25,6 @@ async fn answer(reader: &Reader, at: &str, or_earlier: bool) -> String {
 }
 
 #[tokio::test]
-#[ignore = "needs kill"]
 async fn both_sources_resolve_every_moment_alike() {
     let second = "manifest-0000000000000007";
     for damage in ["nothing", "run.json", "0000000000000008-", "20261226T182139Z/data", second] {

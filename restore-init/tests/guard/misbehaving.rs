@@ -208,7 +208,6 @@ async fn the_service_is_left_alone_while_an_address_answers() {
 }
 
 #[tokio::test]
-#[ignore = "needs kill"]
 async fn a_signal_ends_the_wait_at_once() {
     for (signal, code) in [("TERM", 143), ("INT", 130)] {
         let peer = Peer::start(Manner::Deaf).await;
