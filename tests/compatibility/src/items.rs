@@ -8,7 +8,7 @@ use syn::{
 };
 
 use crate::exports::Exports;
-use crate::source::{Namespace, Source, attributes, is_public, is_test};
+use crate::source::{Namespace, Source, attributes, is_public, is_unlisted};
 use crate::text::{Options, has, last, replace_paths, text, tidy};
 
 /// Stands for the module of a type that other crates cannot name.
@@ -88,7 +88,7 @@ impl Scope<'_> {
                 facts.push(format!("struct{}", self.generics(&it.generics)));
                 is_exhaustive &= it.fields.iter().all(|field| is_public(&field.vis));
                 for (field, name) in it.fields.iter().zip(it.fields.members()) {
-                    if is_public(&field.vis) {
+                    if is_public(&field.vis) && !is_unlisted(&field.attrs) {
                         facts.push(format!("field {}: {}", text(&name), self.show(&field.ty)));
                         facts.extend(json(&format!(" {}", text(&name)), &field.attrs));
                     }
@@ -155,10 +155,10 @@ impl Scope<'_> {
         }
         for member in &block.items {
             match member {
-                ImplItem::Fn(it) if is_public(&it.vis) && !is_test(&it.attrs) => {
+                ImplItem::Fn(it) if is_public(&it.vis) && !is_unlisted(&it.attrs) => {
                     facts.extend(scope.function(&it.sig.ident.to_string(), &it.sig));
                 }
-                ImplItem::Const(it) if is_public(&it.vis) && !is_test(&it.attrs) => {
+                ImplItem::Const(it) if is_public(&it.vis) && !is_unlisted(&it.attrs) => {
                     let (name, of) = (it.ident.to_string(), scope.show(&it.ty));
                     // A constant can stand for a renamed variant without fields, also in patterns.
                     facts.push(if of == own_type && name.contains(char::is_lowercase) {

@@ -49,7 +49,7 @@ impl Source {
 
     fn add(&mut self, path: &str, items: Vec<Item>, folder: &Path) -> Result<()> {
         let mut module = Module::default();
-        for mut item in items.into_iter().filter(|item| !is_test(attributes(item))) {
+        for mut item in items.into_iter().filter(|item| !is_unlisted(attributes(item))) {
             if let Item::Mod(inner) = &mut item {
                 let path = format!("{path}::{}", inner.ident);
                 let folder = folder.join(inner.ident.to_string());
@@ -160,8 +160,9 @@ pub(crate) fn is_public(visibility: &Visibility) -> bool {
     matches!(visibility, Visibility::Public(_))
 }
 
-pub(crate) fn is_test(attributes: &[Attribute]) -> bool {
-    Options::of(attributes, "cfg").has("test")
+/// Whether the item is only for tests, or only for our own crates.
+pub(crate) fn is_unlisted(attributes: &[Attribute]) -> bool {
+    Options::of(attributes, "cfg").has("test") || Options::of(attributes, "doc").has("hidden")
 }
 
 pub(crate) fn attributes(item: &Item) -> &[Attribute] {
