@@ -3,7 +3,7 @@
 
 mod certificates;
 mod drill;
-mod listings;
+mod requests;
 mod sidecar;
 
 use std::path::PathBuf;
@@ -27,8 +27,9 @@ const LIMIT: Duration = Duration::from_mins(20);
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Part {
-    /// How often an idle sidecar lists its stores, with a copy and without
-    Listings,
+    /// What the requests of a sidecar to its stores cost
+    #[value(alias = "listings")]
+    Requests,
     /// Encrypted backups and restores beside plain ones, and `copy` beside rclone
     Commands,
     /// A sidecar with keys, a copy and a drill, under writes
@@ -48,13 +49,13 @@ pub(crate) struct Options {
     /// Only this part
     #[arg(long)]
     only: Option<Part>,
-    /// How long listings are counted. Without a copy, there are some only every five minutes
+    /// How long requests are counted. Some work is done only every ten minutes, or every hour
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..))]
     minutes: u8,
     /// How long clients write to each sidecar
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=3600))]
     seconds: u32,
-    /// Also measure the listings and drills of the binaries in this folder, such as an earlier release
+    /// Also measure the requests and drills of the binaries in this folder, such as an earlier release
     #[arg(long, value_name = "DIR")]
     older: Option<PathBuf>,
     /// Measure the programs that were built last, and build none
@@ -123,12 +124,12 @@ impl Bench {
     async fn parts(&self, options: &Options, progress: &Progress) -> Result<Vec<Figure>> {
         let is_wanted = |part| options.only.is_none_or(|only| only == part);
         let (minute, mut all) = (Duration::from_mins(1), Vec::new());
-        if is_wanted(Part::Listings) {
+        if is_wanted(Part::Requests) {
             let window = minute * options.minutes.into();
-            let counting = Box::pin(self.listings(window));
-            all.extend(progress.step("count listings", window + minute, counting).await?);
+            let counting = Box::pin(self.requests(window));
+            all.extend(progress.step("count requests", window + minute, counting).await?);
         }
-        if options.only == Some(Part::Listings) {
+        if options.only == Some(Part::Requests) {
             return Ok(all);
         }
         let filling = Box::pin(data::fill(&self.etcd_url, options.megabytes * 1_000_000));

@@ -7,9 +7,10 @@ use ::tests::command::run as run_command;
 use anyhow::{Context, Result};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{BUCKET, Bench, LIMIT, Release, store_at};
+use super::{BUCKET, Bench, LIMIT, Release};
 use crate::bench::figure::Figure;
 use crate::bench::log::follow::Follow;
 use crate::bench::log::load::{Load, Put, p99};
@@ -69,29 +70,10 @@ impl Bench {
         prefix: &str,
         copy: Option<&str>,
     ) -> Result<(Follow, String)> {
-        Box::pin(self.serve_at(&self.s3.endpoint(), release, prefix, copy)).await
-    }
-
-    /// The same with another address of the first store.
-    pub(super) async fn serve_at(
-        &self,
-        endpoint: &str,
-        release: &Release,
-        prefix: &str,
-        copy: Option<&str>,
-    ) -> Result<(Follow, String)> {
-        let folder = self.folder.path();
-        let file = folder.join(format!("{prefix}.json"));
-        let config = json!({
-            "cluster": {"namespace": "bench", "name": "kv", "uid": "1"},
-            "policy": {"backupIntervalInSecond": 3600, "maxBackups": 5, "changeLog": {}},
-            "store": store_at(endpoint, prefix), "endpoints": [self.etcd_url], "clientName": "localhost", "spec": {},
-        });
-        std::fs::write(&file, config.to_string())?;
-        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let policy = json!({"backupIntervalInSecond": 3600, "maxBackups": 5, "changeLog": {}});
         let mut serve = self.ours(&release.sidecar, prefix).await?;
-        serve.args(["serve", "--health-listen=127.0.0.1:0", &format!("--listen={address}")]);
-        serve.arg("--config").arg(file).arg("--tls-dir").arg(folder).env("TMPDIR", folder);
+        let port =
+            self.configure(&mut serve, prefix, &self.store(prefix), &self.etcd_url, &policy)?;
         serve.args(copy.map(|url| format!("--copy-to={url}")));
         let running = Follow::start(serve).await?;
         let mut list = self.ours(&self.programs.sidecar, prefix).await?;
@@ -103,7 +85,29 @@ impl Bench {
             anyhow::Ok(())
         };
         timeout(LIMIT, listing).await.context("the sidecar takes no backup")??;
-        Ok((running, format!("https://localhost:{}", address.port())))
+        Ok((running, format!("https://localhost:{port}")))
+    }
+
+    /// Makes the command a sidecar like the operator's. Returns the port of its API.
+    pub(super) fn configure(
+        &self,
+        serve: &mut Command,
+        name: &str,
+        store: &str,
+        etcd: &str,
+        policy: &Value,
+    ) -> Result<u16> {
+        let folder = self.folder.path();
+        let file = folder.join(format!("{name}.json"));
+        let config = json!({
+            "cluster": {"namespace": "bench", "name": "kv", "uid": "1"},
+            "policy": policy, "store": store, "endpoints": [etcd], "clientName": "localhost", "spec": {},
+        });
+        std::fs::write(&file, config.to_string())?;
+        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        serve.args(["serve", "--health-listen=127.0.0.1:0", &format!("--listen={address}")]);
+        serve.arg("--config").arg(file).arg("--tls-dir").arg(folder).env("TMPDIR", folder);
+        Ok(address.port())
     }
 
     /// The 99th percentile of the seconds until the copy has a put. The store's times are in whole seconds.
