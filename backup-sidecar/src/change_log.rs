@@ -46,6 +46,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup::Owner;
+use crate::checks::{Checks, Subject};
 use crate::clock::Clock;
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
@@ -106,8 +107,16 @@ pub(crate) struct ChangeLog {
 impl ChangeLog {
     /// Creates the handle and the [`Work`] that writes the log.
     pub(crate) fn new(metrics: LogMetrics) -> (Self, Work) {
+        Self::checked_by(metrics, Checks::default())
+    }
+
+    /// The same for a process with a status.
+    pub(crate) fn checked_by(metrics: LogMetrics, checks: Checks) -> (Self, Work) {
+        for subject in [Subject::Log, Subject::Writers, Subject::Users] {
+            checks.begin(subject);
+        }
         let (events, received) = mpsc::channel(EVENTS);
-        let state = State::new(metrics);
+        let state = State::new(metrics, checks);
         let log = Self { events, state };
         (log.clone(), Work { log, events: received, owner: None })
     }
@@ -189,7 +198,7 @@ impl Work {
             store: store.clone(),
             archive: archive.clone(),
             watched: member,
-            unsaved: state.users_changed.clone(),
+            state: state.clone(),
             events: events.clone(),
             snapshots: snapshots.clone(),
         };

@@ -23,12 +23,14 @@ use archive::{
     inventory::{Obstacle, Usability},
     keep,
     layout::{ArchivePath, BackupId},
+    location::StoreUrl,
     manifest::Manifest,
     store::{Keyed, Reading, Span, Store},
 };
 use archive_reader::{Backup, Catalog, Inventory, Reader, RestorePlan, Scope, StoreSource, Target};
 use bytes::Bytes;
-use jiff::Timestamp;
+use futures::TryStreamExt;
+use jiff::{SignedDuration, Timestamp};
 use tokio::time::timeout;
 
 use crate::clock::Clock;
@@ -37,6 +39,9 @@ use pins::Pins;
 
 /// The first listing of thousands of backups takes seconds.
 const LIST_TIMEOUT: Duration = Duration::from_mins(2);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// S3 refuses a lock that has already ended, and tolerates a clock that is off by 15 minutes.
+const CHECK_LOCK: SignedDuration = SignedDuration::from_mins(16);
 /// A manifest holds some kilobytes and the spec, which Kubernetes limits to 1.5 MB.
 const MAX_MANIFEST_SIZE: u64 = 8 << 20;
 
@@ -233,6 +238,24 @@ impl ClusterArchive {
         }
         let key = archive.object(manifest.id, &manifest.stored.object)?;
         self.store.get(&key, span).await
+    }
+
+    /// Writes and deletes a small object. What a lock keeps is deleted by a later call.
+    pub(crate) async fn try_write(&self, now: Timestamp) -> Result<()> {
+        let folder = self.path.folder()?.join("write-checks")?;
+        // The store would not even try to write an object that exists.
+        let key = folder.join(&format!("{:016x}", fastrand::u64(..)))?;
+        // Locking needs a permission of its own.
+        let lock = self.url.parse::<StoreUrl>()?.lock();
+        let lock_until = lock.and_then(|lock| now.checked_add(lock.min(CHECK_LOCK)).ok());
+        let writing = self.store.put_if_absent(&key, Bytes::from_static(b"{}\n"), lock_until);
+        with_timeout(WRITE_TIMEOUT, "writing to the store", writing).await?;
+        let deleting = self.store.list(&folder).try_for_each(|entry| async move {
+            drop(self.store.delete(&entry.key).await);
+            Ok(())
+        });
+        drop(timeout(WRITE_TIMEOUT, deleting).await);
+        Ok(())
     }
 
     /// Keeps a backup permanently, or leaves it to retention again.

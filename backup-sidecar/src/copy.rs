@@ -97,7 +97,7 @@ impl Copier {
         let (first, mut copied) =
             tokio::try_join!(self.from.reader.inventory(), self.to.reader.inventory())?;
         let sizes = needed::sizes(&first, &self.archive);
-        needed::note_truncated(&self.to.store, &mut copied, &self.archive, &sizes).await;
+        let read = needed::note_truncated(&self.to.store, &mut copied, &self.archive, &sizes).await;
         let wanted = self.wanted(&first, &copied);
         let repaired = done.repaired;
         let added = done.backups + done.pieces;
@@ -117,7 +117,7 @@ impl Copier {
         done.only_in_copy = needed::only_in(&copied, &first);
         done.warnings.extend(self.warnings(&first, &copied));
         let pruned = Box::pin(self.prune(&first, &copied, wanted, done)).await;
-        backups.and(markers).and(pieces).and(pruned)
+        backups.and(markers).and(pieces).and(pruned).and(read)
     }
 
     /// Without the verdicts on earlier histories, a restore from the copy would warn of them.

@@ -5,6 +5,7 @@
 
 mod backup;
 mod change_log;
+mod checks;
 mod cli;
 mod clock;
 mod cluster_archive;

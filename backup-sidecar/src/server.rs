@@ -42,6 +42,7 @@ use tokio_util::sync::CancellationToken;
 use crate::backup::attachments::Attachments;
 use crate::backup::{EtcdBackup, Owner, job::BackupRunner, pipeline::Rate};
 use crate::change_log::{self, ChangeLog};
+use crate::checks::Subject;
 use crate::error::Usage;
 use crate::members::announcement_file::AnnouncementFile;
 use crate::members::{EtcdConnection, announced::Announced, cluster_info::ClusterInfoSource};
@@ -189,10 +190,13 @@ async fn serve(
     let (send, commands) = mpsc::channel(MAX_COMMANDS);
     shared.copy = protection.copy_archive();
     shared.announced = announced;
-    let watching = secrets.map(|watch| Box::pin(watch.run(shared.clone(), send.clone())));
+    let watching = secrets.map(|watch| {
+        shared.checks.begin(Subject::Attachments);
+        Box::pin(watch.run(shared.clone(), send.clone()))
+    });
     let writing = log.map(|settings| {
         metrics.log.register(registry.registry());
-        let (log, work) = ChangeLog::new(metrics.log.clone());
+        let (log, work) = ChangeLog::checked_by(metrics.log.clone(), shared.checks.clone());
         shared.log = SharedLog::new(log, settings.keep);
         log_task::run(work, settings, shared.clone(), send.clone())
     });

@@ -3954,6 +3954,24 @@ spec:
               records:
                 description: What the operator remembers for its own decisions. The conditions explain it.
                 properties:
+                  backupFailure:
+                    description: >-
+                      A failure that is reported until a backup succeeds, even if the sidecar
+                      restarts.
+                    properties:
+                      process:
+                        default: ""
+                        description: Identifies the sidecar process that reported them.
+                        type: string
+                      reason:
+                        default: ""
+                        description: Why the last one failed.
+                        type: string
+                      since:
+                        description: When the first one failed.
+                        format: date-time
+                        type: string
+                    type: object
                   backupsLost:
                     description: >-
                       When backups were found to have disappeared from the store. Set while the

@@ -39,6 +39,7 @@ const OPERATOR: &[&str] = &[
 const SIDECAR: &[&str] = &[
     "clock",
     "error",
+    "checks",
     "metrics",
     "members",
     "retention",

@@ -10,7 +10,12 @@ use std::time::Duration;
 
 use api::internal::Progress;
 use archive::{
-    catalogue, inventory::Usability, layout::ArchivePath, log, manifest::Manifest, store::Store,
+    catalogue,
+    inventory::Usability,
+    layout::ArchivePath,
+    log,
+    manifest::Manifest,
+    store::{Span, Store},
 };
 
 use super::earlier;
@@ -130,6 +135,18 @@ pub(super) fn is_unchanged(newest: &Manifest, all: &[ReachableMember]) -> bool {
     let members: BTreeSet<_> = newest.members.iter().map(|member| member.id.0).collect();
     let is_member = |one: &ReachableMember| members.contains(&one.status.member_id.0);
     all.iter().all(|one| is_same(one) && is_member(one)) && all.iter().map(of).max() == Some(ours)
+}
+
+/// Whether the store may not return the backup's data, as in an archive tier. Credentials need not allow reading it.
+pub(super) async fn is_withheld(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    backup: &Manifest,
+) -> bool {
+    let reading = async {
+        store.get(&archive.object(backup.id, &backup.stored.object)?, Span::between(0, 1)).await
+    };
+    reading.await.is_err_and(|error| !matches!(error, archive::Error::Denied { .. }))
 }
 
 /// The hash of all keys up to this revision, if the member can compute it.

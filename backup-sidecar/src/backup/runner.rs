@@ -177,6 +177,13 @@ impl EtcdBackup {
             None if !Box::pin(attachments::are_stored(store, &newest, files, needs_spec)).await => {
                 Ok(false)
             }
+            // A service checks this between its backups.
+            None if has_no_operator
+                && job.cluster.is_none()
+                && compare::is_withheld(store, archive, &newest).await =>
+            {
+                Ok(false)
+            }
             None => Ok(!is_by_etcd || compare::has_same_keys(&newest, all).await),
         }
     }

@@ -34,8 +34,9 @@ use crate::clock::now;
 use crate::error::BackupError;
 use crate::retention::{delete_unwanted, with_store_time};
 
-/// The pause after a backup that failed.
-const PAUSE: Duration = Duration::from_secs(10);
+/// The pause after a backup that failed doubles from the first to the longest.
+const FIRST_PAUSE: Duration = Duration::from_secs(10);
+const LONGEST_PAUSE: Duration = Duration::from_mins(5);
 /// How often the age of the backups is checked, at most and at least.
 const SHORTEST_CHECK: Duration = Duration::from_secs(1);
 const LONGEST_CHECK: Duration = Duration::from_mins(1);
@@ -146,6 +147,7 @@ impl Backups {
                 continue;
             }
             let _turn = turn.lock().await;
+            let mut pause = FIRST_PAUSE;
             while let Err(problem) = self.take(id.clone()).await {
                 let message = format!("the backup that the change log needs is failing: {problem}");
                 if finish.is_cancelled() || problem.is_final && self.cluster.is_none() {
@@ -155,7 +157,8 @@ impl Backups {
                     tracing::warn!("{message}");
                 }
                 self.state.fails(Stage::Backup, message);
-                finish.run_until_cancelled(sleep(PAUSE)).await;
+                finish.run_until_cancelled(sleep(pause)).await;
+                pause = LONGEST_PAUSE.min(pause * 2);
             }
             self.state.works(Stage::Backup);
             done.truncate(REMEMBERED - 1);
@@ -176,9 +179,11 @@ impl Backups {
 
     async fn renew(&self, turn: &Mutex<()>) -> Infallible {
         let pause = interval(self.keep).unsigned_abs().clamp(SHORTEST_CHECK, LONGEST_CHECK);
+        let mut retry = FIRST_PAUSE;
         while let Err(problem) = self.take_for_new_keys(turn).await {
             tracing::warn!("no backup has the current key and escrow keys yet: {problem}");
-            sleep(PAUSE).await;
+            sleep(retry).await;
+            retry = LONGEST_PAUSE.min(retry * 2);
         }
         let reader = Reader::of_archive(self.store.clone(), &self.archive);
         let mut renewal = Renewal::default();

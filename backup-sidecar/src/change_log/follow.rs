@@ -8,7 +8,7 @@ use archive::log::{Change, Mark, Position, Row};
 use etcd::{Error, MemberClient, Revision, Watch, WatchEnd};
 use futures::future::{BoxFuture, FutureExt};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until, timeout};
 
 use super::{
     begin::{RestartReason, Written},
@@ -21,8 +21,10 @@ use crate::clock::now;
 
 /// How often the time is marked.
 const MARK_INTERVAL: Duration = Duration::from_millis(500);
-/// Timeout for the read behind a mark. After a timeout the watcher looks for another member.
-pub(super) const MARK_TIMEOUT: Duration = Duration::from_millis(500);
+/// If the read behind a mark takes longer, and twice as long as the last one, the watcher looks for another member.
+pub(super) const SLOW_READ: Duration = Duration::from_millis(500);
+/// The read goes on meanwhile, because all members may be as slow.
+const MARK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the watch may deliver nothing although a read has seen a later revision, at first and at most.
 const FIRST_LATE: Duration = Duration::from_secs(5);
 const LONGEST_LATE: Duration = Duration::from_secs(160);
@@ -72,6 +74,8 @@ pub(super) struct Follower {
     /// When the member last answered.
     pub(super) answered: Instant,
     asking: Option<BoxFuture<'static, Result<Mark, Error>>>,
+    /// How long a read may take before it counts as slow.
+    pub(super) patience: Duration,
     interval: Interval,
 }
 
@@ -148,8 +152,13 @@ impl Follower {
             delivered: answered,
             answered,
             asking,
+            patience: SLOW_READ,
             interval,
         }
+    }
+
+    pub(super) fn expect_latency(&mut self, latency: Duration) {
+        self.patience = latency.saturating_mul(2).clamp(SLOW_READ, MARK_TIMEOUT);
     }
 
     /// Follows until the member does not answer or the watch ends. May be called again after [`End::Unreachable`].
@@ -161,6 +170,7 @@ impl Follower {
     async fn follow(&mut self, output: &mut Output, late: &mut Late) -> Result<Infallible, End> {
         let ahead = std::mem::take(&mut self.ahead);
         self.forward(ahead, output).await?;
+        let mut slow_at = Instant::now() + self.patience;
         loop {
             tokio::select! {
                 revisions = self.watch.next() => {
@@ -168,11 +178,16 @@ impl Follower {
                 }
                 _ = self.interval.tick(), if self.asking.is_none() => {
                     self.asking = Some(mark(self.client.clone()).boxed());
+                    slow_at = Instant::now() + self.patience;
+                }
+                () = sleep_until(slow_at), if self.asking.is_some() => {
+                    return Err(End::Unreachable(Error::Timeout("etcd is not answering reads".to_owned())));
                 }
                 answer = answer(&mut self.asking) => {
                     self.asking = None;
                     let mark = answer.map_err(End::Unreachable)?;
                     self.answered = Instant::now();
+                    self.expect_latency(mark.answered.duration_since(mark.asked).unsigned_abs());
                     self.marks.push_back((output.jumps.check(mark), self.answered));
                 }
             }
@@ -207,7 +222,7 @@ impl Follower {
         }
         self.delivered = Instant::now();
         // The wait for the packer does not count against the member.
-        if start.elapsed() > MARK_TIMEOUT / 2 {
+        if start.elapsed() > SLOW_READ / 2 {
             (self.asking, self.answered) = (None, self.delivered);
         }
         Ok(())

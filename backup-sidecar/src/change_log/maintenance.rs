@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use archive::{
     Error,
-    inventory::Contents,
+    inventory::{Contents, Usability},
     keep,
     layout::{ArchivePath, BackupId},
     log::{self, Expired, LONGEST, Run, Step},
     store::Store,
 };
 use archive_reader::{Inventory, LogRule, Reader};
+use futures::FutureExt;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::{sleep, timeout};
 
-use super::{merge, snapshots::BackupRequests, state::State};
+use super::{merge, overload::Overloads, snapshots::BackupRequests, state::State};
+use crate::checks::Subject;
 use crate::clock::now;
 use crate::cluster_archive::merged::{steps, without_false_merges, without_merged};
 use crate::retention::or_last_write;
@@ -59,6 +61,23 @@ impl Maintenance {
         tokio::select! {
             never = Box::pin(self.repeat()) => match never {},
             never = self.back_up_after_deletions() => match never {},
+            never = self.back_up_after_interruptions() => match never {},
+        }
+    }
+
+    /// An etcd that keeps pausing gets these backups less and less often, but always one after its last pause.
+    async fn back_up_after_interruptions(&self) -> Infallible {
+        let mut recent = Overloads::default();
+        loop {
+            self.state.unchecked.notified().await;
+            if let Some(pause) = recent.pause() {
+                self.state.checks.begin(Subject::History);
+                sleep(pause).await;
+                self.state.unchecked.notified().now_or_never();
+            }
+            recent.record();
+            self.snapshots.order_now("unchecked");
+            self.state.checks.holds(Subject::History);
         }
     }
 
@@ -117,7 +136,7 @@ impl Maintenance {
         let reach = inventory.reach(&self.archive);
         self.state.set_reach(&reach);
         self.order_backup(&inventory, &runs, reach.since.is_some(), now());
-        self.compare(&runs).await;
+        let compared = self.compare(&runs).await;
         let before = now();
         let present = log::now(&*self.store, &self.archive, before).await;
         if let Ok(present) = present {
@@ -155,7 +174,8 @@ impl Maintenance {
                 );
             }
         }
-        Ok(unneeded.delete(&*self.store, &self.archive).await?)
+        unneeded.delete(&*self.store, &self.archive).await?;
+        compared
     }
 
     fn runs(&self, inventory: &Inventory) -> Vec<Run> {
@@ -163,11 +183,16 @@ impl Maintenance {
     }
 
     /// Reports two writers that disagree. A piece that cannot be read must not stop the rest of the work.
-    async fn compare(&self, runs: &[Run]) {
+    async fn compare(&self, runs: &[Run]) -> log::Result<()> {
         match log::conflict(&*self.store, &self.archive, runs).await {
             Ok(conflict) => self.state.set_conflict(conflict.inspect(|it| tracing::error!("{it}"))),
+            Err(log::Error::Store(error)) if Usability::of(&error).is_none() => {
+                return Err(error.into());
+            }
             Err(error) => tracing::warn!("cannot compare the runs of the change log: {error}"),
         }
+        self.state.checks.holds(Subject::Writers);
+        Ok(())
     }
 
     /// Stops earlier releases from deleting the backups that the log needs, and the newest one, which it may start from

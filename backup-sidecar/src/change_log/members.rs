@@ -7,7 +7,7 @@ use etcd::{Error, MemberClient, Window};
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use tokio::time::sleep;
 
-use super::{begin::Present, follow::MARK_TIMEOUT};
+use super::{begin::Present, follow::SLOW_READ};
 use crate::error::BackupError;
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
@@ -38,7 +38,7 @@ pub(crate) async fn find(
 pub(super) async fn keep_signed_in(members: &[ReachableMember]) -> Infallible {
     loop {
         sleep(SIGN_IN_INTERVAL).await;
-        join_all(members.iter().map(|one| one.client.moment(MARK_TIMEOUT))).await;
+        join_all(members.iter().map(|one| one.client.moment(SLOW_READ))).await;
     }
 }
 
@@ -50,7 +50,7 @@ pub(super) async fn first_to_answer<'a>(
     let others = members
         .iter()
         .filter(|one| !one.status.is_learner && one.status.member_id != but.status.member_id);
-    let asking = others.map(|one| async move { (one, one.client.moment(MARK_TIMEOUT).await) });
+    let asking = others.map(|one| async move { (one, one.client.moment(SLOW_READ).await) });
     let mut answers: FuturesUnordered<_> = asking.collect();
     while let Some((one, answer)) = answers.next().await {
         if answer.is_ok() {

@@ -1,5 +1,6 @@
 //! What is known of the log from one watch to the next, and what follows from it for the next watch. No I/O.
 
+use api::internal::Progress;
 use archive::log::{Position, RunId};
 use etcd::WatchEnd;
 
@@ -59,7 +60,8 @@ impl Memory {
     }
 
     pub(super) fn note_later_backup(&mut self, later: LaterBackup, present: &Present) {
-        if matches!(later, LaterBackup::AtRevision(revision) if present.revision < revision) {
+        if matches!(later, LaterBackup::AtRevision(revision) if present.progress().gone_back_from(Progress::at(revision)).is_some())
+        {
             self.broken = Some(RestartReason::WentBack);
         }
     }

@@ -11,6 +11,7 @@ use archive::{
 };
 use etcd::{ClusterId, MemberClient};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::{
     begin::{Present, RestartReason, Written},
@@ -55,16 +56,20 @@ impl Opener {
     pub(super) async fn open(&mut self, client: &MemberClient) -> Result<Follower, Interruption> {
         // Read before etcd's state, so that the backup is older than that state.
         let later = Box::pin(later_backup(&*self.store, &self.archive, &self.memory)).await;
+        let asked = Instant::now();
         let present = present(client).await?;
+        let latency = asked.elapsed();
         self.memory.note_later_backup(later, &present);
         let continued = match self.memory.continuation(&present) {
             Ok(written) => self.watch_after(client, written).await?,
             Err(why) => Err(why),
         };
-        match continued {
+        let mut follower = match continued {
             Ok(follower) => Box::pin(self.go_on(follower, &present, later)).await,
             Err(why) => Box::pin(self.restart(client, ClusterId(present.cluster), why)).await,
-        }
+        }?;
+        follower.expect_latency(latency);
+        Ok(follower)
     }
 
     /// Waits until all received changes are stored. Returns `None` if the packer has ended.
@@ -107,7 +112,7 @@ impl Opener {
             self.link_to(earlier, &written).await?;
         }
         if is_unchecked {
-            self.snapshots.order_now("unchecked");
+            self.output.state.unchecked.notify_one();
         }
         self.memory.note_opened(written);
         Ok(follower)

@@ -1,4 +1,4 @@
-//! Limits how often the log restarts because etcd writes more than a watch can follow. Each restart costs a backup.
+//! Limits how often an overloaded etcd causes a backup, as when it writes more than a watch can follow and the log restarts.
 
 use std::time::Duration;
 

@@ -10,6 +10,7 @@ use serde::Serialize;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::checks::{Checks, Subject};
 use crate::metrics::LogMetrics;
 
 /// The most holes that the status lists, newest first.
@@ -106,18 +107,21 @@ pub(crate) struct State {
     backup: Arc<Notify>,
     /// Signals that something else has deleted objects of the log.
     deletion: Arc<Notify>,
-    /// Signals that the log has become restorable, or no longer is.
+    /// Signals that the log has become restorable, no longer is, or has other holes.
     restorable: Arc<Notify>,
     /// Whether a watch has ever caught up with etcd.
     has_followed: Arc<AtomicBool>,
     /// The time of the last change of the users whose backup had to wait.
     pub(crate) users_changed: watch::Sender<Option<Timestamp>>,
+    /// Signals that only a backup can show whether etcd was replaced during an interruption.
+    pub(super) unchecked: Arc<Notify>,
+    pub(super) checks: Checks,
     metrics: LogMetrics,
 }
 
 impl State {
-    pub(crate) fn new(metrics: LogMetrics) -> Self {
-        Self { metrics, ..Self::default() }
+    pub(crate) fn new(metrics: LogMetrics, checks: Checks) -> Self {
+        Self { checks, metrics, ..Self::default() }
     }
 
     pub(crate) fn status(&self) -> LogStatus {
@@ -169,11 +173,12 @@ impl State {
 
     pub(super) fn set_reach(&self, reach: &Reach) {
         let mut status = self.lock();
-        if status.since.is_some() != reach.since.is_some() {
+        let holes: Vec<_> = reach.holes.iter().take(HOLES).map(HoleStatus::from).collect();
+        if status.since.is_some() != reach.since.is_some() || status.holes != holes {
             self.restorable.notify_one();
         }
         status.since = reach.since;
-        status.holes = reach.holes.iter().take(HOLES).map(HoleStatus::from).collect();
+        status.holes = holes;
         drop(status);
         self.metrics.set_since(reach.since);
     }
@@ -264,7 +269,9 @@ impl State {
         problems.remove(&stage);
         self.lock().failing_since.take_if(|_| problems.is_empty());
         self.metrics.set_failing(!problems.is_empty());
-        self.has_followed.fetch_or(stage == Stage::Watch, Ordering::Relaxed);
+        if stage == Stage::Watch && !self.has_followed.swap(true, Ordering::Relaxed) {
+            self.checks.holds(Subject::Log);
+        }
     }
 
     /// Whether the log receives the changes of etcd's present history.

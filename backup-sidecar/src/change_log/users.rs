@@ -7,17 +7,18 @@ use std::{sync::Arc, time::Duration};
 
 use archive::{
     catalogue, compatibility,
+    inventory::Usability,
     layout::ArchivePath,
     log::{Auth, UsersChanged},
     manifest::Manifest,
     store::Store,
 };
 use etcd::{ClusterId, MemberClient};
-use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{pack::Event, snapshots::BackupRequests};
+use super::{pack::Event, snapshots::BackupRequests, state::State};
+use crate::checks::Subject;
 use crate::clock::now;
 use crate::members::source;
 
@@ -35,8 +36,7 @@ pub(super) struct Users {
     pub(super) watched: watch::Receiver<Option<MemberClient>>,
     pub(super) events: mpsc::Sender<Event>,
     pub(super) snapshots: BackupRequests,
-    /// The time of the last change whose backup has to wait.
-    pub(super) unsaved: watch::Sender<Option<Timestamp>>,
+    pub(super) state: State,
 }
 
 /// The result of one poll.
@@ -52,6 +52,7 @@ struct Observed {
 impl Users {
     pub(super) async fn run(mut self) {
         let (mut last, mut due, mut ordered) = (None::<Observed>, None, None::<Instant>);
+        let mut is_compared = false;
         while !matches!(timeout(INTERVAL, self.watched.changed()).await, Ok(Err(_))) {
             let Some(client) = self.watched.borrow().clone() else { continue };
             let (mut has_changed, mut has_closed) = (false, false);
@@ -59,22 +60,26 @@ impl Users {
                 Ok(observed) => {
                     // The log of a restored cluster starts with a backup anyway.
                     if last.take_if(|last| last.cluster != observed.cluster).is_some() {
-                        ordered = None;
+                        (due, ordered, is_compared) = (None, None, false);
                     }
                     // Send after every poll, because a rebuild skips pieces without changes. Sending fails only when
                     // the log ends.
                     drop(self.events.send(Event::Auth(observed.auth)).await);
-                    due = match &last {
-                        Some(last) => one_order(due, self.order_after(last, &observed).await),
-                        None if observed.auth.enabled => self.order_at_start(&observed).await,
-                        None => None,
-                    };
+                    if let Some(last) = &last {
+                        due = one_order(due, self.order_after(last, &observed).await);
+                    }
+                    is_compared =
+                        is_compared || self.compare_with_backup(&observed, &mut due).await;
                     has_changed = last.as_ref().is_some_and(|last| observed.auth != last.auth);
                     has_closed = last.as_ref().is_some_and(|last| observed.is_closed_since(last));
                     last = Some(observed);
                 }
                 Err(error) if source::refusal(&error).is_some() => {
                     self.note_refusal(last.as_ref()).await;
+                }
+                // It has no call for the state of authentication.
+                Err(_) if client.status().await.is_ok_and(|it| it.version.starts_with("3.4.")) => {
+                    self.state.checks.holds(Subject::Users);
                 }
                 Err(error) => tracing::debug!("cannot read etcd's authentication state: {error}"),
             }
@@ -87,7 +92,7 @@ impl Users {
                 // An order's ID contains the second, and a second order with the same ID would count as done.
                 sleep(Duration::from_secs(1)).await;
             } else if has_changed {
-                self.unsaved.send_replace(Some(now()));
+                self.state.users_changed.send_replace(Some(now()));
             }
         }
     }
@@ -100,16 +105,24 @@ impl Users {
         drop(self.events.send(Event::Flush(oneshot::channel().0)).await);
     }
 
-    /// Returns an order ID if the newest backup lacks authentication, or has outdated users.
-    async fn order_at_start(&self, observed: &Observed) -> Option<String> {
-        let manifest = self.newest_backup().await?;
-        if !manifest.auth_enabled {
-            return Some(UsersChanged { revision: manifest.revision }.order(now()));
+    /// Makes a backup due if the newest one has other users. Returns false if the comparison must be repeated.
+    async fn compare_with_backup(&self, observed: &Observed, due: &mut Option<String>) -> bool {
+        match if observed.auth.enabled { self.newest_backup().await } else { Ok(None) } {
+            Ok(newest) => {
+                if let Some(order) = newest.and_then(|it| observed.order_since(&it)) {
+                    self.state.users_changed.send_replace(Some(now()));
+                    *due = one_order(Some(order), due.take());
+                }
+            }
+            // Such a backup is replaced anyway.
+            Err(error) if Usability::of(&error).is_some() => {}
+            Err(error) => {
+                self.state.checks.cannot_tell(Subject::Users, &error);
+                return false;
+            }
         }
-        let is_same_etcd = manifest.cluster.etcd_cluster_id.0 == observed.cluster.0;
-        let is_outdated = manifest.auth_revision()? < observed.auth.revision;
-        (is_same_etcd && is_outdated)
-            .then(|| UsersChanged { revision: observed.revision }.order(now()))
+        self.state.checks.holds(Subject::Users);
+        true
     }
 
     /// Returns an order ID if the auth state has changed, or etcd was upgraded since the newest backup.
@@ -126,16 +139,16 @@ impl Users {
         }
         // etcd raises the version after an upgrade of the last member. But a new etcd also reports that of 3.5 for its
         // first seconds, and so does one that was restored from a backup of those seconds.
-        let is_backed_up = self.newest_backup().await.is_some_and(|newest| {
+        let is_backed_up = self.newest_backup().await.ok().flatten().is_some_and(|newest| {
             compatibility::has_data_of(&observed.storage_version, &newest.source)
         });
         (!is_backed_up).then(|| format!("log-change-{:x}", now().as_second()))
     }
 
-    async fn newest_backup(&self) -> Option<Manifest> {
-        let listed = catalogue::list(&*self.store, &self.archive).await.ok()?;
-        let id = catalogue::newest(&listed)?.id;
-        Some(catalogue::read(&*self.store, &self.archive, id).await.ok()?.manifest)
+    async fn newest_backup(&self) -> archive::Result<Option<Manifest>> {
+        let listed = catalogue::list(&*self.store, &self.archive).await?;
+        let Some(newest) = catalogue::newest(&listed) else { return Ok(None) };
+        Ok(Some(catalogue::read(&*self.store, &self.archive, newest.id).await?.manifest))
     }
 }
 
@@ -162,6 +175,16 @@ async fn observe(client: &MemberClient, last: Option<&Observed>) -> Result<Obser
 }
 
 impl Observed {
+    /// Returns an order ID if the backup lacks authentication, or has outdated users.
+    fn order_since(&self, backup: &Manifest) -> Option<String> {
+        if !backup.auth_enabled {
+            return Some(UsersChanged { revision: backup.revision }.order(now()));
+        }
+        let is_same_etcd = backup.cluster.etcd_cluster_id.0 == self.cluster.0;
+        let is_outdated = backup.auth_revision()? < self.auth.revision;
+        (is_same_etcd && is_outdated).then(|| UsersChanged { revision: self.revision }.order(now()))
+    }
+
     fn is_closed_since(&self, before: &Self) -> bool {
         self.auth.enabled && !before.auth.enabled
     }
@@ -169,21 +192,52 @@ impl Observed {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::Ordering::SeqCst;
+
     use archive::store::objects::Objects;
 
     use super::*;
+    use crate::scheduler::tests::failing_store::{FailingStore, Faults};
     use crate::scheduler::tests::world;
 
-    /// Whether a rise of the storage version to 3.6 orders a backup, if the newest one has this cluster version.
-    async fn orders_a_backup(cluster_version: Option<&str>) -> bool {
-        let users = Users {
-            store: Arc::new(Objects::memory()),
+    fn users(store: Arc<dyn Store>) -> Users {
+        Users {
+            store,
             archive: ArchivePath::new("shop", "kv", "u1").unwrap(),
             watched: watch::channel(None).1,
             events: mpsc::channel(1).0,
-            unsaved: watch::Sender::default(),
+            state: State::default(),
             snapshots: BackupRequests::new().0,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_comparison_that_a_failed_call_has_prevented_is_repeated() {
+        let store = Arc::new(FailingStore::new(Faults::default()));
+        let users = users(store.clone());
+        let manifest = world::manifest(&users.archive, 5, now(), now());
+        world::put(&*store, &users.archive, &manifest, world::GZIPPED.into()).await;
+        let auth = Auth { revision: 4, enabled: true };
+        let observed = Observed {
+            cluster: ClusterId(7),
+            auth,
+            revision: 5,
+            idle_index: 9,
+            storage_version: String::new(),
         };
+        for (call, is_done) in [(1, false), (2, false), (0, true)] {
+            store.calls_until_failure.store(call, SeqCst);
+            let mut due = None;
+            assert_eq!(
+                (users.compare_with_backup(&observed, &mut due).await, due.is_some()),
+                (is_done, is_done)
+            );
+        }
+    }
+
+    /// Whether a rise of the storage version to 3.6 orders a backup, if the newest one has this cluster version.
+    async fn orders_a_backup(cluster_version: Option<&str>) -> bool {
+        let users = users(Arc::new(Objects::memory()));
         if let Some(version) = cluster_version {
             let mut manifest = world::manifest(&users.archive, 5, now(), now());
             manifest.source.etcd_version = "3.6.16".into();

@@ -160,7 +160,10 @@ impl Watcher {
             // Waiting is usually safe: etcd acknowledges no writes while no member answers. But the membership may have
             // changed.
             let is_refused = matches!(why, WatchEnd::Failed(Error::AuthRequired(_)));
-            if !is_unreachable || is_refused || follower.answered.elapsed() > SILENCE {
+            if !is_unreachable
+                || is_refused
+                || follower.answered.elapsed() > SILENCE.max(follower.patience * 2)
+            {
                 return Err(why.into());
             }
         }

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use archive::catalogue::Listed;
 use archive::layout::{ATTACHMENTS, ArchivePath, DATA, ENCRYPTED_DATA};
 use archive::{
-    Error,
+    Error, Result,
+    inventory::Usability,
+    key::Key,
     log::{Step, read_piece},
-    store::Store,
+    store::{Span, Store},
 };
 use archive_reader::{Backup, Held, Inventory, LaterKind, later};
 use futures::future::join_all;
@@ -38,16 +40,20 @@ pub(crate) async fn note_truncated(
     inventory: &mut Inventory,
     archive: &ArchivePath,
     expected: &Sizes,
-) {
+) -> Result<()> {
     for step in smaller(inventory, archive, expected) {
         let is_damaged = match read_piece(store, archive, &step).await {
             Ok(bytes) => !is_whole(step, bytes).await,
-            Err(error) => matches!(error, Error::Damaged { .. }),
+            Err(Error::Damaged { .. }) => true,
+            // A merge has just replaced it, or its size is all that can be known.
+            Err(error) if Usability::of(&error).is_some() => false,
+            Err(error) => return Err(error),
         };
         if let Some(contents) = inventory.archives.get_mut(archive).filter(|_| is_damaged) {
             contents.damaged_pieces.insert(step);
         }
     }
+    Ok(())
 }
 
 /// The revision that a recovery from this archive reaches, and the pieces that it reads.
@@ -62,11 +68,14 @@ pub(crate) fn latest(inventory: &Inventory) -> Option<(u64, Sizes)> {
 /// merged their pieces differently, so only the ends of the runs are compared.
 pub(crate) fn only_in(copy: &Inventory, first: &Inventory) -> Option<u64> {
     let backup = copy.catalog.latest()?;
-    let (revision, mut steps) = copy.latest_from(backup)?;
+    // If its manifest cannot be read, any piece may follow it.
+    let all_steps = || sizes(copy, &backup.archive).into_keys().collect();
+    let (revision, mut steps) =
+        copy.latest_from(backup).unwrap_or_else(|| (backup.id.revision(), all_steps()));
     let mut held = Held::of_backup(backup);
     held.revision = revision;
     if later(&held, std::slice::from_ref(copy)).iter().any(|it| it.kind == LaterKind::Log) {
-        steps = sizes(copy, &backup.archive).into_keys().collect();
+        steps = all_steps();
     }
     let runs = first.runs_of(&backup.archive).iter().map(|stored| &stored.run);
     let ends: BTreeMap<_, _> = runs
@@ -78,17 +87,38 @@ pub(crate) fn only_in(copy: &Inventory, first: &Inventory) -> Option<u64> {
 }
 
 impl ClusterArchive {
-    /// Whether the store confirms the backup's manifest and attachments, and the size of its data.
+    /// Whether the store confirms the backup's manifest and attachments, and returns data of the right size.
     pub(crate) async fn has_objects(&self, backup: &Backup) -> bool {
-        let name = if backup.encryption.is_some() { ENCRYPTED_DATA } else { DATA };
-        let data = async {
-            self.store.head(&self.path.manifest(backup.id)?).await?;
+        let size = async {
+            self.read_first_byte(&self.path.manifest(backup.id)?).await?;
             if backup.listed.as_ref().is_some_and(Listed::has_attachments) {
-                self.store.head(&self.path.object(backup.id, ATTACHMENTS)?).await?;
+                self.read_first_byte(&self.path.object(backup.id, ATTACHMENTS)?).await?;
             }
-            self.store.head(&self.path.object(backup.id, name)?).await
+            self.read_first_byte(&self.data_key(backup)?).await
         };
-        data.await.is_ok_and(|data| data.size == backup.stored.stored_size)
+        size.await.is_ok_and(|size| size == backup.stored.stored_size)
+    }
+
+    /// An object of the backup that the store lists but does not return, and why.
+    pub(crate) async fn withheld(&self, backup: &Backup) -> Result<Option<(Key, Error)>> {
+        for key in [self.data_key(backup)?, self.path.manifest(backup.id)?] {
+            match self.read_first_byte(&key).await {
+                Err(error) if error.is_inaccessible() => return Ok(Some((key, error))),
+                read => read?,
+            };
+        }
+        Ok(None)
+    }
+
+    fn data_key(&self, backup: &Backup) -> Result<Key> {
+        self.path.object(backup.id, if backup.encryption.is_some() { ENCRYPTED_DATA } else { DATA })
+    }
+
+    /// Returns the object's size. HEAD would also succeed in an archive tier, or with a disabled KMS key.
+    async fn read_first_byte(&self, key: &Key) -> Result<u64> {
+        let reading = self.store.get(key, Span::between(0, 1)).await?;
+        let size = reading.size();
+        reading.bytes(1).await.map(|_| size)
     }
 
     /// Whether the store confirms a sample of these pieces, and the `run.json` of each.

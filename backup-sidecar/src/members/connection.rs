@@ -140,7 +140,7 @@ impl EtcdConnection {
     }
 
     /// Reads the user from the folder if none is given.
-    fn user(&self) -> Result<Option<User>, BackupError> {
+    pub fn user(&self) -> Result<Option<User>, BackupError> {
         let Some(folder) = self.user_folder.as_ref().filter(|_| self.user.is_none()) else {
             return Ok(self.user.clone());
         };
@@ -168,7 +168,7 @@ pub(crate) struct TlsFiles {
 }
 
 impl TlsFiles {
-    fn read(&self) -> Result<Tls, TlsError> {
+    pub fn read(&self) -> Result<Tls, TlsError> {
         let own = self.own.as_ref().map(|(chain, key)| (chain.as_path(), key.as_path()));
         Tls::from_files(&self.authorities, own)
     }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use api::internal::{ATTEMPTS, refuses_any_write};
 use api::sidecar::Failing;
 use jiff::Timestamp;
 
@@ -14,6 +15,8 @@ pub(super) enum Work {
     Backup,
     /// Opening the store and listing the backups.
     List,
+    /// A small write, which shows whether the store would take a backup.
+    Write,
     Retention,
     /// Removing abandoned uploads.
     Cleanup,
@@ -50,8 +53,17 @@ impl Failures {
         self.0.get(&work).map_or(0, |failing| failing.attempts)
     }
 
-    pub(super) fn worst(&self) -> Option<&Failing> {
-        self.0.values().next()
+    /// A single failure is not reported, so it must not hide one that has lasted.
+    pub(super) fn worst(&self) -> Option<(Work, &Failing)> {
+        self.0
+            .iter()
+            .map(|(work, failing)| (*work, failing))
+            .min_by_key(|(_, it)| it.attempts < ATTEMPTS)
+    }
+
+    /// Whether the store has refused a backup for a reason that a small write can check.
+    pub(super) fn is_backup_refused(&self) -> bool {
+        self.0.get(&Work::Backup).is_some_and(|failing| refuses_any_write(&failing.reason))
     }
 }
 
@@ -66,6 +78,6 @@ mod tests {
         let mut failures = Failures::default();
         failures.add(Work::List, &problem, at(10));
         failures.add(Work::Backup, &problem, at(20));
-        assert_eq!(failures.worst().unwrap().since, at(10));
+        assert_eq!(failures.worst().unwrap().1.since, at(10));
     }
 }

@@ -29,7 +29,7 @@ pub(super) struct RecoveryPlan {
     pub(super) revision: Option<u64>,
     /// The last revision that the log's writer had stored before the store was read.
     pub(super) logged: Option<u64>,
-    /// The backup's attachments, if they are gone or damaged.
+    /// An object of the backup that is gone, damaged or in an archive tier.
     pub(super) missing: Option<Key>,
     /// The backup whose attachments were found intact, and their size.
     intact: Option<(BackupId, u64)>,
@@ -44,6 +44,7 @@ impl RecoveryPlan {
         log: Option<&State>,
         previous: Option<Self>,
     ) -> Result<Self> {
+        let is_fresh = previous.as_ref().is_none_or(|plan| plan.missing.is_some());
         let intact = previous.as_ref().and_then(|plan| plan.intact);
         let mut plan = match (log.filter(|_| !backups.is_empty()), previous) {
             (Some(log), Some(plan)) if plan.is_confirmed(archive, log).await => plan,
@@ -59,7 +60,8 @@ impl RecoveryPlan {
             }
         };
         plan.intact = intact;
-        plan.check_attachments(archive).await;
+        let checked = timeout(TIMEOUT, Box::pin(plan.check_objects(archive, is_fresh))).await;
+        checked.unwrap_or_else(|_| Err(Error::Timeout("reading the newest backup".into())))?;
         Ok(plan)
     }
 
@@ -76,7 +78,8 @@ impl RecoveryPlan {
         if inventory.reach(archive.path()).since != log.status().since {
             log.backup_stored();
         }
-        needed::note_truncated(archive.keyed(), &mut inventory, archive.path(), &log.sizes()).await;
+        needed::note_truncated(archive.keyed(), &mut inventory, archive.path(), &log.sizes())
+            .await?;
         let plan = Self::of(&inventory, logged);
         for (step, size) in &plan.pieces {
             log.remember_size(*step, *size);
@@ -97,15 +100,23 @@ impl RecoveryPlan {
         is_current && timeout(TIMEOUT, archive.has_pieces(&self.pieces)).await == Ok(true)
     }
 
-    /// The manifest lacks their size, so they are read once. The scheduler reports a store that fails.
-    async fn check_attachments(&mut self, archive: &ClusterArchive) -> Option<()> {
+    /// The manifest lacks the size of the attachments, so they are read once.
+    async fn check_objects(&mut self, archive: &ClusterArchive, is_fresh: bool) -> Result<()> {
         self.missing = None;
-        let backup = self.backup.clone()?;
+        let Some(backup) = self.backup.clone().filter(|backup| backup.is_good()) else {
+            return Ok(());
+        };
+        // Later, the check of presence reads these bytes.
+        if is_fresh && let Some((key, error)) = archive.withheld(&backup).await? {
+            tracing::warn!("{error}");
+            self.missing = Some(key);
+            return Ok(());
+        }
         // A recovery does not need the spec.
-        let attached =
-            backup.attachments.as_ref().filter(|it| it.names().any(|name| name != SPEC))?;
+        let attached = backup.attachments.as_ref().filter(|it| it.names().any(|name| name != SPEC));
+        let Some(attached) = attached else { return Ok(()) };
         let (store, path) = (archive.store(), archive.path());
-        let key = path.object(backup.id, ATTACHMENTS).ok()?;
+        let key = path.object(backup.id, ATTACHMENTS)?;
         let checking = async {
             let found = (backup.id, store.head(&key).await?.size);
             if self.intact != Some(found) {
@@ -113,11 +124,12 @@ impl RecoveryPlan {
             }
             Ok(found)
         };
-        match timeout(TIMEOUT, Box::pin(checking)).await.ok()? {
+        match checking.await {
             Ok(found) => self.intact = Some(found),
             Err(Error::NotFound(_) | Error::Damaged { .. }) => self.missing = Some(key),
-            Err(_) => {}
+            Err(error) if error.is_inaccessible() => self.missing = Some(key),
+            Err(error) => return Err(error),
         }
-        Some(())
+        Ok(())
     }
 }

@@ -110,7 +110,10 @@ impl Scheduler {
         let next = Instant::now() + backoff(self.store_failures, fastrand::f64());
         self.attempt_failed(Work::List, problem);
         if self.listing.is_some() {
-            // The earlier listing is used until the next one succeeds.
+            // The earlier listing is used until the next one succeeds, but it no longer proves anything.
+            if self.store_failures == 1 {
+                self.check_plan_now();
+            }
             return;
         }
         self.store_retry_at = next;

@@ -20,6 +20,7 @@ impl Scheduler {
     pub(crate) async fn run(mut self) {
         let mut is_stopping = false;
         let mut check = self.next_check();
+        let mut results = self.shared.checks.subscribe();
         loop {
             if !is_stopping && self.stop.is_cancelled() {
                 is_stopping = true;
@@ -44,6 +45,7 @@ impl Scheduler {
                     self.presence_checked(presence);
                     check = self.next_check();
                 }
+                _ = results.changed(), if takes_backups => self.publish(),
                 () = sleep_until(wake) => {}
             }
             self.check_times();

@@ -33,6 +33,7 @@ use super::status::PublishedStatus;
 use super::tasks::{self, Task};
 use super::timer::Timer;
 use crate::backup::job::BackupRunner;
+use crate::checks::{Checks, Subject};
 use crate::clock::Clock;
 use crate::cluster_archive::{ClusterArchive, Listing, both::CopyArchive};
 use crate::members::announced::Announced;
@@ -68,6 +69,8 @@ pub(crate) struct SchedulerContext {
 pub(crate) struct SharedState {
     /// The status and the orders.
     pub(crate) status: Arc<PublishedStatus>,
+    /// The scheduler copies their results into the status.
+    pub(crate) checks: Checks,
     /// Set once the store is open.
     pub(crate) archive: Arc<OnceLock<Arc<ClusterArchive>>>,
     /// This cluster's backups in the first store, newest first.
@@ -88,6 +91,7 @@ impl SharedState {
         let (ready, log) = (CancellationToken::new(), SharedLog::default());
         Self {
             status,
+            checks: Checks::default(),
             archive: Arc::default(),
             backups: watch::Sender::default(),
             copy: None,
@@ -116,6 +120,10 @@ pub(super) struct ProofState {
     /// When the last check ended.
     pub(super) checked: Option<Timestamp>,
     pub(super) has_gap: bool,
+    /// How often in a row the check has failed.
+    pub(super) failures: u32,
+    /// The store has not confirmed the newest backup since the last listing.
+    pub(super) is_in_doubt: bool,
     /// False if the last plan had no piece of a change log.
     pub(super) may_use_log: bool,
     /// The highest revision of a backup that the status has shown.
@@ -174,6 +182,8 @@ impl Scheduler {
         stop: CancellationToken,
     ) -> Self {
         let now = Instant::now();
+        shared.checks.begin(Subject::Plan);
+        shared.checks.begin(Subject::Tasks);
         let first_list = if context.runner.is_some() { now } else { now + READ_ONLY_INTERVAL };
         Self {
             context,
@@ -190,6 +200,8 @@ impl Scheduler {
                 check: Box::pin(std::future::pending()),
                 checked: None,
                 has_gap: false,
+                failures: 0,
+                is_in_doubt: false,
                 may_use_log: true,
                 reported: None,
                 deleted: None,

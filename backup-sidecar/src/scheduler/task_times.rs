@@ -12,14 +12,17 @@ use super::failures::Work;
 use super::running::{Running, WorkResult};
 use super::state::{READ_ONLY_INTERVAL, Scheduler};
 use super::tasks::{Task, TaskInput, TaskResult};
+use crate::checks::Subject;
 use crate::cluster_archive::ClusterArchive;
 use crate::error::BackupError;
 
 const INTERVAL: Duration = Duration::from_hours(1);
+/// A write that has worked is repeated only when the store refuses a backup.
+const NEVER: Duration = Duration::from_hours(24 * 365 * 20);
 
 impl Scheduler {
     fn active_tasks(&self) -> impl Iterator<Item = &Task> {
-        self.tasks.iter().filter(|task| !task.writes || self.takes_backups())
+        self.tasks.iter().filter(|task| task.name == Work::List || self.takes_backups())
     }
 
     pub(super) fn next_task_at(&self) -> Option<Instant> {
@@ -64,20 +67,26 @@ impl Scheduler {
         }
         let wait = if has_failed {
             backoff(self.failures.attempts(name), fastrand::f64())
+        } else if name == Work::Write {
+            NEVER
         } else if self.takes_backups() {
             INTERVAL
         } else {
             READ_ONLY_INTERVAL
         };
         self.run_after(name, wait);
+        self.tasks.iter_mut().for_each(|task| task.has_run |= task.name == name);
+        if self.tasks.iter().all(|task| task.has_run) {
+            self.shared.checks.holds(Subject::Tasks);
+        }
     }
 
     fn report(&mut self, name: Work, problem: Option<&BackupError>) {
         if let Some(problem) = problem {
             tracing::warn!(reason = problem.reason, "{problem}");
             self.failures.add(name, problem, self.context.clock.now());
-        } else {
-            self.failures.clear(name);
+        } else if self.failures.clear(name) && name == Work::Write {
+            self.store_accepts_writes();
         }
         self.publish();
     }

@@ -17,8 +17,7 @@ const CLEANUP_FAILS: &str = "abandoned uploads cannot be removed";
 
 pub(super) struct Task {
     pub(super) name: Work,
-    /// Whether it runs only in a sidecar that takes backups.
-    pub(super) writes: bool,
+    pub(super) has_run: bool,
     pub(super) next_run: Instant,
     pub(super) run: fn(TaskInput) -> BoxFuture<'static, TaskResult>,
 }
@@ -45,11 +44,20 @@ pub(super) enum TaskResult {
 /// All tasks, in the order in which they run when several are due. Only a listing before retention can tell which
 /// backups something else has deleted.
 pub(super) fn all(now: Instant, first_list: Instant) -> Vec<Task> {
+    let task = |name, next_run, run| Task { name, next_run, run, has_run: false };
     vec![
-        Task { name: Work::List, writes: false, next_run: first_list, run: |it| list(it).boxed() },
-        Task { name: Work::Retention, writes: true, next_run: now, run: |it| prune(it).boxed() },
-        Task { name: Work::Cleanup, writes: true, next_run: now, run: |it| clean_up(it).boxed() },
+        task(Work::List, first_list, |it| list(it).boxed()),
+        task(Work::Retention, now, |it| prune(it).boxed()),
+        task(Work::Write, now, |it| write(it).boxed()),
+        task(Work::Cleanup, now, |it| clean_up(it).boxed()),
     ]
+}
+
+async fn write(TaskInput { archive, now, .. }: TaskInput) -> TaskResult {
+    match archive.try_write(now).await {
+        Ok(()) => TaskResult::Done { deleted: Vec::new(), problem: None },
+        Err(error) => TaskResult::Failed(error.into()),
+    }
 }
 
 async fn prune(TaskInput { archive, retention, log, now, metrics }: TaskInput) -> TaskResult {

@@ -12,4 +12,5 @@ mod proof;
 mod restored;
 mod stop;
 mod times;
+mod unknown;
 pub(crate) mod world;

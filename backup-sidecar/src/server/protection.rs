@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::settings::{Settings, opener};
+use crate::checks::Subject;
 use crate::clock::Clock;
 use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
 use crate::error::Usage;
@@ -105,6 +106,10 @@ impl Protection {
         if self.copy.is_some() {
             // A restore learns from the status that there is a copy.
             shared.status.update_protection(|report| report.copy = Some(CopyReport::default()));
+            shared.checks.begin(Subject::Copy);
+        }
+        if !self.keys.is_empty() {
+            shared.checks.begin(Subject::Keys);
         }
         let registry = (!self.is_read_only).then_some(registry);
         let copying = self.copy.map(|settings| {
@@ -160,7 +165,6 @@ impl Task {
             return std::future::pending().await;
         }
         let mut survey = KeySurvey::new(self.keys.clone());
-        let interval = if self.copying.is_some() { COPY_INTERVAL } else { SURVEY_INTERVAL };
         let mut next_survey = Instant::now();
         loop {
             let seen = self.backups();
@@ -169,6 +173,8 @@ impl Task {
                 None => false,
             };
             let copy = self.shared.copy.as_ref().map(|copy| copy.archive.get());
+            // A survey that has failed is repeated after this time too.
+            let mut interval = COPY_INTERVAL;
             if (!is_idle || Instant::now() >= next_survey)
                 && let Some((keys, problem)) = Box::pin(survey.run(&first, copy)).await
             {
@@ -176,6 +182,10 @@ impl Task {
                 self.shared
                     .status
                     .update_protection(|report| (report.keys, report.problem) = (keys, problem));
+                self.shared.checks.holds(Subject::Keys);
+                if self.copying.is_none() {
+                    interval = SURVEY_INTERVAL;
+                }
             }
             drop(timeout(interval, self.other_backups(&seen)).await);
         }

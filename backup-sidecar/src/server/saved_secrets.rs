@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use super::changed_files::ChangedFiles;
 use crate::backup::attachments::Attachments;
+use crate::checks::Subject;
 use crate::clock::now;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::scheduler::{Command, SharedState};
@@ -34,17 +35,21 @@ impl SecretWatch {
         let mut compared = None;
         loop {
             sleep(INTERVAL).await;
+            let is_listed = !shared.status.current().unlisted;
             let files = changes.check(&self.secrets, &shared, commands).await;
             shared.status.update_protection(|report| report.unsaved = files.problem());
             let state = (files.clone(), shared.newest_good().map(|newest| newest.id));
-            if missing.is_empty() && compared.as_ref() == Some(&state) {
-                continue;
+            if !missing.is_empty() || compared.as_ref() != Some(&state) {
+                compared = Some(state);
+                let spec = self.cluster_info.read().await.spec;
+                if let Some(spec) = spec.and_then(|it| serde_json::from_value(it).ok()) {
+                    missing = find_missing(&spec, &files, &shared.backups.borrow(), &missing);
+                    shared.status.update_evidence(|it| it.missing_secrets.clone_from(&missing));
+                }
             }
-            compared = Some(state);
-            let spec = self.cluster_info.read().await.spec;
-            let Some(spec) = spec.and_then(|it| serde_json::from_value(it).ok()) else { continue };
-            missing = find_missing(&spec, &files, &shared.backups.borrow(), &missing);
-            shared.status.update_evidence(|it| it.missing_secrets.clone_from(&missing));
+            if is_listed {
+                shared.checks.holds(Subject::Attachments);
+            }
         }
     }
 }

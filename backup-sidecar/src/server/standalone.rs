@@ -31,7 +31,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::listener::{Server, listen};
 use crate::change_log::Ending;
-use board::{Board, Topic};
+use crate::checks::Subject;
+use board::Board;
 
 pub(crate) use options::Options;
 pub(crate) use policy::read as read_policy;
@@ -71,7 +72,7 @@ async fn protect(options: &Options, board: &Board, stop: &CancellationToken) -> 
             Ending::Crashed => bail!("the change log ended unexpectedly"),
             Ending::Moved(next, _) => next,
             Ending::Failed(problem) => {
-                board.report(Topic::Login, Some(problem));
+                board.report(Subject::Login, Some(problem));
                 stop.run_until_cancelled(sleep(PAUSE)).await;
                 archive
             }

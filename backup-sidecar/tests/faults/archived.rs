@@ -1,6 +1,6 @@
 //! Objects that a bucket lists but does not return, as after a lifecycle rule has moved them to an archive tier.
 
-use testbed::s3::Server;
+use testbed::{cluster::Cluster, programs::Version, s3::Server};
 
 use crate::{
     harness::{Archive, Run},
@@ -47,4 +47,23 @@ async fn one_object_that_the_store_withholds_stops_nothing_else() {
         assert_eq!(again["repaired"], 0, "{object}");
     }
     bucket.json(&["verify", "--all", "--change-log"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and SeaweedFS"]
+async fn a_scheduled_backup_of_an_idle_etcd_replaces_an_archived_one() {
+    let (cluster, server) = tokio::join!(Cluster::start(Version::V3_5, 1), Server::start());
+    let archive = Archive::on(&server, "plums").await;
+    for (deed, backups) in
+        [(Deed::Pass, 1), (Deed::Pass, 1), (Deed::Refuse(403, "InvalidObjectState"), 2)]
+    {
+        let proxy =
+            Proxy::start(
+                &server,
+                move |head| if is(head, "get", "data.db.gz") { deed } else { Deed::Pass },
+            );
+        let mut once = archive.once(&cluster, &["--reason=scheduled"]);
+        let run = Run::of(once.env("ETCD_BACKUP_STORE", proxy.url("plums")).spawn().unwrap()).await;
+        assert_eq!((run.code, archive.ids().await.len()), (Some(0), backups), "{run:?}");
+    }
 }

@@ -5,3 +5,4 @@ mod newcomers;
 mod process;
 mod proof;
 mod restores;
+mod unknown;

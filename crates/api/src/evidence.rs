@@ -3,6 +3,8 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::internal::checks::Checks;
+
 /// The field `protection.evidence` of the sidecar's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -35,6 +37,9 @@ pub struct Evidence {
     /// Set if a recovery from the second store would use data that the first store lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub only_in_copy: Option<OnlyInCopy>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checks: Option<Checks>,
 }
 
 /// Data that the first store has lost. If etcd was rolled back with that store, it is of an abandoned history.
@@ -62,7 +67,7 @@ pub struct StoreCheck {
     /// The highest revision of a backup that a user has deleted since the last backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deleted_revision: Option<i64>,
-    /// An object of the plan that the store does not have intact.
+    /// An object of the plan that the store does not have intact, or does not return, as in an archive tier.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_object: Option<String>,
     /// Why the newest data cannot be read. A recovery does not skip it, because it may be intact.

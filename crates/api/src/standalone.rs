@@ -43,7 +43,8 @@ pub struct StandaloneStatus {
     pub sidecar: SidecarStatus,
     /// Everything that needs attention, including the failures in `sidecar`.
     pub problems: Vec<ApiError>,
-    /// What a recovery would lack until the next backup, such as a changed attachment. It becomes a problem if it lasts.
+    /// What a recovery would lack until the next backup, such as a changed attachment, and the checks that have no result
+    /// yet. Each becomes a problem if it lasts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub pending: Vec<String>,
 }

@@ -7,6 +7,8 @@
 mod calendar;
 mod error;
 mod fields;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(test)]
 mod tests;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use api::current::ClusterStatus;
-use api::internal::Progress;
-use api::proof::{Facts, Rule, pause_after, prove};
+use api::internal::{Progress, gaps_in_evidence};
+use api::proof::{Facts, Rule, pause_after};
 use api::sidecar::{BackupOrder, SidecarStatus, StoredBackup};
 use jiff::{SignedDuration, Timestamp};
 
@@ -13,7 +13,7 @@ use crate::clock::now;
 use crate::error::Error;
 use crate::observe::state::ClusterState;
 use crate::sidecar::state::{BackupState, DesiredBackup};
-use crate::status::backups::proof::facts;
+use crate::status::backups::{failure, proof::facts};
 
 const PREFIX: &str = "repair-";
 /// How long before a gap is reported its backup is ordered. Until then the sidecar may take one for its own reasons, as
@@ -43,6 +43,7 @@ pub async fn back_up(
     let answers = current.etcd.answers.values().filter_map(|answer| answer.status.as_ref().ok());
     let live = current.members().and(answers.map(|status| status.revision).max());
     let name = after_revert(report, &facts, status, live)
+        .or_else(|| after_restart(report, &facts, status))
         .or_else(|| due(report, &facts, &stored.backups, now()));
     let Some(name) = name else { return Ok(()) };
     let Some(sidecar) = at.sidecar().await? else { return Ok(()) };
@@ -83,6 +84,16 @@ fn after_revert(
     is_due.then(|| format!("{PREFIX}below-{}", recent.revision))
 }
 
+/// The same for a failure from before the sidecar's restart, unless the sidecar is about to try by itself.
+fn after_restart(report: &SidecarStatus, facts: &Facts, status: &ClusterStatus) -> Option<String> {
+    let mut status = status.clone();
+    failure::forget_refuted(&mut status, report);
+    let since = failure::unrefuted(&status)?.since;
+    let is_trying = report.running.is_some() || report.failing.is_some() || report.next? <= now();
+    (!is_trying && !facts.is_down && !facts.is_suspended)
+        .then(|| format!("{PREFIX}failed-{}", since.as_second()))
+}
+
 /// How the IDs of the orders begin, if a backup is due.
 fn due(
     report: &SidecarStatus,
@@ -91,7 +102,7 @@ fn due(
     now: Timestamp,
 ) -> Option<String> {
     let repairable = |facts: &Facts| {
-        let gaps = prove(report, facts, now).err()?;
+        let gaps = gaps_in_evidence(report, facts, false, now);
         gaps.into_iter().find(|gap| gap.needs_backup && gap.rule != Rule::Attachments)
     };
     let gap = repairable(facts)?;
@@ -154,6 +165,28 @@ mod tests {
             let order =
                 after_revert(&from_value(report).unwrap(), &Facts::default(), &status, Some(3));
             assert_eq!(order.is_some(), expected, "{problem:?} {running:?}");
+        }
+    }
+
+    #[test]
+    fn a_failure_from_before_a_restart_gets_a_backup_unless_backups_are_suspended() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let failure = json!({"reason": "Stalled", "since": at(10), "process": at(0)});
+        let status = from_value(json!({"records": {"backupFailure": failure}})).unwrap();
+        for (started, last, is_suspended, expected) in [
+            (20, 5, false, true),
+            (20, 5, true, false),
+            (20, 21, false, false),
+            (0, 5, false, false),
+        ] {
+            let checks = json!({"started": at(started), "all": []});
+            let report = json!({"lastSuccess": at(last), "next": at(1 << 33), "protection": {"evidence": {"checks": checks}}});
+            let mut facts = Facts::default();
+            facts.is_suspended = is_suspended;
+            assert_eq!(
+                after_restart(&from_value(report).unwrap(), &facts, &status).is_some(),
+                expected
+            );
         }
     }
 

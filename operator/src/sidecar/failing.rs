@@ -1,29 +1,15 @@
 //! Whether backups are known to fail because of the first store.
 
 use api::current::legacy;
+use api::internal::{ATTEMPTS, refuses_any_write};
 
 use crate::sidecar::watch::SidecarReport;
-
-/// One failed attempt is tried again by the sidecar itself.
-pub const ATTEMPTS: u32 = 2;
-
-/// The reasons with which a store refuses every backup.
-const OF_THE_STORE: [&str; 8] = [
-    "Full",
-    "NoBucket",
-    "Credentials",
-    "Denied",
-    "WrongAddress",
-    "Untrusted",
-    "Unavailable",
-    "Unsupported",
-];
 
 /// Why the first store would refuse a backup now, in the sidecar's words. `None` if that is not known.
 pub fn store_problem(report: &SidecarReport) -> Option<&str> {
     let status = report.status.as_ref()?;
     let failing = status.failing.as_ref()?;
-    let is_of_store = OF_THE_STORE.contains(&failing.reason.as_str());
+    let is_of_store = failing.reason == "Full" || refuses_any_write(&failing.reason);
     // A store may refuse deletions and still take backups.
     let is_of_deletion = status
         .protection

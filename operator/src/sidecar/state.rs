@@ -1,5 +1,7 @@
 //! What a reconcile knows of the backups of a cluster.
 
+use jiff::SignedDuration;
+
 use crate::error::Error;
 use crate::sidecar::watch::SidecarReport;
 use crate::spec::backup::ValidatedBackup;
@@ -18,6 +20,17 @@ pub struct BackupState {
     pub volume_lost: bool,
     /// Why Kubernetes creates no pod for the sidecar, in its words.
     pub refusal: Option<String>,
+    /// The longest delay of a scheduled backup.
+    pub spread: SignedDuration,
+}
+
+impl BackupState {
+    /// The error, unless the next reconcile may solve it.
+    pub fn lasting_error(&self) -> Option<&Error> {
+        self.error
+            .as_ref()
+            .filter(|error| !matches!(error, Error::Conflict { .. } | Error::Timeout { .. }))
+    }
 }
 
 /// What the spec says of backups.

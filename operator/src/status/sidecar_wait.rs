@@ -50,6 +50,7 @@ mod tests {
             shortage: None,
             volume_lost: false,
             refusal: None,
+            spread: jiff::SignedDuration::ZERO,
         };
         let observed =
             Observed { archive: Archive::Unknown("refused".into()), ..Observed::default() };

@@ -48,6 +48,9 @@ async fn a_forgotten_restore_is_reported_with_the_command_that_brings_back_the_l
         let name = sandbox.kubectl(&create, manifest).await?;
         ends(sandbox, name.trim(), api::v1beta1::EtcdRestorePhase::Succeeded).await?;
         has_value(&second, "today").await?;
+        let last =
+            second.status().await?.last_restore.and_then(|it| it.message).unwrap_or_default();
+        ensure!(!last.contains("--uid"), "{last}");
         second.until("the condition ends", TIMEOUT, has_no_condition).await.map(drop)
     })
     .await

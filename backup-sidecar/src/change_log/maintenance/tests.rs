@@ -15,7 +15,6 @@ use archive::catalogue;
 
 use super::*;
 use crate::change_log::merge::tests::Mortal;
-use crate::metrics::LogMetrics;
 use crate::scheduler::tests::world;
 
 mod locked;
@@ -71,7 +70,7 @@ fn maintenance(
         whole: tokio::sync::Mutex::default(),
         store: store.clone(),
         archive: archive(),
-        state: State::new(LogMetrics::default()),
+        state: State::default(),
         snapshots,
         keep,
         lock: None,
@@ -171,4 +170,19 @@ async fn two_writers_that_are_killed_between_any_two_calls_lose_nothing_that_is_
             }
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_etcd_that_keeps_pausing_gets_fewer_backups_and_one_after_its_last_pause() {
+    let (maintenance, mut orders) = maintenance(&Arc::new(Objects::memory()), SignedDuration::ZERO);
+    let state = maintenance.state.clone();
+    tokio::spawn(async move { maintenance.back_up_after_interruptions().await });
+    let mut count = || std::iter::from_fn(|| orders.try_recv().ok()).count();
+    for _ in 0..60 {
+        state.unchecked.notify_one();
+        sleep(Duration::from_secs(5)).await;
+    }
+    assert_eq!(count(), 4);
+    sleep(Duration::from_hours(1)).await;
+    assert_eq!(count(), 1);
 }

@@ -24,6 +24,7 @@ impl Scheduler {
         outcome: Result<BackupOutcome, BackupError>,
     ) {
         if matches!(outcome, Ok(BackupOutcome::Stored { .. })) {
+            self.failures.clear(Work::Write);
             self.change_check(|check| check.is_outdated = true);
             self.shared.status.update_evidence(|evidence| evidence.files_changed = None);
         }
@@ -130,6 +131,10 @@ impl Scheduler {
 
     fn backup_failed(&mut self, backup: QueuedBackup, problem: &BackupError) {
         self.attempt_failed(Work::Backup, problem);
+        // A later attempt may find etcd unchanged, which shows nothing about the store.
+        if self.failures.is_backup_refused() && !self.failures.has(Work::Write) {
+            self.run_after(Work::Write, Duration::ZERO);
+        }
         match &backup.origin {
             Origin::Schedule => self.retry = Some(for_retry(backup)),
             Origin::Now(_) => self.refuse(backup, &Refusal::Failed(problem.clone())),
@@ -142,6 +147,14 @@ impl Scheduler {
                 self.shared.status.set_order(status, None);
                 self.queue.push_back(for_retry(backup));
             }
+        }
+    }
+
+    /// Ends the failure of a refused backup, unless that is still being retried.
+    pub(in crate::scheduler) fn store_accepts_writes(&mut self) {
+        if self.failures.is_backup_refused() && self.retry.is_none() && self.queue.is_empty() {
+            self.failures.clear(Work::Backup);
+            self.context.metrics.recovered();
         }
     }
 

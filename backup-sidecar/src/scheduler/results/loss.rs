@@ -15,6 +15,7 @@ use crate::cluster_archive::Listing;
 
 impl Scheduler {
     pub(in crate::scheduler) fn presence_checked(&mut self, presence: Presence) {
+        self.proof.is_in_doubt |= presence.is_in_doubt;
         // A listing that fails is already being retried.
         if presence.is_in_doubt && !self.failures.has(Work::List) {
             self.run_after(Work::List, Duration::ZERO);
@@ -23,6 +24,8 @@ impl Scheduler {
         if !self.running.as_ref().is_some_and(Running::is_backup) {
             self.check_room(presence.free);
         }
+        // This also shows the checks that have expired.
+        self.publish();
     }
 
     /// The newest backup shows how large the next one will be.
@@ -47,7 +50,6 @@ impl Scheduler {
             _ if before.is_some() && self.retry.is_some() => self.back_up_after(Duration::ZERO),
             _ => {}
         }
-        self.publish();
     }
 
     /// Compares a new listing with what was known. Retention, also that of another process, never deletes the newest

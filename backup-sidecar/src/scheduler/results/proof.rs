@@ -3,15 +3,19 @@
 use std::time::Duration;
 
 use api::evidence::{Plan, StoreCheck};
-use api::proof::{Facts, Gap, Rule, prove};
+use api::internal::gaps_in_evidence;
+use api::proof::{Facts, Gap, Rule};
+use archive::manifest::Reason;
 use futures::FutureExt;
 use tokio::time::sleep;
 
+use super::super::backoff::backoff;
 use super::super::failures::Work;
 use super::super::recovery_plan::RecoveryPlan;
 use super::super::running::Running;
 use super::super::state::Scheduler;
 use crate::change_log::State;
+use crate::checks::Subject;
 use crate::cluster_archive::Listing;
 
 /// A log that gets changes is listed this often.
@@ -51,9 +55,12 @@ impl Scheduler {
             // The time for a repair begins when the store is back.
             let now = self.context.clock.now();
             self.change_check(|check| check.since = now);
+            self.shared.checks.begin(Subject::Plan);
         }
         let latest = |listing: &Listing| listing.latest().map(|it| (it.id, it.is_good()));
-        was_failing || self.listing.as_ref().map(latest) != Some(latest(found))
+        std::mem::take(&mut self.proof.is_in_doubt)
+            || was_failing
+            || self.listing.as_ref().map(latest) != Some(latest(found))
     }
 
     /// The store has what etcd has, so whatever it has lost before no longer counts.
@@ -81,12 +88,29 @@ impl Scheduler {
     }
 
     pub(in crate::scheduler) fn plan_checked(&mut self, found: archive::Result<RecoveryPlan>) {
+        match found {
+            Ok(plan) => {
+                self.proof.failures = 0;
+                self.publish_plan(&plan);
+                self.shared.checks.holds(Subject::Plan);
+                self.proof.may_use_log = plan.uses_log();
+                self.check_plan(INTERVAL, Some(plan));
+            }
+            Err(error) => {
+                self.shared.checks.cannot_tell(Subject::Plan, &error);
+                self.proof.failures = self.proof.failures.saturating_add(1);
+                self.check_plan(backoff(self.proof.failures, fastrand::f64()).min(INTERVAL), None);
+            }
+        }
+    }
+
+    fn publish_plan(&mut self, plan: &RecoveryPlan) {
         let now = self.context.clock.now();
-        let mut check = self.evidence_of(&found);
+        let mut check = self.evidence_of(plan);
         let mut status = self.shared.status.current();
         let report = status.protection.get_or_insert_default();
         let before = report.evidence.get_or_insert_default().store.replace(check.clone());
-        let mut gaps = prove(&status, &Facts::default(), now).err().unwrap_or_default();
+        let mut gaps = gaps_in_evidence(&status, &Facts::default(), false, now);
         // Changed attachments and users have their own limits for backups.
         gaps.retain(|gap| {
             gap.due.is_some() && !matches!(gap.rule, Rule::Attachments | Rule::Credentials)
@@ -105,46 +129,40 @@ impl Scheduler {
         self.shared.status.update_evidence(|evidence| evidence.store = Some(check));
         let has_diverged = status.protection.is_some_and(|report| report.diverged.is_some());
         if self.unreplaced.is_some() || gaps.iter().any(|gap| gap.needs_backup) && !has_diverged {
-            self.repair();
+            // A scheduled backup would store nothing if the newest one is still listed and equals etcd.
+            self.repair(if plan.missing.is_some() { Reason::OnDemand } else { Reason::Scheduled });
         }
-        if let Ok(plan) = &found {
-            self.proof.may_use_log = plan.uses_log();
-        }
-        self.check_plan(INTERVAL, found.ok());
     }
 
-    fn evidence_of(&self, found: &archive::Result<RecoveryPlan>) -> StoreCheck {
+    fn evidence_of(&self, found: &RecoveryPlan) -> StoreCheck {
         let mut check = StoreCheck::default();
         check.reported_revision = self.proof.reported;
         check.deleted_revision = self.proof.deleted;
-        match found {
-            Err(error) => check.unreadable = Some(error.to_string()),
-            Ok(RecoveryPlan { backup: None, .. }) => {}
-            Ok(RecoveryPlan { backup: Some(backup), revision, logged, missing, .. }) => {
-                check.reported_revision = self.proof.reported.max(logged.map(u64::cast_signed));
-                check.unreadable.clone_from(&backup.stored.damaged);
-                check.missing_object = missing.as_ref().map(ToString::to_string);
-                check.plan = revision.map(|revision| {
-                    let mut plan = Plan::default();
-                    plan.backup = backup.id.to_string();
-                    plan.started = backup.stored.start_time;
-                    plan.etcd_cluster_id =
-                        backup.stored.etcd_cluster_id.clone().unwrap_or_default();
-                    plan.revision = revision.cast_signed();
-                    plan
-                });
-            }
-        }
+        let Some(backup) = &found.backup else { return check };
+        check.reported_revision = self.proof.reported.max(found.logged.map(u64::cast_signed));
+        check.unreadable.clone_from(&backup.stored.damaged);
+        check.missing_object = found.missing.as_ref().map(ToString::to_string);
+        check.plan = found.revision.map(|revision| {
+            let mut plan = Plan::default();
+            plan.backup = backup.id.to_string();
+            plan.started = backup.stored.start_time;
+            plan.etcd_cluster_id = backup.stored.etcd_cluster_id.clone().unwrap_or_default();
+            plan.revision = revision.cast_signed();
+            plan
+        });
         check
     }
 
     /// A backup that is running or waiting closes the gap as well.
-    fn repair(&mut self) {
+    fn repair(&mut self, reason: Reason) {
         let is_coming = self.running.as_ref().is_some_and(Running::is_backup)
             || self.retry.is_some()
             || !self.queue.is_empty();
         if !is_coming && self.proof.repairs.begin() {
             self.back_up_after(Duration::ZERO);
+            if let Some(backup) = &mut self.retry {
+                backup.job.reason = reason;
+            }
         }
     }
 }

@@ -25,16 +25,16 @@ impl Scheduler {
         self.shared.backups.send_replace(own);
         self.shared.status.update(|status| {
             let no_room = self.no_room.as_ref().filter(|_| !self.failures.has(Work::Backup));
-            status.failing = no_room.or(self.failures.worst()).cloned();
+            let worst = no_room.map(|it| (Work::Backup, it)).or(self.failures.worst());
+            status.failing = worst.map(|(_, failing)| failing.clone());
             if self.takes_backups() {
-                let refuses_backups = no_room.is_some()
-                    || self.failures.has(Work::Backup)
-                    || self.failures.has(Work::List);
                 let report = status.protection.get_or_insert_default();
-                report.only_deletions_fail = status.failing.is_some().then_some(!refuses_backups);
+                report.only_deletions_fail = worst.map(|(work, _)| work >= Work::Retention);
                 report.diverged = diverged;
-                // Tells the operator that a check is coming.
-                report.evidence.get_or_insert_default();
+                let mut checks = self.shared.checks.current();
+                checks.needs_backup = worst.is_some_and(|(work, _)| work == Work::Backup)
+                    && !self.failures.is_backup_refused();
+                report.evidence.get_or_insert_default().checks = Some(checks);
             }
             let Some(listing) = &self.listing else { return };
             let stored: u64 = listing.own.iter().map(|known| known.stored.stored_size).sum();

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use ::archive::store::Entry;
-use ::archive::{Error, Result};
+use ::archive::{Error, Result, layout::DATA};
 use jiff::{SignedDuration, Timestamp};
 
 use super::hooked::{Call, Hook, Hooked};
@@ -13,6 +13,11 @@ use super::hooked::{Call, Hook, Hooked};
 #[derive(Debug, Default)]
 pub(crate) struct Faults {
     pub(crate) no_lists: AtomicBool,
+    pub(crate) no_writes: AtomicBool,
+    /// Reading the data of backups fails.
+    pub(crate) no_data: AtomicBool,
+    /// With 1, only the next call fails. With 0, none does.
+    pub(crate) calls_until_failure: AtomicUsize,
     pub(crate) no_deletions: AtomicBool,
     /// Listing unfinished uploads fails.
     pub(crate) no_unfinished: AtomicBool,
@@ -49,6 +54,13 @@ impl Hook for Faults {
         if matches!(call, Call::List | Call::Unfinished) {
             self.listings.fetch_add(1, Ordering::SeqCst);
         }
+        if self
+            .calls_until_failure
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
+            == Ok(1)
+        {
+            return Err(Error::Other { what: "a call".into(), detail: "internal error".into() });
+        }
         let is_archived =
             |key: &str| self.archived.lock().unwrap().iter().any(|text| key.contains(text));
         match call {
@@ -58,6 +70,8 @@ impl Hook for Faults {
             Call::Get(key) if is_archived(key.as_str()) => {
                 Err(Error::archived(key, "InvalidObjectState"))
             }
+            Call::Get(key) if key.as_str().ends_with(DATA) => check(&self.no_data),
+            Call::Put(..) => check(&self.no_writes),
             Call::List => check(&self.no_lists),
             Call::Delete(_) => check(&self.no_deletions),
             Call::Unfinished => check(&self.no_unfinished),

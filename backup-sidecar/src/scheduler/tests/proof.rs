@@ -25,7 +25,7 @@ fn gaps(world: &World) -> Vec<(Rule, bool)> {
     gaps.iter().map(|gap| (gap.rule, gap.is_reported)).collect()
 }
 
-async fn with_one_backup(mut world: World) -> World {
+pub(super) async fn with_one_backup(mut world: World) -> World {
     world.schedule = Schedule::Interval(SignedDuration::from_hours(24));
     world.start();
     world.pass(Duration::from_secs(10)).await;
@@ -55,7 +55,7 @@ async fn with_log() -> (World, Vec<Key>) {
 }
 
 /// Stores a later backup with an attached file, and returns the key of its `files.age`.
-async fn add_backup_with_attachment(world: &World) -> Key {
+pub(super) async fn add_backup_with_attachment(world: &World) -> Key {
     let (now, digest) = (world.clock.now(), Digest::of(b"sealed"));
     let mut backup = manifest(&world.archive, world.runner.revision.fetch_add(1, SeqCst), now, now);
     let attached = json!({"sha256": digest, "files": {"token": digest}});
@@ -67,11 +67,11 @@ async fn add_backup_with_attachment(world: &World) -> Key {
     key
 }
 
-fn data(world: &World) -> Key {
+pub(super) fn data(world: &World) -> Key {
     world.archive.data(world.shared.newest_good().unwrap().id).unwrap()
 }
 
-async fn spoil(world: &World, key: &Key, is_truncated: bool) {
+pub(super) async fn spoil(world: &World, key: &Key, is_truncated: bool) {
     world.store.delete(key).await.unwrap();
     if is_truncated {
         world.store.put_if_absent(key, "x".into(), None).await.unwrap();
@@ -92,6 +92,17 @@ async fn a_backup_whose_data_is_deleted_or_truncated_is_replaced() {
         spoil(&world, &data(&world), is_truncated).await;
         assert_repaired_once(&world).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_whose_data_moves_to_an_archive_tier_is_replaced_although_etcd_is_idle() {
+    let world = with_one_backup(World::new()).await;
+    world.faults.archived.lock().unwrap().push(data(&world).to_string());
+    assert_repaired_once(&world).await;
+    assert_eq!(
+        world.runner.taken.lock().unwrap()[1].1.reason,
+        ::archive::manifest::Reason::OnDemand
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::failing_store::{FailingStore, Faults};
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
+use crate::checks::Checks;
 use crate::clock::Clock;
 use crate::cluster_archive::both::CopyArchive;
 use crate::error::BackupError;
@@ -283,6 +284,7 @@ impl World {
             scheduler.abort();
         }
         self.shared = SharedState::new(self.clock.now());
+        self.shared.checks = Checks::new(self.clock.clone());
         self.shared.copy.clone_from(&self.copy);
         self.shared.log = self.log.clone();
         self.stop = CancellationToken::new();

@@ -72,7 +72,12 @@ pub(super) async fn check(
         let why = format!("{plan} has no passwords, although authentication was enabled later");
         return Err(refused("WithoutPasswords", why));
     }
-    let notes = plan.inexact.iter().chain(&plan.warnings).cloned();
+    // With `uid`, the caller has chosen against the other archives.
+    let is_chosen = parameters.text("uid").is_some();
+    let warnings = plan.coded_warnings.iter().filter(|it| {
+        !is_chosen || it.later.as_ref().is_none_or(|later| later.archive == plan.archive)
+    });
+    let notes = plan.inexact.iter().chain(warnings.map(|it| &it.text)).cloned();
     let message = std::iter::once(plan.to_string()).chain(notes).collect::<Vec<_>>().join("; ");
     json(StatusCode::OK, &CheckedPoint::new(plan.point(), message))
 }

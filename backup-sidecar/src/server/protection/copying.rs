@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::rounds::{Need, Rounds, Stored};
 use crate::change_log::Locks;
+use crate::checks::Subject;
 use crate::clock::Clock;
 use crate::cluster_archive::{ClusterArchive, both::CopyArchive, needed::Sizes};
 use crate::copy::{CheckedAttachments, Copier, Side, Summary};
@@ -25,6 +26,7 @@ use crate::scheduler::{Command, Open, SharedState};
 const SLOW: Duration = Duration::from_mins(1);
 const LIST_TIMEOUT: Duration = Duration::from_mins(2);
 const FIRST_LIST_TIMEOUT: Duration = Duration::from_secs(30);
+const CONFIRMED_FOR: Duration = Duration::from_mins(5);
 const CLEANUP_INTERVAL: Duration = Duration::from_hours(1);
 /// If the work between two rounds takes longer, a round starts, which reports the lag.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -56,8 +58,10 @@ pub(super) struct Copying {
     lag: Gauge<f64, AtomicU64>,
     copier: Option<Copier>,
     rounds: Rounds,
-    /// The newest good backup in the copy, if the last round was complete.
+    /// The newest good backup in the copy, if the last round was complete and the store still confirms it.
     newest: Option<Arc<Backup>>,
+    /// When the store last returned a byte of it.
+    confirmed: Instant,
     /// The pieces that a recovery from the copy reads.
     needed: Sizes,
     /// The time of the newest piece that the last round has found in the first store.
@@ -92,6 +96,7 @@ impl Copying {
             copier: None,
             rounds: Rounds::new(),
             newest: None,
+            confirmed: Instant::now(),
             needed: Sizes::new(),
             logged_until: None,
             complete_until,
@@ -133,14 +138,16 @@ impl Copying {
 
     /// Checks that the copy still has what a recovery needs, and adds the piece of an idle log. `None` if that is
     /// not enough, or fails.
-    async fn without_round(&self, stored: &Stored) -> Option<()> {
+    async fn without_round(&mut self, stored: &Stored) -> Option<()> {
         let piece = match self.rounds.need(stored) {
             Need::Round => return None,
             Need::Piece(step) => Some(step),
             Need::Nothing => None,
         };
         let (copier, copy) = (self.copier.as_ref()?, self.settings.archive.open().ok()?);
-        copy.has_objects(self.newest.as_ref()?).await.then_some(())?;
+        let newest = self.newest.take()?;
+        self.newest = Some(copy.has_objects(&newest).await.then_some(newest)?);
+        self.confirmed = Instant::now();
         copy.has_pieces(&self.needed).await.then_some(())?;
         let Some(step) = piece else { return Some(()) };
         copy.store().head(&step.run.info(copy.path()).ok()?).await.ok()?;
@@ -174,7 +181,7 @@ impl Copying {
                 behind(Some(error.to_string()));
             }
         }
-        let outcome = tokio::select! {
+        let mut outcome = tokio::select! {
             outcome = Box::pin(self.copy(first)) => outcome,
             never = slow => never,
         };
@@ -183,16 +190,15 @@ impl Copying {
                 catalog.backups.iter().filter(|one| one.archive == *first.path() && one.is_good());
             own.cloned().collect()
         });
-        self.newest = listed.iter().flatten().next().cloned().filter(|_| outcome.is_ok());
+        let newest = listed.iter().flatten().next().cloned();
+        let is_due = self.newest.is_none() || self.confirmed.elapsed() > CONFIRMED_FOR;
+        if let Some(newest) = newest.as_ref().filter(|_| is_due && outcome.is_ok()) {
+            self.confirmed = Instant::now();
+            outcome = Box::pin(self.check_readable(newest)).await;
+        }
+        self.newest = newest.filter(|_| outcome.is_ok());
         let listed = listed.map(|all| all.iter().map(|one| one.id.to_string()).collect());
-        shared.status.update_protection(|report| {
-            let copy = report.copy.get_or_insert_default();
-            copy.backups = listed.or(copy.backups.take());
-            if outcome.is_ok() {
-                (copy.behind_since, copy.problem) = (None, None);
-            }
-        });
-        match outcome {
+        match &outcome {
             Ok(()) => {
                 self.complete_until = started;
                 lag.set(0.0);
@@ -202,6 +208,22 @@ impl Copying {
                 behind(Some(error.to_string()));
             }
         }
+        shared.status.update_protection(|report| {
+            let copy = report.copy.get_or_insert_default();
+            copy.backups = listed.or(copy.backups.take());
+            if outcome.is_ok() {
+                (copy.behind_since, copy.problem) = (None, None);
+            }
+        });
+        shared.checks.holds(Subject::Copy);
+    }
+
+    /// A listing does not show that an object has moved to an archive tier.
+    async fn check_readable(&self, newest: &Backup) -> Result<()> {
+        let reading = timeout(CHECK_TIMEOUT, self.settings.archive.open()?.withheld(newest)).await;
+        let withheld =
+            reading.unwrap_or_else(|_| Err(Error::Timeout("reading the copy".into())))?;
+        withheld.map_or(Ok(()), |(_, error)| Err(error))
     }
 
     /// Lists the copy. The scheduler counts the backups of earlier clusters in both stores.

@@ -255,3 +255,26 @@ async fn changes_that_only_the_copy_has_are_a_gap_until_a_backup_has_passed_them
     world.minutes(6).await;
     assert!(is_proven());
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_copy_whose_data_moves_to_an_archive_tier_is_reported() {
+    let Site { world, copy, .. } = Site::idle(VecDeque::new()).await;
+    for archived in [vec!["/data.".to_owned()], Vec::new()] {
+        let is_problem = !archived.is_empty();
+        *copy.archived.lock().unwrap() = archived;
+        world.pass(SOON).await;
+        assert_eq!(world.status().protection.unwrap().copy.unwrap().problem.is_some(), is_problem);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_manifest_that_cannot_be_read_hides_nothing_that_only_the_copy_has() {
+    let Site { world, copy, .. } = Site::idle(pieces(3, |_| true).await).await;
+    copy.archived.lock().unwrap().push("/manifest-".into());
+    let copied =
+        archive_reader::Reader::of_archive(copy, &world.archive).inventory().await.unwrap();
+    assert_eq!(
+        crate::cluster_archive::needed::only_in(&copied, &archive_reader::Inventory::default()),
+        Some(103)
+    );
+}

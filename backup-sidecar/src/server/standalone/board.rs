@@ -1,16 +1,14 @@
 //! What the sessions report and the health port serves.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use api::condition::reason::KEY_MISSING;
-use api::sidecar::{ApiError, SidecarStatus};
+use api::proof::pause_after;
+use api::sidecar::SidecarStatus;
 use api::standalone::{EtcdSummary, StandaloneStatus};
 use api::v1beta1::BackupPolicy;
 use archive::attachments::Attached;
 use axum::response::Response;
-use jiff::Timestamp;
 use prometheus_client::metrics::{family::Family, gauge::Gauge};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -18,35 +16,12 @@ use tokio_util::sync::CancellationToken;
 use super::options::Options;
 use super::problems;
 use crate::change_log::LogStatus;
+use crate::checks::{Checks, Subject};
 use crate::clock::{Clock, now};
 use crate::error::BackupError;
 use crate::metrics::{self, Metrics};
 use crate::scheduler::SharedState;
 use crate::server::health::Health;
-
-/// Each retry takes a backup, which pushes an older one out of the retention.
-const RETRY_INTERVAL: Duration = Duration::from_mins(5);
-
-/// The source of a problem, the most important first. Only a success of the same source clears the problem.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Topic {
-    Etcd,
-    /// etcd has refused the change log's login.
-    Login,
-    /// No archive can be chosen.
-    Store,
-    /// The etcd at the endpoints does not continue the earlier one.
-    Succession,
-    /// The stores have repeatedly not shown which etcd came before.
-    Provisional,
-    SharedName,
-    /// The archive before a restore needs another key.
-    EarlierKey,
-    /// The archives before a restore cannot be copied or pruned.
-    Earlier,
-    Attachments,
-    AtRest,
-}
 
 /// Clones share their content.
 #[derive(Clone)]
@@ -56,17 +31,17 @@ struct Content {
     /// Without the fields that come from the others.
     status: StandaloneStatus,
     policy: BackupPolicy,
-    problems: BTreeMap<Topic, BackupError>,
+    /// Those that outlast a session.
+    checks: Checks,
     session: Option<Session>,
-    /// When a session was last repeated because of a provisional backup.
-    retried: Option<Instant>,
+    /// When a session was last repeated because of a provisional backup, and how often it was.
+    retried: Option<(Instant, u32)>,
     health: Health,
     problem_metric: Family<Vec<(&'static str, String)>, Gauge>,
 }
 
 struct Session {
     uid: String,
-    began: Timestamp,
     shared: SharedState,
     /// Whether the archives of the name were listed, which happens after the first backup check.
     is_surveyed: bool,
@@ -89,11 +64,12 @@ impl Board {
         let problem_metric = Family::default();
         let (registry, metrics) = new_metrics();
         let health = health(registry, metrics, &problem_metric);
-        let problems = BTreeMap::new();
+        let checks = Checks::default();
+        checks.begin(Subject::Archive);
         let content = Content {
             status,
             policy: options.policy.clone(),
-            problems,
+            checks,
             session: None,
             retried: None,
             health,
@@ -111,8 +87,12 @@ impl Board {
     ) {
         let mut content = self.lock();
         content.health = health(registry, metrics, &content.problem_metric);
+        for subject in [Subject::Succession, Subject::Attachments, Subject::AtRest] {
+            content.checks.begin(subject);
+        }
+        shared.checks.begin(Subject::Setup);
         let uid = uid.to_owned();
-        content.session = Some(Session { uid, began: now(), shared, is_surveyed: false });
+        content.session = Some(Session { uid, shared, is_surveyed: false });
     }
 
     /// The backups of the archive that was left must not count as protection.
@@ -123,22 +103,24 @@ impl Board {
         let mut content = self.lock();
         content.health = health(registry, metrics, &content.problem_metric);
         content.session = None;
+        content.checks.begin(Subject::Archive);
     }
 
-    /// Sets or clears the problem of this topic, and logs a new one.
-    pub(super) fn report(&self, topic: Topic, problem: Option<BackupError>) {
-        let mut content = self.lock();
-        let before = content.problems.remove(&topic);
-        let Some(mut problem) = problem else { return };
+    pub(super) fn checks(&self) -> Checks {
+        self.lock().checks.clone()
+    }
+
+    /// Records the result of a check, and logs a new problem.
+    pub(super) fn report(&self, subject: Subject, problem: Option<BackupError>) {
+        let Some(mut problem) = problem else { return self.checks().holds(subject) };
         if problem.reason == api::condition::reason::AUTH_REQUIRED {
             problem
                 .message
                 .push_str("; the login comes from --user, or from the chart's value userSecret");
         }
-        if before.as_ref() != Some(&problem) {
+        if self.checks().breaks(subject, &problem) {
             tracing::warn!(reason = problem.reason, "{problem}");
         }
-        content.problems.insert(topic, problem);
     }
 
     /// Counts a failure before a session as a failed backup.
@@ -150,17 +132,24 @@ impl Board {
         change(self.lock().status.etcd.get_or_insert_default());
     }
 
-    /// Whether a session may be repeated now, which is then recorded.
+    /// Whether a session may be repeated now, which is then recorded. Each retry takes a backup.
     pub(super) fn begin_retry(&self) -> bool {
         let may_retry = !self.has_just_retried();
         if may_retry {
-            self.lock().retried = Some(Instant::now());
+            let retried = &mut self.lock().retried;
+            // After a quiet time, this is another incident.
+            retried
+                .take_if(|(time, count)| time.elapsed() > 2 * pause_after(*count).unsigned_abs());
+            *retried =
+                Some((Instant::now(), retried.map_or(1, |(_, count)| count.saturating_add(1))));
         }
         may_retry
     }
 
     pub(super) fn has_just_retried(&self) -> bool {
-        self.lock().retried.is_some_and(|time| time.elapsed() < RETRY_INTERVAL)
+        self.lock()
+            .retried
+            .is_some_and(|(time, count)| time.elapsed() < pause_after(count).unsigned_abs())
     }
 
     pub(super) fn set_surveyed(&self) {
@@ -193,28 +182,23 @@ impl Board {
 impl Content {
     fn status(&mut self) -> (StandaloneStatus, Option<LogStatus>) {
         let mut status = self.status.clone();
-        let own = self.problems.values();
-        status.problems = own
-            .map(|it| ApiError { reason: it.reason.to_owned(), message: it.message.clone() })
-            .collect();
+        let mut checks = self.checks.current();
         let Some(session) = &self.session else {
             status.sidecar = SidecarStatus { unlisted: true, ..SidecarStatus::default() };
+            problems::add(&mut status, checks, None, &self.policy, now());
             return (status, None);
         };
         status.uid = Some(session.uid.clone());
+        // Before the status, so that a check that holds has its evidence there.
+        let of_session = session.shared.checks.current();
+        checks.started = of_session.started;
+        checks.all.extend(of_session.all);
         status.sidecar = session.shared.status.current();
         let newest = session.shared.newest_good();
         let attached = newest.iter().flat_map(|it| &it.attachments).flat_map(Attached::names);
         status.attachments = attached.map(str::to_owned).collect();
         let log = session.shared.log.writer().map(|log| log.state.status());
-        let sidecar = status.sidecar.clone();
-        for gap in problems::of(sidecar, log.as_ref(), &self.policy, session.began, now()) {
-            if !gap.is_reported {
-                status.pending.push(gap.problem.message);
-            } else if !status.problems.contains(&gap.problem) {
-                status.problems.push(gap.problem);
-            }
-        }
+        problems::add(&mut status, checks, log.as_ref(), &self.policy, now());
         status.ready |= session.is_surveyed && is_confirmed(&status);
         self.status.ready = status.ready;
         (status, log)

@@ -12,10 +12,11 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::board::{Board, Topic};
+use super::board::Board;
 use super::options::Options;
 use crate::backup::EtcdBackup;
 use crate::backup::job::{BackupJob, BackupRunner};
+use crate::checks::Subject;
 use crate::error::BackupError;
 use crate::scheduler::{Command, SharedState};
 use crate::server::changed_files::ChangedFiles;
@@ -43,12 +44,15 @@ pub(super) async fn watch(
     let mut before = None;
     loop {
         let commands = checked.is_cancelled().then_some(&commands);
+        let is_listed = !shared.status.current().unlisted;
         let files = changes.check(&options.attachments, shared, commands).await;
         let problem = files.problem().map(|problem| {
             let message = format!("{problem}; backups are stored without it");
             BackupError::new("AttachmentUnreadable", message)
         });
-        board.report(Topic::Attachments, problem);
+        if is_listed || files.is_empty() || problem.is_some() {
+            board.report(Subject::Attachments, problem);
+        }
         if before.replace(files.clone()).is_some_and(|before| before != files) {
             check_encryption_at_rest(options, board).await;
         }
@@ -89,7 +93,7 @@ pub(super) async fn check_encryption_at_rest(options: &Options, board: &Board) {
             .any(|it| KeyLabel::of(&it.value).is_some())
             .then(|| NOT_ATTACHED.to_owned()),
     };
-    board.report(Topic::AtRest, problem.map(|why| BackupError::new("EncryptedAtRest", why)));
+    board.report(Subject::AtRest, problem.map(|why| BackupError::new("EncryptedAtRest", why)));
 }
 
 /// `None` if no file is meant to be an encryption configuration. One that is invalid adds no keys.

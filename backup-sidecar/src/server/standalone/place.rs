@@ -9,11 +9,12 @@ use archive::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::board::{Board, Topic};
+use super::board::Board;
 use super::options::Options;
 use super::witness;
 use crate::backup::compare;
 use crate::change_log::{Destination, Present};
+use crate::checks::Subject;
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 use crate::server::settings::opener;
@@ -57,7 +58,7 @@ async fn attempt(
     let chosen = timeout(TIMEOUT, Box::pin(choose(options, &member, in_use))).await;
     let late = |_| Err(archive::Error::Timeout("listing the backups".into()).into());
     let chosen = chosen.unwrap_or_else(late);
-    board.report(Topic::Store, chosen.as_ref().err().cloned());
+    board.report(Subject::Archive, chosen.as_ref().err().cloned());
     chosen
 }
 
@@ -77,7 +78,7 @@ async fn choose(
     let mut archive = destination.archive(&owner, &present)?;
     // Only a new run could show that the stored log belongs to another history. A restore would apply it to new backups.
     if options.policy.change_log.is_none()
-        && Box::pin(compare::why_behind_log(&*store, &archive, member)).await.is_some()
+        && Box::pin(compare::why_behind_log(&*store, &archive, member)).await?.is_some()
     {
         archive = owner.next_archive(cluster, &archive)?.unwrap_or(archive);
     }
@@ -114,10 +115,10 @@ async fn choose_in_copy(
     let (archive, copy) = chosen.inspect_err(warn).ok()?;
     // The log notices that etcd has gone back only if the first store shows it.
     let is_rolled_back = Box::pin(async {
-        compare::why_behind_log(&copy, &archive, member).await.is_some()
-            && compare::why_behind_log(first, &archive, member).await.is_none()
+        matches!(compare::why_behind_log(&copy, &archive, member).await, Ok(Some(_)))
+            && matches!(compare::why_behind_log(first, &archive, member).await, Ok(None))
     });
-    // After a timeout, the proof reports what only the copy has.
+    // After an error or a timeout, the proof reports what only the copy has.
     if timeout(COPY_TIMEOUT, is_rolled_back).await == Ok(true) {
         return owner.next_archive(member.status.cluster_id, &archive).ok()?;
     }

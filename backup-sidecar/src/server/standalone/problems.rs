@@ -1,138 +1,117 @@
-//! Asks the proof for the gaps. Without the operator, whatever fails is reported within seconds.
+//! Asks the judge for the problems of an etcd without an operator.
 
 use std::time::Duration;
 
-use api::condition::reason;
-use api::proof::{Facts, Gap, Rule, backup_age, prove};
-use api::sidecar::{ChangeLogReport, CopyReport, LostBackups, SidecarStatus};
+use api::internal::{Case, Checks, Writer, judge};
+use api::proof::{Facts, Gap, Rule};
+use api::sidecar::ChangeLogReport;
+use api::standalone::StandaloneStatus;
 use api::v1beta1::BackupPolicy;
 use jiff::{SignedDuration, Timestamp};
-use schedule::Schedule;
 
 use crate::change_log::LogStatus;
 
-/// How long a loss is reported after the store has a current backup again.
-const LOSS_SHOWN: SignedDuration = SignedDuration::from_hours(24);
-
 /// An election or a slow read interrupts the change log for less than this.
 const LOG_GRACE: Duration = Duration::from_secs(5);
-
 /// The time that an overdue backup gets.
 const BACKUP_GRACE: SignedDuration = SignedDuration::from_mins(2);
 
-/// `began` is the start of the session.
-pub(super) fn of(
-    mut status: SidecarStatus,
+/// Fills in `problems` and `pending`.
+pub(super) fn add(
+    status: &mut StandaloneStatus,
+    checks: Checks,
     log: Option<&LogStatus>,
     policy: &BackupPolicy,
-    began: Timestamp,
     now: Timestamp,
-) -> Vec<Gap> {
+) {
+    let deadline = deadline(status, policy, checks.started);
+    let mut report = status.sidecar.clone();
+    report.protection.get_or_insert_default().evidence.get_or_insert_default().checks =
+        Some(checks);
     let conflict = log.and_then(|log| log.conflict.clone());
-    status.log = Some(ChangeLogReport { conflict, ..ChangeLogReport::default() });
-    let protection = status.protection.clone().unwrap_or_default();
-    let failing = status.failing.clone().map(|it| Gap::new(Rule::Current, &it.reason, it.message));
-    let of_backups = failing.or_else(|| of_age(&status, policy, began, now));
-    let is_lasting =
-        |log: &&LogStatus| log.failing_since.is_some_and(|it| it.elapsed() > LOG_GRACE);
-    let of_log = log.filter(is_lasting).and_then(|log| log.problem.as_ref()).map(|why| {
-        Gap::new(Rule::Current, "LogFailing", format!("the change log is failing: {why}"))
-    });
+    report.log = Some(ChangeLogReport { conflict, ..ChangeLogReport::default() });
     let mut facts = Facts::default();
-    facts.known.extend(
-        [of_backups, of_log, protection.copy.as_ref().and_then(of_copy)].into_iter().flatten(),
+    facts.known.extend(log.and_then(failing));
+    let (writer, last_success) = (Writer::Standalone, report.last_success);
+    let verdict = judge(
+        Case { report: &report, policy, facts, writer, last_success, deadline, before: None },
+        now,
     );
-    let mut gaps = prove(&status, &facts, now).err().unwrap_or_default();
-    // A past loss is not passed to the proof, because it explains no new gap.
-    gaps.extend(protection.lost.and_then(|lost| of_loss(&lost, now)));
-    gaps
+    status.pending = verdict.pending.into_iter().map(|gap| gap.problem.message).collect();
+    for Gap { problem, .. } in verdict.problems {
+        if !status.problems.contains(&problem) {
+            status.problems.push(problem);
+        }
+    }
 }
 
-/// A backup can be too slow without failing, as under a low rate limit.
-fn of_age(
-    status: &SidecarStatus,
+fn failing(log: &LogStatus) -> Option<Gap> {
+    let message = format!("the change log is failing: {}", log.problem.as_ref()?);
+    (log.failing_since?.elapsed() > LOG_GRACE)
+        .then(|| Gap::new(Rule::Reported, "LogFailing", message))
+}
+
+/// A backup can be too slow without failing, as under a low rate limit. `began` is the start of the session.
+fn deadline(
+    status: &StandaloneStatus,
     policy: &BackupPolicy,
     began: Timestamp,
-    now: Timestamp,
-) -> Option<Gap> {
-    let last = status.last_success?;
-    // A new session does not know of the checks that found etcd unchanged.
-    let since = last.max(began);
-    let deadline = match Schedule::from_policy(policy) {
-        // The usual estimate is too near if the last backup was taken just before this run.
-        Ok(Schedule::Cron(cron)) if status.running.is_some() && policy.rpo.is_none() => {
-            cron.next_after(cron.next_after(since).max(status.next)?)?
-        }
-        _ => backup_age::deadline(policy, since, status.next)?,
-    };
-    let message = format!(
-        "the last backup succeeded at {last:.0}, which is too long ago; check the rate limit and the \
-         connection to the store"
-    );
-    let is_overdue = now.duration_since(deadline) > BACKUP_GRACE;
-    is_overdue.then(|| Gap::new(Rule::Current, reason::BACKUP_TOO_OLD, message))
-}
-
-fn of_loss(lost: &LostBackups, now: Timestamp) -> Option<Gap> {
-    let message = format!(
-        "backups have disappeared from the store at {:.0}; check what deletes them",
-        lost.noticed
-    );
-    let is_shown = !lost.is_replaced || now.duration_since(lost.noticed) < LOSS_SHOWN;
-    is_shown.then(|| Gap::new(Rule::Reported, reason::BACKUPS_LOST, message))
-}
-
-fn of_copy(copy: &CopyReport) -> Option<Gap> {
-    let since = copy.behind_since?;
-    let why = copy.problem.as_deref().unwrap_or("copying is slow");
-    let message = format!("the copy has not been up to date since {since:.0}: {why}");
-    Some(Gap::new(Rule::Stores, reason::COPY_BEHIND, message))
+) -> Option<Timestamp> {
+    let last = status.sidecar.last_success.filter(|_| status.sidecar.failing.is_none())?;
+    // A new session does not know of the attempts that found etcd unchanged.
+    let both = status.etcd.as_ref().zip(status.sidecar.recent_backup.as_ref());
+    let is_current = both.is_some_and(|(etcd, backup)| etcd.revision == backup.revision);
+    let since = if is_current { last.max(began) } else { last };
+    schedule::internal::deadline(policy, since, SignedDuration::ZERO)?
+        .checked_add(BACKUP_GRACE)
+        .ok()
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, from_value, json};
+
     use super::*;
     use crate::change_log::{Stage, State};
 
-    #[test]
-    fn a_backup_that_is_overdue_without_failing_is_a_problem_but_not_right_after_a_start() {
-        let minute = |number: i64| Timestamp::from_second(number * 60).unwrap();
-        let policy =
-            BackupPolicy { backup_interval_in_second: Some(600), ..BackupPolicy::default() };
-        let status = SidecarStatus {
-            last_success: Some(minute(0)),
-            running: Some("scheduled".into()),
-            ..SidecarStatus::default()
-        };
-        for (began, now, is_problem) in
-            [(0, 32, false), (0, 33, true), (90, 122, false), (90, 123, true)]
-        {
-            let gaps = of(status.clone(), None, &policy, minute(began), minute(now));
-            let is_reported =
-                gaps.iter().any(|gap| gap.is_reported && gap.problem.reason == "BackupTooOld");
-            assert_eq!(is_reported, is_problem, "{began} {now}");
-        }
+    fn minute(number: i64) -> Timestamp {
+        Timestamp::from_second(number * 60).unwrap()
+    }
+
+    /// The backup is from minute 59, and has revision 7.
+    fn reasons(
+        policy: &Value,
+        revision: i64,
+        log: Option<&LogStatus>,
+        began: i64,
+        now: i64,
+    ) -> Vec<String> {
+        let sidecar = json!({"lastSuccess": minute(59), "next": minute(began), "running": "scheduled", "recentBackup": {"revision": 7}});
+        let mut status =
+            from_value(json!({"sidecar": sidecar, "etcd": {"revision": revision}})).unwrap();
+        let checks = Checks { started: minute(began), all: Vec::new(), needs_backup: false };
+        add(&mut status, checks, log, &from_value(policy.clone()).unwrap(), minute(now));
+        status.problems.into_iter().map(|problem| problem.reason).collect()
     }
 
     #[test]
-    fn a_scheduled_backup_may_run_until_the_next_one_is_due() {
-        let minute = |number: i64| Timestamp::from_second(number * 60).unwrap();
-        let policy = BackupPolicy { schedule: Some("0 * * * *".into()), ..BackupPolicy::default() };
-        let status = SidecarStatus {
-            last_success: Some(minute(59)),
-            next: Some(minute(60)),
-            running: Some("scheduled".into()),
-            ..SidecarStatus::default()
-        };
-        assert!(of_age(&status, &policy, minute(0), minute(122)).is_none());
-        assert!(of_age(&status, &policy, minute(0), minute(123)).is_some());
+    fn no_restart_moves_the_deadline_of_a_backup_unless_it_still_equals_etcd() {
+        for (policy, last_minute) in
+            [(json!({"backupIntervalInSecond": 600}), 91), (json!({"schedule": "0 * * * *"}), 122)]
+        {
+            for began in [0, last_minute] {
+                assert!(reasons(&policy, 8, None, began, last_minute).is_empty());
+                assert_eq!(reasons(&policy, 8, None, began, last_minute + 1), ["BackupTooOld"]);
+            }
+            assert!(reasons(&policy, 7, None, 900, 930).is_empty());
+            assert_eq!(reasons(&policy, 7, None, 900, 1100), ["BackupTooOld"]);
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn only_a_lasting_failure_of_the_log_is_a_problem() {
         let log = State::default();
-        let (policy, now) = (BackupPolicy::default(), Timestamp::UNIX_EPOCH);
-        let count = || of(SidecarStatus::default(), Some(&log.status()), &policy, now, now).len();
+        let count = || reasons(&json!({}), 7, Some(&log.status()), 0, 0).len();
         for expected in [0, 1] {
             log.fails(Stage::Watch, "no leader".into());
             tokio::time::sleep(Duration::from_secs(3)).await;

@@ -10,12 +10,13 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::board::{Board, Topic};
+use super::board::Board;
 use super::earlier;
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use crate::backup::succession::needs_review;
 use crate::backup::{EtcdBackup, Owner};
 use crate::change_log::{State, is_superseded};
+use crate::checks::Subject;
 use crate::error::BackupError;
 
 /// A change log that fails delays a backup by this much at most.
@@ -63,9 +64,10 @@ impl BackupRunner for Runner {
             outcome = self.backup.run(store.clone(), job, progress).await?;
         }
         if matches!(&outcome, BackupOutcome::Stored { manifest, .. } if needs_review(manifest)) {
+            self.board.checks().begin(Subject::Succession);
             self.review_due.notify_one();
         }
-        self.board.report(Topic::Login, None);
+        self.board.report(Subject::Login, None);
         self.checked.cancel();
         Ok(outcome)
     }

@@ -66,7 +66,7 @@ pub(super) async fn run(
     let (send, commands) = mpsc::channel(MAX_COMMANDS);
     let writing = settings.log(&backup).map(|settings| {
         metrics.log.register(registry.registry());
-        let (log, work) = ChangeLog::new(metrics.log.clone());
+        let (log, work) = ChangeLog::checked_by(metrics.log.clone(), shared.checks.clone());
         shared.log = SharedLog::new(log, settings.keep);
         log_task::run(work.alone(options.owner()), settings, shared.clone(), send.clone())
     });

@@ -5,30 +5,49 @@ use std::path::Path;
 use std::time::Duration;
 
 use api::sidecar::store_identity;
+use etcd::Window;
 use tokio::time::{sleep, timeout};
 use url::Url;
 
 use super::options::Options;
+use crate::checks::Subject;
 use crate::scheduler::SharedState;
 use crate::server::key_file;
 
 const INTERVAL: Duration = Duration::from_mins(1);
+const RETRY: Duration = Duration::from_secs(10);
 /// A mount may hang.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn watch(options: &Options, shared: &SharedState) -> Infallible {
     let others = async {
         loop {
-            if let Ok(why) = timeout(READ_TIMEOUT, why_no_copy(options)).await {
-                shared.status.update_evidence(|evidence| evidence.no_copy = why);
+            let no_copy = timeout(READ_TIMEOUT, why_no_copy(options)).await;
+            if let Ok(why) = &no_copy {
+                shared.status.update_evidence(|evidence| evidence.no_copy.clone_from(why));
             }
-            if let Some(has_keys) = options.members.has_v2_keys().await {
+            let has_v2_keys = Box::pin(has_v2_keys(options)).await;
+            if let Some(has_keys) = has_v2_keys {
                 shared.status.update_evidence(|evidence| evidence.has_v2_keys = has_keys);
             }
-            sleep(INTERVAL).await;
+            if no_copy.is_ok() && has_v2_keys.is_some() {
+                shared.checks.holds(Subject::Setup);
+            }
+            sleep(if has_v2_keys.is_some() { INTERVAL } else { RETRY }).await;
         }
     };
     tokio::join!(others, key_file::watch(options.key_file.as_deref(), &options.keys, shared)).0
+}
+
+/// Any member can tell, if those at the endpoints are down.
+async fn has_v2_keys(options: &Options) -> Option<bool> {
+    if let Some(answer) = options.members.has_v2_keys().await {
+        return Some(answer);
+    }
+    let mut others = options.members.clone();
+    others.endpoints =
+        others.find(None, Window::default()).await.ok()?.into_iter().map(|it| it.url).collect();
+    others.has_v2_keys().await
 }
 
 async fn why_no_copy(options: &Options) -> Option<String> {

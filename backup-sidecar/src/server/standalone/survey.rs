@@ -15,12 +15,13 @@ use jiff::{SignedDuration, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use super::board::{Board, Topic};
+use super::board::Board;
 use super::earlier::{Left, last_write};
 use super::files;
 use super::options::Options;
 use crate::backup::succession::Review;
 use crate::change_log::Locks;
+use crate::checks::Subject;
 use crate::clock::{Clock, now};
 use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
 use crate::copy::{CheckedAttachments, Copier, Side, Summary};
@@ -67,7 +68,7 @@ impl Survey<'_> {
                     format!("cannot maintain the archives from before a restore: {error}");
                 BackupError::new(error.reason(), message)
             });
-            self.board.report(Topic::Earlier, problem);
+            self.board.report(Subject::EarlierArchives, problem);
             files::check_encryption_at_rest(self.options, self.board).await;
             if self.needs_retry {
                 if self.can_list_stores().await && self.board.begin_retry() {
@@ -99,20 +100,22 @@ impl Survey<'_> {
         self.needs_retry |= is_provisional;
         let message = "cannot tell whether this is the etcd of the earlier backups, because a store does not answer in \
                        time; check the connection to the stores";
-        let is_lasting = is_provisional && self.board.has_just_retried();
+        if is_provisional && !self.board.has_just_retried() {
+            return self.board.checks().begin(Subject::Predecessor);
+        }
         self.board.report(
-            Topic::Provisional,
-            is_lasting.then(|| BackupError::new(NOT_RECOVERABLE, message)),
+            Subject::Predecessor,
+            is_provisional.then(|| BackupError::new(NOT_RECOVERABLE, message)),
         );
     }
 
     async fn round(&mut self) -> Result<()> {
         let mut inventory = self.first.inventory_of_name().await?;
         self.began = self.began.or(inventory.last_write());
-        self.board.report(Topic::SharedName, self.other_cluster(&inventory));
+        self.board.report(Subject::SharedName, self.other_cluster(&inventory));
         let left = Left::find(&self.first, &inventory, self.keep_log, now()).await?;
         let recent = left.recent(now());
-        self.board.report(Topic::EarlierKey, missing_key(&inventory, &recent));
+        self.board.report(Subject::EarlierKey, missing_key(&inventory, &recent));
         self.note_provisional(&inventory);
         self.board.set_surveyed();
         Box::pin(self.review(&mut inventory)).await;
@@ -135,6 +138,10 @@ impl Survey<'_> {
     }
 
     async fn review(&self, inventory: &mut Inventory) {
+        let newcomer = last_taken(inventory.backups_of(self.first.path()));
+        if newcomer.is_some_and(|it| !inventory.unsettled(it).is_empty()) {
+            self.board.checks().begin(Subject::Succession);
+        }
         let copy = self.copy.as_ref().and_then(|copy| copy.archive.get());
         let mut problem = self.review_in(&self.first, inventory, copy).await;
         let present = last_taken(inventory.backups_of(self.first.path()));
@@ -147,7 +154,7 @@ impl Survey<'_> {
             let Ok(mut copied) = copy.inventory_of_name().await else {
                 // A problem that only the copy has shown stays.
                 if problem.is_some() {
-                    self.board.report(Topic::Succession, problem);
+                    self.board.report(Subject::Succession, problem);
                 }
                 return;
             };
@@ -157,7 +164,7 @@ impl Survey<'_> {
             markers.extend(copied.markers_of(archive));
             problem = in_copy.or(self.review_in(&self.first, inventory, None).await);
         }
-        self.board.report(Topic::Succession, problem);
+        self.board.report(Subject::Succession, problem);
     }
 
     /// Gives `other` the new verdicts too, because the copy's next round may be an hour away.

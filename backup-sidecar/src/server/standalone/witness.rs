@@ -7,9 +7,10 @@ use etcd::{ClusterId, MemberId, Window};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::board::{Board, Topic};
+use super::board::Board;
 use crate::backup::continuity::has_lost_majority;
 use crate::change_log::{Present, members::present};
+use crate::checks::Subject;
 use crate::error::BackupError;
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
@@ -61,7 +62,7 @@ pub(super) async fn connect(
         Ok::<_, BackupError>(chosen.clone())
     };
     let connected = Box::pin(connecting).await;
-    board.report(Topic::Etcd, connected.as_ref().err().cloned());
+    board.report(Subject::Etcd, connected.as_ref().err().cloned());
     connected
 }
 

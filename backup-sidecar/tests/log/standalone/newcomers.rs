@@ -19,7 +19,7 @@ async fn empty(scene: &mut Scene) {
 }
 
 /// Backs up the value `real`. Then empties etcd, and writes until it has passed the backup's revision.
-async fn back_up_and_replace_data(scene: &mut Scene) {
+pub async fn back_up_and_replace_data(scene: &mut Scene) {
     scene.put("real").await;
     scene.archive.take(&scene.cluster, &[]).await;
     empty(scene).await;

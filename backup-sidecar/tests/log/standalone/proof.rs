@@ -108,7 +108,13 @@ async fn a_file_that_changes_twice_is_pending_and_the_stop_stores_it() {
         .await;
     fs::write(&file, "fourth").unwrap();
     scene.put("fourth").await;
-    assert_eq!(running.wait("the file is pending", |it| !it.pending.is_empty()).await.problems, []);
+    assert_eq!(
+        running
+            .wait("the file is pending", |it| it.pending.concat().contains("has changed"))
+            .await
+            .problems,
+        []
+    );
     running.stop().await;
     assert_stored("fourth").await;
 }

@@ -13,5 +13,7 @@ mod status;
 
 #[cfg(feature = "crd")]
 pub use cluster::Cluster;
-pub use records::{CredentialsRecord, DroppedChanges, LaterRecord, Records, RestoredInPlace};
+pub use records::{
+    BackupFailure, CredentialsRecord, DroppedChanges, LaterRecord, Records, RestoredInPlace,
+};
 pub use status::ClusterStatus;

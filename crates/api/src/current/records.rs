@@ -37,6 +37,24 @@ pub struct Records {
     /// Set if the last restore was a restore in place.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_in_place: Option<RestoredInPlace>,
+    /// A failure that is reported until a backup succeeds, even if the sidecar restarts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup_failure: Option<BackupFailure>,
+}
+
+/// Backups that have failed in a row.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct BackupFailure {
+    /// Why the last one failed.
+    pub reason: String,
+    /// When the first one failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<Time>,
+    /// Identifies the sidecar process that reported them.
+    pub process: String,
 }
 
 /// The credentials with which the operator logs in to etcd.

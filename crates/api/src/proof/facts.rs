@@ -8,7 +8,7 @@ use super::gap::Gap;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Facts {
-    /// The gaps for which the caller has its own limits, such as `LogBehind` and `CopyBehind`.
+    /// The gaps that the caller has found itself.
     pub known: Vec<Gap>,
     /// The hexadecimal ID of the etcd cluster that a majority serves, and a time since which it does.
     pub serving: Option<(String, Timestamp)>,

@@ -1,6 +1,6 @@
 //! A broken rule of the proof.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::sidecar::ApiError;
 
@@ -49,5 +49,14 @@ impl Gap {
     pub fn new(rule: Rule, reason: &str, message: String) -> Self {
         let problem = ApiError { reason: reason.to_owned(), message };
         Self { rule, problem, needs_backup: false, is_reported: true, due: None }
+    }
+
+    /// The same gap, reported only once it has lasted for longer than `delay`.
+    pub(crate) fn after(self, since: Timestamp, delay: SignedDuration, now: Timestamp) -> Self {
+        Self {
+            is_reported: now.duration_since(since) > delay,
+            due: since.checked_add(delay).ok(),
+            ..self
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Finds the broken rules, whatever excuses them.
+//! Finds the broken rules.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -9,7 +9,7 @@ use crate::evidence::{Evidence, MissingSecret, OnlyInCopy, StoreCheck};
 use crate::sidecar::{ProtectionReport, SidecarStatus};
 
 /// The time that a repair gets before its gap is reported.
-const GRACE: SignedDuration = SignedDuration::from_mins(2);
+pub(crate) const GRACE: SignedDuration = SignedDuration::from_mins(2);
 /// Changed attachments cause at most one backup in this time, and so do changed users.
 const CHANGE_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
@@ -20,7 +20,7 @@ pub fn v2_keys_message() -> &'static str {
 }
 
 /// The gaps that have a reason of their own. Nothing excuses or delays them.
-pub(super) fn known(status: &SidecarStatus, facts: &Facts) -> Vec<Gap> {
+pub(crate) fn known(status: &SidecarStatus, facts: &Facts) -> Vec<Gap> {
     let mut gaps = facts.known.clone();
     let conflict = status.log.as_ref().and_then(|log| log.conflict.clone());
     gaps.extend(conflict.map(|why| Gap::new(Rule::Objects, reason::LOG_CONFLICT, why)));
@@ -52,8 +52,39 @@ fn unsaved(why: &str) -> Gap {
     Gap::new(Rule::Attachments, reason::SECRETS_NOT_SAVED, message)
 }
 
-/// The gaps that the evidence shows.
-pub(super) fn broken(status: &SidecarStatus, evidence: &Evidence, facts: &Facts) -> Vec<Gap> {
+/// The gaps that the evidence shows. If another problem explains them, those with a delay are not reported.
+pub fn in_evidence(
+    status: &SidecarStatus,
+    facts: &Facts,
+    is_explained: bool,
+    now: Timestamp,
+) -> Vec<Gap> {
+    let Some(evidence) = status.protection.as_ref().and_then(|report| report.evidence.as_ref())
+    else {
+        return Vec::new();
+    };
+    let is_progressing =
+        status.running.is_some() || evidence.store.as_ref().is_some_and(|check| check.is_outdated);
+    let mut gaps = broken(status, evidence, facts);
+    gaps.retain(|gap| !is_excused(gap.rule, facts));
+    for gap in &mut gaps {
+        if let Some(due) = gap.due {
+            // The change log orders the backup for changed users itself.
+            let awaits_backup = gap.needs_backup || gap.rule == Rule::Credentials;
+            let is_being_repaired = awaits_backup && is_progressing;
+            gap.is_reported = now >= due && !is_being_repaired && !is_explained;
+        }
+        gap.needs_backup &= !facts.is_suspended && !facts.is_down;
+    }
+    gaps
+}
+
+fn is_excused(rule: Rule, facts: &Facts) -> bool {
+    facts.is_down && matches!(rule, Rule::History | Rule::Coverage)
+        || facts.is_suspended && rule == Rule::Attachments
+}
+
+fn broken(status: &SidecarStatus, evidence: &Evidence, facts: &Facts) -> Vec<Gap> {
     let mut gaps = evidence.store.as_ref().map(|it| of_store(it, facts)).unwrap_or_default();
     gaps.extend(only_in_copy(status, evidence));
     if let Some(id) = &evidence.removed_key {

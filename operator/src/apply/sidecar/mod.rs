@@ -115,7 +115,16 @@ impl BackupContext<'_> {
         }
         let answers = seen.unreachable.is_none() && seen.status.is_some();
         let refusal = self.refusal().filter(|_| !answers);
-        BackupState { wanted, seen, error: done.and(watched).err(), shortage, volume_lost, refusal }
+        let spread = self.memory.defaults.spread.unwrap_or_default();
+        BackupState {
+            wanted,
+            seen,
+            error: done.and(watched).err(),
+            shortage,
+            volume_lost,
+            refusal,
+            spread,
+        }
     }
 
     fn volume_shortage(&self, volume: &BackupVolume, refusals: &RefusedSizes) -> Option<String> {

@@ -1,15 +1,11 @@
-//! Gives the proof what only the Cluster's status knows, and shows its result. Pure.
+//! Gives the proof what only the Cluster's status knows. Pure.
 
 use api::condition::{self, reason, status};
 use api::current::ClusterStatus;
 use api::evidence::Evidence;
-use api::proof::{Facts, Gap, Reported, Rule, prove, unsaved_users};
+use api::proof::{Facts, Gap, Reported, Rule, unsaved_users};
 use api::sidecar::SidecarStatus;
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-
-use crate::observe::divergence::RUNBOOK;
-use crate::status::backups::health::{BackupCondition, unhealthy};
 
 fn evidence(report: &SidecarStatus) -> Option<&Evidence> {
     report.protection.as_ref()?.evidence.as_ref()
@@ -54,40 +50,6 @@ pub fn facts(cluster: &ClusterStatus, is_suspended: bool) -> Facts {
     facts
 }
 
-/// The result of the proof, as far as the status shows it.
-pub(super) enum Verdict {
-    /// There is no gap to report.
-    Holds,
-    /// The first gap to report.
-    Broken(Gap),
-    /// A reported gap is not known to be closed. A restart or an attempt at a repair must not turn the status green.
-    Unchanged,
-}
-
-pub(super) fn verdict(
-    report: Option<&SidecarStatus>,
-    facts: &Facts,
-    before: Option<&Condition>,
-    now: Timestamp,
-) -> Verdict {
-    let gaps =
-        prove(report.unwrap_or(&SidecarStatus::default()), facts, now).err().unwrap_or_default();
-    if let Some(gap) = gaps.iter().find(|gap| gap.is_reported) {
-        return Verdict::Broken(gap.clone());
-    }
-    let is_unchecked =
-        report.is_none_or(|it| it.unlisted || evidence(it).is_some_and(|it| it.store.is_none()));
-    let was_reported = before.is_some_and(|it| {
-        [reason::NOT_RECOVERABLE, reason::HISTORY_DIVERGED, reason::SECRETS_NOT_SAVED]
-            .contains(&it.reason.as_str())
-    });
-    if was_reported && (is_unchecked || !gaps.is_empty()) {
-        Verdict::Unchanged
-    } else {
-        Verdict::Holds
-    }
-}
-
 /// What a recovery would lack during a documented delay.
 pub(super) fn pending(report: &SidecarStatus) -> Option<String> {
     Some(unsaved_users(evidence(report)?)?.problem.message)
@@ -97,19 +59,4 @@ pub(super) fn pending(report: &SidecarStatus) -> Option<String> {
 pub(super) fn breaks_range(gap: &Gap) -> bool {
     matches!(gap.rule, Rule::History | Rule::Reported | Rule::Objects)
         || gap.rule == Rule::Keys && gap.problem.reason == reason::NOT_RECOVERABLE
-}
-
-pub(super) fn condition(gap: Gap) -> BackupCondition {
-    let health = unhealthy(&gap.problem.reason, gap.problem.message);
-    match health.reason.as_str() {
-        reason::SIDECAR_UNREACHABLE => BackupCondition { status: status::UNKNOWN, ..health },
-        reason::HISTORY_DIVERGED => {
-            let message = format!(
-                "{}; restore the history that you want to keep: see {RUNBOOK}",
-                health.message
-            );
-            BackupCondition { message, ..health }
-        }
-        _ => health,
-    }
 }

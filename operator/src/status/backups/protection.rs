@@ -1,20 +1,12 @@
-//! The encryption keys and the second store, in the status and in the condition `BackupHealthy`. Pure.
+//! The encryption keys and the second store, in the status. Pure.
 
-use api::condition::reason;
 use api::current::ClusterStatus;
 use api::sidecar::SidecarStatus;
 use api::v1beta1::{BackupServiceStatus, CopyStatus, KeyStatus};
-use jiff::{SignedDuration, Timestamp};
 
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::seconds;
 use crate::spec::backup::ValidatedBackup;
-use crate::status::backups::health::{BackupCondition, unhealthy};
-
-/// The copy may be behind for this long.
-const ALLOWED_LAG: SignedDuration = SignedDuration::from_mins(15);
-/// The same while it fails and no backup is known to be in it. The sidecar has then tried twice.
-const ALLOWED_WHILE_EMPTY: SignedDuration = SignedDuration::from_secs(45);
 
 /// The keys in the report. A sidecar that has just started has not surveyed them yet.
 pub(super) fn keys(status: &SidecarStatus, before: Option<&BackupServiceStatus>) -> Vec<KeyStatus> {
@@ -47,31 +39,6 @@ pub(super) fn only_wanted(
 ) -> BackupServiceStatus {
     status.keys.retain(|_| backup.key.is_some());
     status
-}
-
-/// The condition for a copy that is too far behind.
-pub(super) fn copy_behind(
-    status: &SidecarStatus,
-    known: &BackupServiceStatus,
-    now: Timestamp,
-) -> Option<BackupCondition> {
-    let report = status.protection.as_ref()?;
-    let since = known.copy.as_ref()?.behind_since.as_ref()?.0;
-    let copy = report.copy.as_ref()?;
-    if let Some(why) = &copy.problem
-        && copy.backups.as_ref().is_none_or(Vec::is_empty)
-        && now.duration_since(since) > ALLOWED_WHILE_EMPTY
-    {
-        let message = format!("no backup is known to be in the copy (spec.backup.copy): {why}");
-        return Some(unhealthy(reason::COPY_BEHIND, message));
-    }
-    let why = copy.problem.as_deref().unwrap_or("copying is slower than the backups are written");
-    (now.duration_since(since) > ALLOWED_LAG).then(|| {
-        unhealthy(
-            reason::COPY_BEHIND,
-            format!("what was stored since {since} may be missing in the copy: {why}"),
-        )
-    })
 }
 
 /// The Event for a key that begins to encrypt.

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use api::current::Cluster;
 use api::sidecar::Failing;
+use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::json;
 
 use super::*;
-#[cfg(test)]
-#[cfg(test)]
-#[cfg(test)]
-use crate::sidecar::watch::Unreachable;
-use crate::spec::backup;
+use crate::error::Error;
+use crate::sidecar::watch::{SidecarReport, Unreachable};
+use crate::spec::backup::{self, ValidatedBackup};
 use crate::spec::backup_defaults::{BackupDefaults, VolumeProvisioner};
 
 fn at(text: &str) -> Timestamp {
@@ -50,7 +50,15 @@ fn state(status: Option<SidecarStatus>) -> BackupState {
 /// Nothing is wrong but what was reported.
 pub fn reported(seen: SidecarReport) -> BackupState {
     let wanted = DesiredBackup::Valid(Box::new(backup()));
-    BackupState { wanted, seen, error: None, shortage: None, volume_lost: false, refusal: None }
+    BackupState {
+        wanted,
+        seen,
+        error: None,
+        shortage: None,
+        volume_lost: false,
+        refusal: None,
+        spread: SignedDuration::ZERO,
+    }
 }
 
 /// A good backup from this time.
@@ -345,7 +353,13 @@ fn the_log_is_not_behind_for_the_time_of_a_hibernation() {
     let seen = with(report.clone());
     let (_, unhealthy) = reconciled(&healthy, &seen, now());
     let serving_since = |time: &str| json!({"conditions": [{"type": "Available", "status": "True", "reason": "", "message": "", "lastTransitionTime": time}]});
+    let restored_at = |time: &str| {
+        let backup = crate::observe::state::fixture::pinned("u-1", "b");
+        json!({"lastRestore": {"cause": "Recovery", "revision": 5, "time": time, "backup": backup}})
+    };
     for (before, cluster, expected) in [
+        (&healthy, restored_at("2026-11-24T09:59:59Z"), "BackedUp"),
+        (&healthy, restored_at("2026-11-24T09:59:20Z"), "LogBehind"),
         (
             &healthy,
             json!({"hibernation": {"began": "2026-11-24T09:00:00Z", "ending": true}}),

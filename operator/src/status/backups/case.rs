@@ -1,0 +1,116 @@
+//! Gives the judge what only the operator knows, and what a restarted sidecar has forgotten. Pure.
+
+use api::condition::{AVAILABLE, reason, status};
+use api::current::ClusterStatus;
+use api::internal::{Case, LOG_DELAY, Members, Verdict, Writer, judge};
+use api::proof::{Gap, Rule};
+use api::sidecar::SidecarStatus;
+use api::v1beta1::{BackupPolicy, BackupServiceStatus, Phase};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::change_log::has_just_returned;
+use super::{failure, proof};
+use crate::sidecar::state::{BackupState, DesiredBackup};
+
+/// A restarted sidecar is unreachable for seconds, which is not reported.
+const SILENCE: SignedDuration = SignedDuration::from_secs(60);
+
+pub(super) fn verdict(
+    policy: &BackupPolicy,
+    state: &BackupState,
+    after: &ClusterStatus,
+    old: Option<&Condition>,
+    now: Timestamp,
+) -> Verdict {
+    let known = after.backup_service_status.as_ref();
+    let unlisted = || SidecarStatus { unlisted: true, ..SidecarStatus::default() };
+    let mut report = state.seen.status.as_deref().cloned().unwrap_or_else(unlisted);
+    report.failing = report.failing.or_else(|| failure::unrefuted(after));
+    if let Some(copy) = report.protection.as_mut().and_then(|report| report.copy.as_mut()) {
+        copy.behind_since = known.and_then(|it| Some(it.copy.as_ref()?.behind_since.as_ref()?.0));
+    }
+    let members = members(after, old, now);
+    let mut facts = proof::facts(after, policy.suspend);
+    facts.known = obstacles(state, members, now);
+    let last_success = known.and_then(|known| known.last_success.as_ref()).map(|time| time.0);
+    let is_due = !policy.suspend && !matches!(members, Members::Hibernated { .. });
+    let since = last_success.max(old.and_then(|old| awaited_since(old, now))).filter(|_| is_due);
+    let deadline =
+        since.and_then(|since| schedule::internal::deadline(policy, since, state.spread));
+    // A valid policy is all the evidence that `InvalidPolicy` needs.
+    let settled = [reason::NO_BACKUP_YET, reason::INVALID_POLICY];
+    let problem =
+        old.filter(|old| old.status != status::TRUE && !settled.contains(&old.reason.as_str()));
+    let (writer, before) = (Writer::Sidecar(members), problem.map(|old| old.reason.as_str()));
+    judge(Case { report: &report, policy, facts, writer, last_success, deadline, before }, now)
+}
+
+/// From when on the newest backup is too old. Never while backups are suspended.
+pub fn deadline(state: &BackupState, known: Option<&BackupServiceStatus>) -> Option<Timestamp> {
+    let DesiredBackup::Valid(backup) = &state.wanted else { return None };
+    let last = known.filter(|known| !known.suspended)?.last_success.as_ref()?;
+    schedule::internal::deadline(&backup.policy, last.0, state.spread)
+}
+
+/// The first backup, and the first after a suspension, get as much time as any other.
+fn awaited_since(old: &Condition, now: Timestamp) -> Option<Timestamp> {
+    match old.reason.as_str() {
+        reason::SUSPENDED | reason::HIBERNATED => Some(now),
+        reason::NO_BACKUP_YET => Some(old.last_transition_time.0),
+        reason::BACKUP_TOO_OLD => Some(Timestamp::UNIX_EPOCH),
+        _ => None,
+    }
+}
+
+fn members(cluster: &ClusterStatus, old: Option<&Condition>, now: Timestamp) -> Members {
+    if cluster.phase == Some(Phase::Hibernated) {
+        return Members::Hibernated { has_data: cluster.served };
+    }
+    // A restore ends the hibernation before the cluster counts as available again.
+    let is_restored = cluster
+        .last_restore
+        .as_ref()
+        .is_some_and(|last| now.duration_since(last.time.0).abs() < LOG_DELAY);
+    let is_given_up = cluster.restore.is_none()
+        && cluster
+            .conditions
+            .iter()
+            .any(|it| it.type_ == AVAILABLE && it.reason == reason::RESTORING);
+    let is_stopped = is_given_up
+        || is_restored
+        || cluster.hibernation.as_ref().is_some_and(|it| it.ending || cluster.restore.is_some());
+    let was_healthy = old.is_some_and(|condition| condition.status != status::FALSE);
+    if was_healthy && (is_stopped || has_just_returned(cluster, now)) {
+        Members::Returning
+    } else {
+        Members::Running
+    }
+}
+
+/// What keeps the operator from running the sidecar, or from hearing from it.
+fn obstacles(state: &BackupState, members: Members, now: Timestamp) -> Vec<Gap> {
+    let gap = |reason, message, is_reported| {
+        let mut gap = Gap::new(Rule::Current, reason, message);
+        gap.is_reported = is_reported;
+        gap
+    };
+    let error = state
+        .error
+        .as_ref()
+        .map(|it| gap(it.reason(), it.message(), state.lasting_error().is_some()));
+    let refusal = state.refusal.as_ref().map(|words| {
+        let message =
+            format!("Kubernetes refuses to create the pod of the backup sidecar: {words}");
+        gap(reason::FAILED_CREATE, message, true)
+    });
+    let is_needed = members != Members::Hibernated { has_data: false };
+    let silence = state.seen.unreachable.as_ref().filter(|_| is_needed).map(|it| {
+        let message = format!(
+            "the backup sidecar has not answered since {:.0} ({}); check its pod",
+            it.since, it.why
+        );
+        gap(reason::SIDECAR_UNREACHABLE, message, now.duration_since(it.since) > SILENCE)
+    });
+    [error, refusal, silence].into_iter().flatten().collect()
+}
