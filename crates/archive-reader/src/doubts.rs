@@ -24,9 +24,12 @@ impl Reader {
         };
         let doubts = plan.coded_warnings.iter().filter(|it| it.is_doubt()).filter(is_in_scope);
         let doubts: Vec<_> = doubts.map(|doubt| doubt.text.as_str()).collect();
+        // A named backup alone is restored without the change log.
+        let needs_log = plan.target.is_latest() && plan.revision > plan.manifest.revision;
+        let moment = if needs_log { " together with --at latest" } else { "" };
         (!doubts.is_empty()).then(|| {
             format!(
-                "--strict refuses this data: {}. If you do want revision {}, add --uid {} --backup {}",
+                "--strict refuses this data: {}. If you do want revision {}, add --uid {} --backup {}{moment}",
                 doubts.join(". Also, "),
                 plan.revision,
                 plan.archive.uid(),
