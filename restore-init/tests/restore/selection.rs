@@ -87,7 +87,9 @@ async fn a_time_skips_a_backup_that_turns_out_to_be_damaged() {
     backup.add_later(&original).await;
     let flip = |file: &std::path::Path| {
         let mut bytes = fs::read(file).unwrap();
-        bytes[1000] ^= 1;
+        // The middle is random data. Elsewhere, a changed bit may still decode to the same database.
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
         fs::write(file, bytes).unwrap();
     };
     let snapshots = backup.folder.path().join("v1/orchard/quince/0e1f-77/snapshots");
