@@ -13,33 +13,33 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 use kube::CustomResourceExt;
 use serde_json::json;
 
+use crate::cluster::ClusterSpec;
 use crate::current::ClusterStatus;
 use crate::v1beta1::{Backup, Cluster, EtcdRestore, rules};
 
-/// Makes kube generate the schema of today's status, which the released root type lacks.
+/// Makes kube generate the schema of today's spec and status, which the released root type lacks.
 #[derive(
     Clone, Debug, serde::Serialize, serde::Deserialize, kube::CustomResource, schemars::JsonSchema,
 )]
-#[kube(
-    group = "etcd.coreos.com",
-    version = "v1beta1",
-    kind = "StatusOnly",
-    status = "ClusterStatus"
-)]
-struct EmptySpec {}
+#[kube(group = "etcd.coreos.com", version = "v1beta1", kind = "Today", status = "ClusterStatus")]
+#[serde(transparent)]
+#[schemars(description = "The desired state of the cluster.")]
+struct TodaysSpec {
+    spec: ClusterSpec,
+}
 
-/// The definition of [`crate::current::Cluster`].
+/// The definition of [`crate::cluster::Cluster`].
 pub fn cluster() -> CustomResourceDefinition {
-    let (mut crd, mut current) = (Cluster::crd(), StatusOnly::crd());
-    if let Some((released, current)) = status_of(&mut crd).zip(status_of(&mut current)) {
-        std::mem::swap(released, current);
+    let (mut crd, mut today) = (Cluster::crd(), Today::crd());
+    if let Some((root, today)) = root_of(&mut crd).zip(root_of(&mut today)) {
+        root.properties = today.properties.take();
+        root.x_kubernetes_validations = Some(rules::cluster().map(ValidationRule::from).collect());
     }
     corrected(crd)
 }
 
-fn status_of(crd: &mut CustomResourceDefinition) -> Option<&mut JSONSchemaProps> {
-    let schema = crd.spec.versions.first_mut()?.schema.as_mut()?;
-    schema.open_api_v3_schema.as_mut()?.properties.as_mut()?.get_mut("status")
+fn root_of(crd: &mut CustomResourceDefinition) -> Option<&mut JSONSchemaProps> {
+    crd.spec.versions.first_mut()?.schema.as_mut()?.open_api_v3_schema.as_mut()
 }
 
 /// The definition of [`Backup`].

@@ -9,6 +9,7 @@
 mod compat;
 
 pub mod annotations;
+pub mod cluster;
 pub mod condition;
 pub mod corruption;
 pub mod current;

@@ -4,7 +4,7 @@ mod external;
 
 use anyhow::{Result, bail};
 use api::annotations;
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::drill::{COPY, DrillResult, FIRST};
 use api::v1beta1::{DrillStatus, Phase};
 use jiff::SignedDuration;

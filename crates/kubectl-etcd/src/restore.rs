@@ -8,8 +8,8 @@ mod source;
 mod users;
 
 use anyhow::{Result, bail};
+use api::cluster::Cluster;
 use api::condition;
-use api::current::Cluster;
 use api::users::UsersAndRoles;
 use api::v1beta1::{EtcdRestore, EtcdRestorePhase, Phase};
 use kube::ResourceExt;

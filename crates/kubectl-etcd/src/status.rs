@@ -7,8 +7,9 @@ mod tests;
 mod text;
 
 use anyhow::Result;
+use api::cluster::Cluster;
 use api::condition::{self, reason};
-use api::current::{Cluster, ClusterStatus, DroppedChanges};
+use api::current::{ClusterStatus, DroppedChanges};
 use api::v1beta1::{BackupServiceStatus, Health, MemberStatus, Phase};
 use console::style;
 use jiff::Timestamp;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use api::annotations;
+use api::cluster::Cluster;
 use api::corruption::NamedMember;
-use api::current::Cluster;
 use api::sidecar::BackupOrder;
 use kube::Client;
 use serde_json::json;

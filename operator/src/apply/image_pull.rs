@@ -111,7 +111,7 @@ mod tests {
     fn current(pulls: &[u32]) -> ClusterState {
         let object = json!({"apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
             "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"}, "spec": {"size": 3}});
-        let cluster: api::current::Cluster = serde_json::from_value(object).unwrap();
+        let cluster: api::cluster::Cluster = serde_json::from_value(object).unwrap();
         let tolerations = json!([{"key": "etcd", "operator": "Exists", "effect": "NoExecute"}]);
         let spec = json!({"nodeName": "n1", "priorityClassName": "high", "tolerations": tolerations,
             "containers": []});

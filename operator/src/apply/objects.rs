@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::annotations;
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::labels::{self, COMPONENT_MEMBER as MEMBER};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

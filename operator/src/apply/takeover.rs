@@ -11,7 +11,7 @@ pub(crate) mod tests;
 
 use std::collections::BTreeSet;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::{annotations, labels};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Client, ResourceExt};

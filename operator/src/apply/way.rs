@@ -5,7 +5,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Client, ResourceExt};

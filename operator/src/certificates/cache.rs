@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use api::cluster::{Cluster, ClusterSpec, TlsPolicy};
 use api::condition::{BACKUP_HEALTHY, TLS_READY, reason, status};
-use api::current::Cluster;
-use api::v1beta1::{AuthPolicy, ClusterSpec, JwtPolicy, ServicePolicy, TlsPolicy};
+use api::v1beta1::{AuthPolicy, JwtPolicy, ServicePolicy};
 use etcd::User;
 use jiff::{SignedDuration, Timestamp};
 use kube::{Client, ResourceExt};

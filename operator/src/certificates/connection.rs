@@ -147,7 +147,7 @@ fn url(cluster: &ValidatedCluster, reach: &UrlScheme) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::current::Cluster;
+    use api::cluster::Cluster;
     use http::StatusCode;
     use serde_json::json;
 

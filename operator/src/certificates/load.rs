@@ -1,6 +1,6 @@
 //! Reads what the Secrets of a cluster hold. With `TLS: {auto: {}}`, certificates that are missing or due are issued.
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::{AuthPolicy, StaticTls};
 use api::{annotations, objects};
 use etcd::User;

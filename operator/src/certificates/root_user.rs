@@ -90,7 +90,7 @@ fn fingerprint(secret: &Secret) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::current::Cluster;
+    use api::cluster::Cluster;
     use serde_json::json;
 
     use super::*;

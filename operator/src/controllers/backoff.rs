@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::Phase;
 use planner::Requeue;
 

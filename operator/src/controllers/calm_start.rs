@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::Phase;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use api::cluster::Cluster;
 use api::condition::{TLS_READY, reason};
-use api::current::Cluster;
 use jiff::Timestamp;
 use kube::runtime::reflector::{ObjectRef, Store};
 use planner::{Circumstances, Plan, UnusableCertificates};

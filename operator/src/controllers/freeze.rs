@@ -2,8 +2,8 @@
 //!
 //! This is no step of a plan, since whatever keeps the copy from serving may also keep steps from being taken.
 
+use api::cluster::Cluster;
 use api::condition::{DEGRADED, reason};
-use api::current::Cluster;
 use api::finalizers::ADOPTION;
 use api::v1beta1::FrozenSource;
 use jiff::{SignedDuration, Timestamp};

@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use api::current::{Cluster, ClusterStatus};
+use api::cluster::Cluster;
+use api::current::ClusterStatus;
 use kube::Client;
 
 use crate::error::Error;

@@ -130,7 +130,7 @@ pub const LONGEST_NOTE: usize = 1024;
 
 #[cfg(test)]
 mod tests {
-    use api::current::Cluster;
+    use api::cluster::Cluster;
     use serde_json::{Value, json};
 
     use super::*;

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::labels;
 use api::v1beta1::{Backup, EtcdRestore};
 use futures::{Stream, StreamExt, future, stream};

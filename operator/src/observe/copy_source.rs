@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::{AdoptPolicy, FrozenSource};
 use etcd::{AlarmKind, Login, MemberClient, MemberList, MemberStatus};
 use kube::{Client, ResourceExt};

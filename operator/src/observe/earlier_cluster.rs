@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use api::cluster::Cluster;
 use api::condition::reason;
-use api::current::Cluster;
 use api::objects::data_claim;
 use api::{annotations, condition, labels};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::{EtcdRestore, EtcdRestorePhase};
 use jiff::{SignedDuration, Timestamp};
 use kube::runtime::reflector::ObjectRef;

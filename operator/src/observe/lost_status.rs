@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::objects;
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;

@@ -61,7 +61,7 @@ pub mod votes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::labels;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;

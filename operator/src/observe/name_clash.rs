@@ -7,8 +7,8 @@
 
 use std::collections::BTreeSet;
 
+use api::cluster::Cluster;
 use api::condition::{self, reason};
-use api::current::Cluster;
 use api::objects::{self, Kind};
 use k8s_openapi::api::core::v1::Service;
 use kube::runtime::reflector::{ObjectRef, Store};

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::AdoptMode;
 use etcd::{MemberClient, MemberId, MemberList};
 use futures::future::join_all;

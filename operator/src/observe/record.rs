@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::current::{Cluster, ClusterStatus};
+use api::cluster::Cluster;
+use api::current::ClusterStatus;
 use api::v1beta1::{MemberStatus, OldMemberStatus, Role};
 use etcd::{ClusterId, MemberId};
 use planner::names::ClusterName;

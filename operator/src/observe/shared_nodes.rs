@@ -234,7 +234,7 @@ mod tests {
 
     /// Members 0 and 1 are on node a, member 2 on node b. The pod of member 0 has these annotations.
     fn current(annotations: &Value) -> ClusterState {
-        let cluster: api::current::Cluster = serde_json::from_value(json!({
+        let cluster: api::cluster::Cluster = serde_json::from_value(json!({
             "metadata": {"name": "kv", "namespace": "shop", "uid": "u-1"}, "spec": {"size": 3},
         }))
         .unwrap();

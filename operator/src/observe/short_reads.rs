@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::{MemberStatus, Role};
 use k8s_openapi::api::core::v1::Pod;
 use planner::names::ClusterName;

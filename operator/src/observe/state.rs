@@ -6,7 +6,7 @@ pub(crate) mod fixture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::labels;
 use api::labels::COMPONENT_MEMBER as MEMBER;
 use api::v1beta1::EtcdRestore;

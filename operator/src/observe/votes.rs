@@ -15,7 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use etcd::{ClusterId, MemberClient, MemberId, MemberList};
 use futures::future::join_all;
 use planner::Record;

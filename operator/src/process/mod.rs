@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::Backup;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};

@@ -1,6 +1,6 @@
 //! The last pod template in which all members were healthy. The status keeps it for a rollback.
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use planner::{MemberRevision, Observed, Phase};
 use serde_json::Value;
 

@@ -63,8 +63,8 @@ pub fn merged(
 /// deletion of the `Cluster`, since that needs rights on finalizers.
 fn owner(cluster: &ValidatedCluster) -> OwnerReference {
     OwnerReference {
-        api_version: api::current::Cluster::api_version(&()).into_owned(),
-        kind: api::current::Cluster::kind(&()).into_owned(),
+        api_version: api::cluster::Cluster::api_version(&()).into_owned(),
+        kind: api::cluster::Cluster::kind(&()).into_owned(),
         name: cluster.name.name.clone(),
         uid: cluster.uid.clone(),
         controller: Some(true),

@@ -1,6 +1,6 @@
 //! The owner of the objects of a cluster.
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::labels;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::Resource;

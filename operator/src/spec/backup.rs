@@ -3,7 +3,7 @@
 //! The API server has checked the schema. The errors here depend on the operator's flags. They do not stop the
 //! cluster: the condition `BackupHealthy` has their message.
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::objects;
 use api::sidecar::store_identity;
 use api::v1beta1::{BackupPolicy, CopyPolicy, S3Source, StorageType};

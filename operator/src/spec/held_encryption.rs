@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::EncryptionPolicy;
 
 /// The encryption that the sidecar keeps for now.

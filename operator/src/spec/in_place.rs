@@ -1,7 +1,8 @@
 //! Validates an `EtcdRestore`, and reads the restores in place that a cluster has recorded. Pure.
 
-use api::current::{Cluster, ClusterStatus};
-use api::v1beta1::{Backup, EtcdRestore, EtcdRestorePhase, InPlaceRestoreStatus, RestorePolicy};
+use api::cluster::{Cluster, RestorePolicy};
+use api::current::ClusterStatus;
+use api::v1beta1::{Backup, EtcdRestore, EtcdRestorePhase, InPlaceRestoreStatus};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
@@ -87,13 +88,11 @@ pub fn key_secret(cluster: &Cluster, request: &EtcdRestore) -> Option<KeySecret>
 /// The cluster as if it were created from the requested data.
 fn as_new(cluster: &Cluster, request: &EtcdRestore) -> Cluster {
     let (mut new, spec) = (cluster.clone(), request.spec.clone());
-    new.spec.restore = Some(RestorePolicy {
-        backup_cluster_name: Some(spec.cluster_name),
-        backup: spec.backup,
-        location: spec.location,
-        target: spec.target,
-        key_secret: spec.key_secret,
-        ..RestorePolicy::default()
-    });
+    let restore = new.spec.restore.insert(RestorePolicy::default());
+    restore.backup_cluster_name = Some(spec.cluster_name);
+    restore.backup = spec.backup;
+    restore.location = spec.location;
+    restore.target = spec.target;
+    restore.key_secret = spec.key_secret;
     new
 }

@@ -20,11 +20,10 @@ pub mod tls;
 
 use std::collections::BTreeMap;
 
+use api::cluster::{Cluster, ClusterSpec};
 use api::condition::reason;
-use api::current::Cluster;
 use api::v1beta1::{
-    AdoptMode, ClaimSpec, ClusterSpec, EtcdPolicy, PodPolicy, QuorumLossPolicy, ServicePolicy,
-    StoragePolicy,
+    AdoptMode, ClaimSpec, EtcdPolicy, PodPolicy, QuorumLossPolicy, ServicePolicy, StoragePolicy,
 };
 use api::{image, objects};
 use kube::ResourceExt;

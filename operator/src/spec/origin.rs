@@ -1,8 +1,8 @@
 //! Where the data of a new cluster came from, and whether it is still being compared with its stores. Pure.
 
-use api::current::Cluster;
+use api::cluster::{Cluster, RestorePolicy};
 use api::later::Origin;
-use api::v1beta1::{RestoreCause, RestorePolicy};
+use api::v1beta1::RestoreCause;
 use api::{annotations, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -48,7 +48,7 @@ pub fn start(cluster: &Cluster, uid_in: impl Fn(&str) -> Option<String>) -> Star
             origin.cluster_uid = uid_in(&last.backup.location);
             origin.backup = Some(last.backup.id.clone());
             origin.revision = last.up_to.unwrap_or(last.backup.revision);
-            origin.chosen = cluster.spec.restore.clone().filter(is_chosen);
+            origin.chosen = cluster.spec.restore.clone().filter(is_chosen).map(|it| it.released());
             origin.wants_latest = wants_latest(cluster);
         }
         (Some(_), _) => return Start::Forgotten,

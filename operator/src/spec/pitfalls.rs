@@ -2,8 +2,9 @@
 //!
 //! Earlier releases accepted them, so admission cannot refuse them: a cluster could not be created again from Git.
 
+use api::cluster::Cluster;
 use api::condition::{self, reason};
-use api::current::{Cluster, ClusterStatus};
+use api::current::ClusterStatus;
 use api::v1beta1::{RestoreCause, StorageType};
 use api::{annotations, quantity};
 use jiff::{SignedDuration, Timestamp};

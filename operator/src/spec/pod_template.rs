@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::{EtcdPolicy, PodPolicy};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

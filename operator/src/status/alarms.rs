@@ -111,8 +111,9 @@ pub(crate) mod tests {
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
+    use api::cluster::Cluster;
     use api::condition;
-    use api::current::{Cluster, ClusterStatus};
+    use api::current::ClusterStatus;
     use etcd::{MemberId, MemberStatus};
     use planner::{Membership, Observed, Phase, Plan, Record, Requeue};
     use serde_json::json;

@@ -6,8 +6,9 @@
 #[cfg(test)]
 mod tests;
 
+use api::cluster::Cluster;
 use api::condition::{LATER_DATA, reason, status};
-use api::current::{Cluster, ClusterStatus, LaterRecord, legacy};
+use api::current::{ClusterStatus, LaterRecord, legacy};
 use api::export_command::{NOTED_KEY_ID, export_command};
 use api::later::{Comparison, LaterArchive};
 use api::v1beta1::{ClaimSource, EtcdRestore, RestoreLocation, StorageType};

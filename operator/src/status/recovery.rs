@@ -232,7 +232,7 @@ mod tests {
 
     /// A restored member with this component label, in a cluster with this record of a restore.
     fn restored(component: &str, restore: &serde_json::Value) -> ClusterState {
-        let cluster: api::current::Cluster = serde_json::from_value(serde_json::json!({
+        let cluster: api::cluster::Cluster = serde_json::from_value(serde_json::json!({
             "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"},
             "spec": {"size": 1},
             "status": {"served": true, "restore": restore, "memberStatuses":

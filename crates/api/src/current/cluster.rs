@@ -1,4 +1,4 @@
-//! The root type. kube derives only one for each spec, so this one takes its names from that.
+//! The root type with today's status and the exhaustive spec. Today's code uses [`crate::cluster::Cluster`].
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;

@@ -1,4 +1,4 @@
-//! The `Cluster` with all fields of today's CRD.
+//! The status of a `Cluster`, with all fields of today's CRD.
 //!
 //! [`crate::v1beta1::ClusterStatus`] is exhaustive, so it cannot grow. The copies here describe the same API version,
 //! and can. All other types are those of [`crate::v1beta1`].

@@ -14,9 +14,7 @@ use super::stores::{AzureSource, GcsSource, S3Source, StorageType};
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::RESTORE)))]
 pub struct RestorePolicy {
-    /// The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had
-    /// the name in this namespace, the one that existed at the target is used, or else the last one. If the last one
-    /// has less history than an earlier one, the restore waits until you choose one with location.uid.
+    /// The cluster whose newest backup is restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -24,39 +22,29 @@ pub struct RestorePolicy {
     )]
     pub backup_cluster_name: Option<String>,
 
-    /// The store of that backup: PersistentVolume or S3, the same as backup.storageType. The field is ignored if backup
-    /// or location is set.
+    /// The store of that backup: PersistentVolume or S3, the same as backup.storageType.
     #[serde(default)]
     pub storage_type: StorageType,
 
-    /// Name of a Backup in this namespace. Only that backup is restored.
+    /// Name of a Backup in this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub backup: Option<String>,
 
-    /// A location with backups. The Cluster and its Backup objects do not have to exist any more.
+    /// A location with backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<RestoreLocation>,
 
-    /// The revision or time to restore. Default: the newest.
-    ///
-    /// If that moment is not stored, the last restorable one before it is used. Cannot be combined with backup. A
-    /// time in the future stays refused until you change the spec.
+    /// The revision or time to restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<RestoreTarget>,
 
-    /// A Secret with the key file of the encrypted backups, under key.txt. Default: the key of spec.backup.encryption,
-    /// if that is set. An empty string means that the backups are not encrypted.
+    /// A Secret with the key file of the encrypted backups, under key.txt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub key_secret: Option<String>,
 
-    /// Continue from the backup's own revision. By default the revision is raised by more than a billion, so that a
-    /// client that remembers an old revision does not miss changes. Set this only for a copy that no client of the old
-    /// cluster will use.
-    ///
-    /// With true, an old watch receives nothing until etcd reaches its revision, and a Kubernetes API server keeps
-    /// serving objects that were lost.
+    /// Continue from the backup's own revision.
     #[serde(default)]
     pub keep_revisions: bool,
 }

@@ -27,6 +27,12 @@ pub(crate) use self::service::*;
 pub(crate) use self::storage::*;
 pub(crate) use self::tls::*;
 
+/// The rules at the root of today's CRD. Only these may name fields that the exhaustive types lack.
+pub(crate) fn cluster() -> impl Iterator<Item = Rule> {
+    let general = [NAME, VERSION_STAYS_UP, ONE_TOKEN_SETTING, JWT_STAYS, TOKEN_VARIABLE_STAYS];
+    general.into_iter().chain([TLS_STAYS, STORAGE_STAYS, VOLUMES_STAY])
+}
+
 /// `metadata.name`, checked at the root: CEL sees it nowhere else. A DNS label, because members'
 /// host names and services are made of it; 48 as in [`crate::objects::CLUSTER_NAME_MAX`].
 pub(crate) const NAME: Rule = Rule {

@@ -11,21 +11,10 @@ use super::rules;
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::TLS)))]
 pub struct TlsPolicy {
     /// Certificates that you issue and renew, in Secrets.
-    ///
-    /// One self-signed certificate can serve for all three Secrets if you also put it under ca.crt. The reason
-    /// CertificateEnding appears three weeks before a certificate expires, or in the last quarter of a lifetime under
-    /// three months. Members that were created on etcd 3.5 get new pods once all of them run 3.6.
     #[serde(rename = "static", default, skip_serializing_if = "Option::is_none")]
     pub static_tls: Option<StaticTls>,
 
-    /// Certificates that the operator generates and renews: set auto: {}. The client certificate is in the Secret
-    /// CLUSTER-client-tls, as ca.crt, tls.crt and tls.key.
-    ///
-    /// The other Secrets are CLUSTER-peer-ca and CLUSTER-client-ca (the CAs, each with its successor),
-    /// CLUSTER-peer-tls and CLUSTER-server-tls (the members), and CLUSTER-operator-tls (etcd's user root). The server
-    /// certificate names the Service, the members, service.names, localhost, 127.0.0.1 and ::1. Certificates last a
-    /// year, and CAs ten years. Both are replaced after two thirds of that time. Members that do not trust a new CA
-    /// yet get new pods first.
+    /// Certificates that the operator generates and renews: set auto: {}.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto: Option<AutoTls>,
 }

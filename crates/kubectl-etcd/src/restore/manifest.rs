@@ -1,10 +1,8 @@
 //! The object that a restore creates.
 
 use anyhow::{Result, bail};
-use api::current::Cluster;
-use api::v1beta1::{
-    ClusterSpec, EtcdRestore, EtcdRestoreSpec, RestoreLocation, RestorePolicy, RestoreTarget,
-};
+use api::cluster::{Cluster, ClusterSpec};
+use api::v1beta1::{EtcdRestore, EtcdRestoreSpec, RestoreLocation, RestorePolicy, RestoreTarget};
 use api::{objects, restored};
 use kube::ResourceExt;
 

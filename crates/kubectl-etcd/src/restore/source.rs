@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::objects::CLUSTER_NAME_MAX;
 use api::v1beta1::Backup;
 use kube::ResourceExt;

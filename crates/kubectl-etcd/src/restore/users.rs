@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::users::UsersAndRoles;
 
 use crate::kubernetes::Kubernetes;

@@ -1,7 +1,7 @@
 //! What to keep with the escrow key: the ID of the backup key, and the command that rebuilds the cluster.
 
+use api::cluster::Cluster;
 use api::condition::{LATER_DATA, reason, status};
-use api::current::Cluster;
 use api::drill::{COPY, FIRST};
 use api::export_command::export_command;
 use kube::ResourceExt;

@@ -1,4 +1,4 @@
-use api::current::Cluster;
+use api::cluster::Cluster;
 
 use super::*;
 use crate::spec::validate;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::selection::Purpose;
 use api::v1beta1::{EtcdRestore, SelectedData};
 use jiff::{SignedDuration, Timestamp};

@@ -1,7 +1,7 @@
 //! The source of a restore in place. The data is checked before the cluster is touched. It is needed once more if the
 //! restored cluster loses everything before it has a backup of its own.
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::{Backup, EtcdRestore, InPlaceRestoreStatus};
 use kube::runtime::reflector::ObjectRef;
 use planner::{RestoreSource, is_all_lost};

@@ -17,7 +17,7 @@ mod selection;
 
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::labels;
 use api::selection::Purpose;
 use api::v1beta1::{LastRestoreStatus, PinnedBackup, RestoreCause, RestoreLocation};

@@ -13,7 +13,7 @@ pub(crate) mod tests;
 
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::sidecar::store_identity;
 use api::{finalizers, objects};
 use k8s_openapi::api::apps::v1::Deployment;

@@ -1,6 +1,6 @@
 //! Steps of a hibernation.
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use kube::{Api, ResourceExt};
 use planner::Hibernation;
 

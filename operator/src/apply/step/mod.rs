@@ -22,7 +22,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api::annotations;
-use api::current::{Cluster, ClusterStatus};
+use api::cluster::Cluster;
+use api::current::ClusterStatus;
 use kube::{Client, ResourceExt};
 use planner::{PodData, RecordChange, Step};
 

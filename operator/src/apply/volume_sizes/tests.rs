@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use http::{Request, Response, StatusCode};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::client::Body;

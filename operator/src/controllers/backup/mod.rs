@@ -8,7 +8,7 @@ pub mod unfinished;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::sidecar::{BackupOrder, BackupRequest, store_identity};
 use api::v1beta1::{Backup, BackupPhase, BackupStatus, Phase};
 use api::{annotations, finalizers};

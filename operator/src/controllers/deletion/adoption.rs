@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::finalizers;
 use jiff::SignedDuration;
 use kube::ResourceExt;

@@ -14,7 +14,7 @@ pub(crate) mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::finalizers;
 use api::sidecar::{BackupOrder, store_identity};
 use api::v1beta1::{FinalBackupStatus, Phase};

@@ -6,7 +6,7 @@ pub mod next_step;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::sidecar::BackupOrder;
 use api::v1beta1::{EtcdRestore, EtcdRestorePhase, EtcdRestoreStatus};
 use kube::ResourceExt;

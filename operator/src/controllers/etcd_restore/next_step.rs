@@ -3,7 +3,8 @@
 #[cfg(test)]
 mod tests;
 
-use api::current::{Cluster, ClusterStatus};
+use api::cluster::Cluster;
+use api::current::ClusterStatus;
 use api::objects;
 use api::v1beta1::{
     EtcdRestore, EtcdRestorePhase as Phase, EtcdRestoreStatus, InPlaceRestoreStatus,

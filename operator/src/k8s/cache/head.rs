@@ -1,6 +1,6 @@
 //! What is known of a cached object without parsing it.
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::labels;
 use api::v1beta1::Backup;
 use k8s_openapi::api::apps::v1::Deployment;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::v1beta1::AdoptMode;
 use etcd::{Member, MemberList};
 use kube::ResourceExt;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::v1beta1::TlsPolicy;
+use api::cluster::TlsPolicy;
 use etcd::{Endpoint, Member, Tls};
 use kube::Client;
 use tokio::net::TcpStream;

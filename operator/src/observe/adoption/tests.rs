@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use etcd::{ClusterId, Member, MemberId, MemberList, MemberStatus};
 use serde_json::json;
 

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use etcd::MemberId;
 use planner::names::ClusterName;
 use planner::{MemberVolume, Observed, Record, RecordedMember};

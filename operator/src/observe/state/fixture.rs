@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use k8s_openapi::api::core::v1::Node;
 use planner::Observed;
 use serde_json::{Value, json};

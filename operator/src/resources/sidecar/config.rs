@@ -1,6 +1,6 @@
 //! The configuration file of a sidecar.
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::sidecar::{ClusterIdentity, SidecarConfig};
 use api::v1beta1::{BackupPolicy, RestoreCause};
 use api::{objects, ports};

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use api::cluster::ClusterSpec;
 use api::saved::SavedSecret;
-use api::v1beta1::ClusterSpec;
 use api::{labels, objects};
 use k8s_openapi::api::core::v1::{PodAffinity, PodAffinityTerm, WeightedPodAffinityTerm};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -62,6 +62,7 @@ impl IncludedSecret {
     /// All of them; none without `includeSecrets`.
     pub fn all(cluster: &str, spec: &ClusterSpec, backup: &ValidatedBackup) -> Vec<Self> {
         let is_wanted = backup.policy.encryption.as_ref().is_some_and(|it| it.include_secrets);
+        let spec = &spec.released();
         let one = |it: SavedSecret| {
             Some(Self { name: it.name(cluster, spec)?, entries: it.entries(spec) })
         };

@@ -1,6 +1,6 @@
 //! The objects as they are sent, whole: a change of one line must be seen and meant.
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use api::sidecar::ClusterIdentity;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Affinity, ConfigMap, Service};

@@ -8,7 +8,7 @@ pub mod refusals;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::current::Cluster;
+use api::cluster::Cluster;
 use futures::future::LocalBoxFuture;
 use http::{Method, Request, Response, StatusCode};
 use kube::Client;

@@ -1,0 +1,92 @@
+//! `spec.restore`.
+
+use serde::{Deserialize, Serialize};
+
+#[cfg(feature = "crd")]
+use crate::v1beta1::rules;
+use crate::v1beta1::{self, RestoreLocation, RestoreTarget, StorageType};
+
+/// The backup that a new cluster starts from. Changes take effect until clients reach the cluster. Keep this field
+/// until the cluster has its own backup. Set one of backupClusterName, backup and location.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::RESTORE)))]
+#[non_exhaustive]
+pub struct RestorePolicy {
+    /// The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had
+    /// the name in this namespace, the one that existed at the target is used, or else the last one. If the last one
+    /// has less history than an earlier one, the restore waits until you choose one with location.uid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(max = 48), extend("x-kubernetes-validations" = rules::BACKUP_CLUSTER_NAME))
+    )]
+    pub backup_cluster_name: Option<String>,
+
+    /// The store of that backup: PersistentVolume or S3, the same as backup.storageType. The field is ignored if backup
+    /// or location is set.
+    #[serde(default)]
+    pub storage_type: StorageType,
+
+    /// Name of a Backup in this namespace. Only that backup is restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
+    pub backup: Option<String>,
+
+    /// A location with backups. The Cluster and its Backup objects do not have to exist any more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub location: Option<RestoreLocation>,
+
+    /// The revision or time to restore. Default: the newest.
+    ///
+    /// If that moment is not stored, the last restorable one before it is used. Cannot be combined with backup. A
+    /// time in the future stays refused until you change the spec.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<RestoreTarget>,
+
+    /// A Secret with the key file of the encrypted backups, under key.txt. Default: the key of spec.backup.encryption,
+    /// if that is set. An empty string means that the backups are not encrypted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
+    pub key_secret: Option<String>,
+
+    /// Continue from the backup's own revision. By default the revision is raised by more than a billion, so that a
+    /// client that remembers an old revision does not miss changes. Set this only for a copy that no client of the old
+    /// cluster will use.
+    ///
+    /// With true, an old watch receives nothing until etcd reaches its revision, and a Kubernetes API server keeps
+    /// serving objects that were lost.
+    #[serde(default)]
+    pub keep_revisions: bool,
+
+    /// What happens if no store holds anything under this cluster's name: StartEmpty or Wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_no_backup: Option<IfNoBackup>,
+}
+
+/// What a new cluster does if its stores hold nothing under its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub enum IfNoBackup {
+    /// It starts without data.
+    StartEmpty,
+    /// It waits for a backup.
+    Wait,
+}
+
+impl RestorePolicy {
+    /// The exhaustive type of the same name, which lacks the newer fields.
+    pub fn released(&self) -> v1beta1::RestorePolicy {
+        v1beta1::RestorePolicy {
+            backup_cluster_name: self.backup_cluster_name.clone(),
+            storage_type: self.storage_type,
+            backup: self.backup.clone(),
+            location: self.location.clone(),
+            target: self.target.clone(),
+            key_secret: self.key_secret.clone(),
+            keep_revisions: self.keep_revisions,
+        }
+    }
+}

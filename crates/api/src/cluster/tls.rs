@@ -1,0 +1,61 @@
+//! `spec.TLS`.
+
+use serde::{Deserialize, Serialize};
+
+#[cfg(feature = "crd")]
+use crate::v1beta1::rules;
+use crate::v1beta1::{self, AutoTls, StaticTls};
+
+/// Where certificates come from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::TLS)))]
+#[non_exhaustive]
+pub struct TlsPolicy {
+    /// Certificates that you issue and renew, in Secrets.
+    ///
+    /// One self-signed certificate can serve for all three Secrets if you also put it under ca.crt. The reason
+    /// CertificateEnding appears three weeks before a certificate expires, or in the last quarter of a lifetime under
+    /// three months. Members that were created on etcd 3.5 get new pods once all of them run 3.6.
+    #[serde(rename = "static", default, skip_serializing_if = "Option::is_none")]
+    pub static_tls: Option<StaticTls>,
+
+    /// Certificates that the operator generates and renews: set auto: {}. The client certificate is in the Secret
+    /// CLUSTER-client-tls, as ca.crt, tls.crt and tls.key.
+    ///
+    /// The other Secrets are CLUSTER-peer-ca and CLUSTER-client-ca (the CAs, each with its successor),
+    /// CLUSTER-peer-tls and CLUSTER-server-tls (the members), and CLUSTER-operator-tls (etcd's user root). The server
+    /// certificate names the Service, the members, service.names, localhost, 127.0.0.1 and ::1. Certificates last a
+    /// year, and CAs ten years. Both are replaced after two thirds of that time. Members that do not trust a new CA
+    /// yet get new pods first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto: Option<AutoTls>,
+
+    /// Whether the client port also serves plain HTTP: Allow or Refuse. Default: Refuse. Set Allow to add TLS to a
+    /// running cluster, move the clients to TLS, and then set Refuse, which replaces the members one at a time.
+    ///
+    /// Allow is only for migrating: plain clients need no certificate, and members talk to each other without TLS.
+    /// Once all members refuse plain clients, Allow takes effect only if you also set the annotation
+    /// etcd.coreos.com/allow-plain-clients to the Cluster's UID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plain_clients: Option<PlainClients>,
+}
+
+/// Whether the client port also serves plain HTTP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub enum PlainClients {
+    /// It serves HTTP and HTTPS.
+    Allow,
+    /// It serves only HTTPS.
+    Refuse,
+}
+
+impl TlsPolicy {
+    /// The exhaustive type of the same name, which lacks the newer fields.
+    pub fn released(&self) -> v1beta1::TlsPolicy {
+        v1beta1::TlsPolicy { static_tls: self.static_tls.clone(), auto: self.auto.clone() }
+    }
+}
