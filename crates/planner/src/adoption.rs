@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 
 use crate::cluster_view::ClusterView;
 use crate::desired::OldMembers;
-use crate::observed::{Member, Observed, PodState};
+use crate::observed::{Member, Observed, PodState, quorum};
 use crate::plan::{Decision, Phase, Plan, RecordChange, Requeue, Step};
 use crate::rollout::members::has_caught_up;
 
@@ -46,18 +46,13 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     }
     let mut old: Vec<&Member> = view.all().filter(|member| view.is_old(member)).collect();
     if !is_complete(view) {
-        return Ok(None);
+        return quorum_warning(view, &old).map_or(Ok(None), Err);
     }
     // One that does not answer is the first to go.
     old.sort_by_key(|member| (member.healthy, member.id));
     let (Some(member), Some(leader)) = (old.first(), view.members.leader) else { return Ok(None) };
     if view.desired.adopts == Some(OldMembers::Stay) {
-        let names = old.iter().map(|member| view.name(member)).collect::<Vec<_>>().join(", ");
-        return Err(format!(
-            "all {} new members are voting alongside {names}: set spec.adopt.removeOldMembers to true to remove the \
-             old ones, or delete this Cluster to go back",
-            view.desired.size
-        ));
+        return Err(advice_while_old_members_stay(view, &old));
     }
     if let Some(leads) = old.iter().find(|member| member.id == leader) {
         let Some((next, number)) = view.next_leader(leads) else { return Ok(None) };
@@ -70,6 +65,39 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     }
     let why = format!("removing {name}: all new members are voting");
     Ok(Some((Step::RemoveOldMember { id: member.id }, why)))
+}
+
+/// Warns if the new members have no quorum on their own. A chart may delete the old ones when its clients move.
+fn quorum_warning(view: &ClusterView<'_>, old: &[&Member]) -> Option<String> {
+    let voters = view.voters().count();
+    let new = view.managed().filter(|member| !member.learner && view.is_healthy(member)).count();
+    (!old.is_empty() && new < quorum(voters)).then(|| {
+        format!(
+            "the old members are needed for a quorum, because healthy new members have {new} of {voters} votes: keep \
+             the old ones running"
+        )
+    })
+}
+
+/// What the user can do once all new members vote.
+fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> String {
+    let size = view.desired.size;
+    let names = old.iter().map(|member| view.name(member)).collect::<Vec<_>>().join(", ");
+    let old_voters = old.iter().filter(|member| !member.learner).count();
+    let healthy = old.iter().filter(|member| !member.learner && member.healthy).count();
+    // Otherwise the new members may hold the only copy of the data.
+    let way_back =
+        if healthy >= quorum(old_voters) { ", or delete this Cluster to go back" } else { "" };
+    let advice = format!(
+        "all {size} new members are voting alongside {names}: set spec.adopt.removeOldMembers to true to remove the \
+         old ones{way_back}"
+    );
+    match quorum_warning(view, old) {
+        Some(warning) => {
+            format!("{warning}, or first raise spec.size above {old_voters}; {advice}")
+        }
+        None => advice,
+    }
 }
 
 /// What to check if a learner gets no data from old members. The leader sends its snapshot to the learner's name, and

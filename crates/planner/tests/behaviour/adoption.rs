@@ -141,6 +141,39 @@ fn the_old_members_stay_until_a_person_has_looked() {
     }
 }
 
+/// As many new members as the spec asks for, beside three old ones that stay.
+fn staying(new: u32) -> Cluster {
+    let mut cluster = beside(new).size(usize::try_from(new).unwrap());
+    cluster.desired.adopts = Some(OldMembers::Stay);
+    cluster
+}
+
+#[test]
+fn the_status_says_while_the_old_members_are_needed_for_a_quorum() {
+    let needed = "the old members are needed for a quorum";
+    let half = staying(3).waits();
+    for words in [needed, "3 of 6 votes", "raise spec.size above 3"] {
+        assert!(half.contains(words), "{half}");
+    }
+    let majority = staying(4).waits();
+    assert!(!majority.contains(needed), "{majority}");
+    let one_down = staying(4).down(FIRST + 1).waits();
+    assert!(one_down.contains(needed) && one_down.contains("3 of 7 votes"), "{one_down}");
+}
+
+#[test]
+fn deleted_old_members_are_no_way_back_and_a_new_majority_removes_them() {
+    let mut cluster = led_by(staying(4), id(FIRST));
+    for member in &mut members(&mut cluster).members {
+        member.healthy = member.number.is_some();
+    }
+    let message = cluster.waits();
+    assert!(message.contains("removeOldMembers to true"), "{message}");
+    assert!(!message.contains("delete this Cluster"), "{message}");
+    cluster.desired.adopts = Some(OldMembers::Leave);
+    assert_eq!(cluster.step(), Some(Step::RemoveOldMember { id: OLD }));
+}
+
 /// Otherwise a member that nobody asked to remove would go.
 #[test]
 fn without_the_spec_they_are_unmanaged_members() {
