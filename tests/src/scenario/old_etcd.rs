@@ -91,6 +91,20 @@ impl OldEtcd {
         let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
         let set = serde_json::from_value(stateful_set(namespace, setup))?;
         request(sets.create(&params, &set)).await?;
+        Self::wait_for(client, namespace, setup).await
+    }
+
+    /// The Service and the `StatefulSet`, for a chart to install.
+    pub fn manifests(namespace: &str, setup: OldEtcdSetup<'_>) -> Value {
+        json!([service(), stateful_set(namespace, setup)])
+    }
+
+    /// Waits until all members from [`OldEtcd::manifests`] are ready.
+    pub async fn wait_for(
+        client: &Client,
+        namespace: &str,
+        setup: OldEtcdSetup<'_>,
+    ) -> Result<Self> {
         let tls = match setup.tls_secret {
             Some(_) => Some(root_certificate(client, namespace).await?),
             None => None,

@@ -6,7 +6,7 @@
 mod backup_chart;
 mod cluster_chart;
 pub(crate) mod helm;
-mod parents;
+pub(crate) mod parents;
 mod values;
 
 use std::path::Path;

@@ -3,6 +3,7 @@
 use std::net::TcpListener;
 
 use anyhow::{Context, Result, ensure};
+use api::v1beta1::{ClusterStatus, Phase};
 use etcd::KeyValue;
 use serde_json::json;
 use testbed::cluster::Cluster;
@@ -10,23 +11,95 @@ use testbed::member::Place;
 use testbed::programs::Version;
 use tests::keys;
 use tests::localkube::layout::control_address;
-use tests::scenario::{OldEtcd, Poll, Sandbox, TIMEOUT, until};
-use tests::writer::{Address, Connect};
+use tests::localkube::node::QUIET;
+use tests::scenario::{OldEtcd, OldEtcdSetup, Poll, Sandbox, TIMEOUT, until};
+use tests::writer::{self, Address, Connect, Writer};
 
+use crate::data::{all_keys, backup_now};
+use crate::installation::helm::Helm;
+use crate::installation::parents;
 use crate::shell::{Shell, commands, steps};
 
 const PAGE: &str = include_str!("../../../../docs/move.md");
+const RUNBOOK: &str = include_str!("../../../../docs/runbook.md");
 
+/// The command of the manual that a subchart's user replaces with an upgrade.
+const STOP_OLD_MEMBERS: &str = "kubectl scale statefulset etcd --replicas=0";
+
+/// The parent's value `etcd.enabled` both moves its client and deletes the old members.
+#[tokio::test]
+async fn a_subchart_moves_by_the_commands_of_the_manual_and_keeps_its_quorum() -> Result<()> {
+    Sandbox::run("move-set", async |sandbox| {
+        let (namespace, setup) = (sandbox.namespace(), OldEtcdSetup::default());
+        let (helm, shell) = (Helm::new(namespace).await?, Shell::new(sandbox).await?);
+        let gateway = helm.parent_of_old_etcd("gateway").await?;
+        let values = json!({
+            "etcd": {"objects": OldEtcd::manifests(namespace, setup)},
+            "externalEtcd": {"host": ["http://kv-client:2379"], "user": ""},
+        });
+        helm.run(&["install", "gw", &gateway], &values).await?;
+        let old = OldEtcd::wait_for(&sandbox.client, namespace, setup).await?;
+        let before = old.fill(sandbox).await?;
+        let writer = Writer::start(old.clone());
+
+        let pod = json!({"nodeSelector": {QUIET.0: QUIET.1}});
+        let commands = steps(PAGE, "From a StatefulSet")?
+            .replace(".shop.", &format!(".{namespace}."))
+            .replace("\nspec:\n", &format!("\nspec:\n  pod: {pod}\n"));
+        let (join, finish) = commands.split_once(STOP_OLD_MEMBERS).context("no step stops them")?;
+        shell.run(join).await?;
+        let cluster = sandbox.existing_cluster("kv").await?;
+        let backups = cluster.status().await?.backup_service_status;
+        ensure!(backups.is_some_and(|it| it.recent_backup.is_some()), "no backup before the move");
+
+        let disabled = json!({"etcd": {"enabled": false}});
+        helm.run(&["upgrade", "gw", &gateway, "--reuse-values"], &disabled).await?;
+        old_pods_are_gone(sandbox).await?;
+        parents::write(sandbox, &helm, "gw", &gateway).await?;
+        shell.run(finish).await?;
+
+        let status = cluster.ready(3).await?.status;
+        ensure!(status.last_restore.is_none(), "the quorum was lost: {:?}", status.last_restore);
+        writer.wait_for_puts(1, TIMEOUT).await?;
+        Box::pin(writer::check(&old, writer.stop().await?.acknowledged)).await?;
+        keys::unchanged(&before, &all_keys(&cluster).await?)?;
+        backup_now(sandbox, "moved").await.map(drop)
+    })
+    .await
+}
+
+/// The cluster has no backups until its quorum is lost.
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn a_stateful_set_moves_by_the_commands_of_the_manual() -> Result<()> {
-    Sandbox::run("move-set", async |sandbox| {
+async fn the_runbook_recovers_a_migration_whose_old_members_were_deleted() -> Result<()> {
+    Sandbox::run("move-early", async |sandbox| {
+        let commands = steps(RUNBOOK, "The old members were deleted")?;
         let old = OldEtcd::start(sandbox, api::image::DEFAULT_VERSION, None).await?;
+        let adopt = json!({"endpoints": old.urls(1), "removeOldMembers": false});
+        let claim = json!({"spec": {"resources": {"requests": {"storage": "1Gi"}}}});
+        let spec = json!({"size": 3, "adopt": adopt, "storage": {"volumeClaimTemplate": claim}});
+        let cluster = sandbox.cluster("kv", spec).await?;
+        let warns = |status: &ClusterStatus| {
+            status.message.as_deref().is_some_and(|it| it.contains("raise spec.size above 3"))
+        };
+        cluster.until("the old members are needed", TIMEOUT, warns).await?;
         let before = old.fill(sandbox).await?;
-        let commands = steps(PAGE, "From a StatefulSet")?;
-        let commands = commands.replace(".shop.", &format!(".{}.", sandbox.namespace()));
-        Shell::new(sandbox).await?.run(&commands).await?;
+
+        let shell = Shell::new(sandbox).await?;
+        shell.run(STOP_OLD_MEMBERS).await?;
+        old_pods_are_gone(sandbox).await?;
+        cluster.phase(Phase::NoQuorum).await?;
+        shell.run(&commands).await?;
+        cluster.ready(3).await?;
         has_moved(sandbox, &before).await
+    })
+    .await
+}
+
+async fn old_pods_are_gone(sandbox: &Sandbox) -> Result<()> {
+    until("the old pods are gone", TIMEOUT, async || {
+        let left = sandbox.kubectl(&["get", "pods", "-o=name", "-l", OldEtcd::LABELS], "").await?;
+        Ok(Poll::ready_if(left.trim().is_empty(), || left.clone()))
     })
     .await
 }

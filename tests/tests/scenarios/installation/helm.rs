@@ -50,10 +50,20 @@ impl Helm {
 
     /// A copy of a chart in `tests/charts`, with the packaged chart `etcd` as its subchart.
     pub(crate) async fn parent(&self, name: &str) -> Result<String> {
+        self.parent_of(name, &chart("etcd")?).await
+    }
+
+    /// As [`Helm::parent`], with `tests/charts/old-etcd` as its subchart.
+    pub(crate) async fn parent_of_old_etcd(&self, name: &str) -> Result<String> {
+        self.parent_of(name, &text(&workspace().join("tests/charts/old-etcd"))?).await
+    }
+
+    async fn parent_of(&self, name: &str, subchart: &str) -> Result<String> {
+        let folder = tempfile::tempdir_in(self.home.path())?.keep();
         let original = workspace().join("tests/charts").join(name);
-        run(command("cp").arg("-R").arg(original).arg(self.home.path()), LIMIT).await?;
-        let copy = text(&self.home.path().join(name))?;
-        let package = ["package", &chart("etcd")?, "--destination", &format!("{copy}/charts")];
+        run(command("cp").arg("-R").arg(original).arg(&folder), LIMIT).await?;
+        let copy = text(&folder.join(name))?;
+        let package = ["package", subchart, "--destination", &format!("{copy}/charts")];
         self.run(&package, &Value::Null).await?;
         Ok(copy)
     }

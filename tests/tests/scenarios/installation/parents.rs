@@ -18,7 +18,12 @@ fn client() -> Value {
 }
 
 /// Adds the pod to a release, and waits until it has written its key.
-async fn write(sandbox: &Sandbox, helm: &Helm, release: &str, parent: &str) -> Result<()> {
+pub(crate) async fn write(
+    sandbox: &Sandbox,
+    helm: &Helm,
+    release: &str,
+    parent: &str,
+) -> Result<()> {
     helm.run(&["upgrade", release, parent, "--reuse-values"], &json!({"client": client()})).await?;
     until("the parent's pod has written", TIMEOUT, async || {
         let pod = request(sandbox.api::<Pod>().get(release)).await?;

@@ -1,0 +1,5 @@
+{{- define "common.names.fullname" }}{{ .Values.fullnameOverride }}{{ end }}
+{{- range .Values.objects }}
+---
+{{ toYaml . }}
+{{- end }}
