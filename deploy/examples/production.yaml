@@ -8,6 +8,8 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: far-credentials
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 stringData:
   AWS_ACCESS_KEY_ID: FILL-IN
   AWS_SECRET_ACCESS_KEY: FILL-IN
@@ -16,6 +18,9 @@ apiVersion: etcd.coreos.com/v1beta1
 kind: Cluster
 metadata:
   name: production
+  annotations:
+    # Argo CD keeps the cluster if this file or its Application is removed.
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   size: 3
   TLS:

@@ -10,6 +10,9 @@ fullnameOverride: ""
 # Gives the cluster a name of its own. The name above then becomes a Service that leads to ready members only, for a
 # parent chart that connects to it. Set it at the first install: a cluster with another name is a new, empty cluster.
 clusterName: ""
+# What a new, empty cluster does if pods or PVCs of a StatefulSet <release>-etcd exist, as after swapping a subchart.
+# Wait: it starts no member, which is recommended. Empty: it starts, with the warning StartedEmpty.
+ifStatefulSetExists: ""
 # The DNS domain of Kubernetes.
 clusterDomain: cluster.local
 

@@ -3,6 +3,8 @@
 //! The scenarios in this file install an operator for their own namespace. The definitions belong to all scenarios: a
 //! chart takes ownership of them and must leave them. The modules test the charts `etcd` and `etcd-backup`.
 
+mod argo_cd;
+mod argo_health;
 mod backup_chart;
 mod cluster_chart;
 pub(crate) mod helm;

@@ -77,6 +77,9 @@ fn definitions(deploy: &Path) -> Result<String> {
     let mut all = kustomize::render(&deploy.join("crds"))?;
     for object in &mut all {
         kustomize::set(object, "/metadata/annotations/helm.sh~1resource-policy", json!("keep"));
+        // Argo CD prunes an object despite Helm's annotation.
+        let options = json!("Prune=false,Delete=false");
+        kustomize::set(object, "/metadata/annotations/argocd.argoproj.io~1sync-options", options);
     }
     let all = print(&all)?.replace("{{", "{{ `{{` }}");
     Ok(format!(

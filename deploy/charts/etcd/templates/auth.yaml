@@ -14,6 +14,7 @@ metadata:
   annotations:
     # The cluster and its backups outlive the release.
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 data:
   username: {{ b64enc "root" }}
   password: {{ b64enc .Values.auth.rbac.rootPassword }}

@@ -14,6 +14,12 @@ metadata:
   annotations:
     # Uninstalling deletes no data.
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    # The operator looks for its pods and PVCs, because a chart that is only rendered cannot.
+    etcd.coreos.com/replaces-statefulset: {{ include "etcd.publicName" . | toJson }}
+    {{- with .Values.ifStatefulSetExists }}
+    etcd.coreos.com/if-statefulset-exists: {{ . }}
+    {{- end }}
     {{- with $resolved.ignored }}
     # Helm does not print the notes of a subchart.
     etcd.coreos.com/ignored-values: |
