@@ -55,7 +55,7 @@ rules:
     advice: this chart creates only its own objects, in the namespace of the release
   - path: (?i)restore|fromSnapshot|^adopt
     refuse: unlessFalse
-    advice: the cluster would start empty; set spec.restore or spec.adopt
+    advice: the cluster would start empty; set ifNoBackup, spec.restore or spec.adopt
   - path: (?i)backup|snapshot|disaster|changeLog
     refuse: unlessFalse
     advice: no backups would be taken this way; set backup

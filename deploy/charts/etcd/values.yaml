@@ -34,8 +34,11 @@ image:
 auth:
   client:
     # True: members, clients, operator and backups speak mutual TLS, with certificates that the operator makes and renews.
-    # Recommended; it cannot be changed later. Clients find theirs in the Secret <cluster>-client-tls.
+    # Recommended. Clients find theirs in the Secret <cluster>-client-tls.
     secureTransport: false
+    # Allow or Refuse clients without TLS. To turn TLS on later, set Allow together with secureTransport, move the
+    # clients, and then set Refuse. Empty: Refuse.
+    plainClients: ""
   rbac:
     # True: etcd requires a login. The users are root, with the password below, and <cluster>-client for applications.
     # False does not turn authentication off. To turn it off, keep true and set spec.auth.enabled=false.
@@ -49,10 +52,11 @@ auth:
     parentSecret: auto
 
 persistence:
-  # False: members keep their data in their pods. It cannot be changed later.
+  # False: members keep their data in their pods. Volumes can be added later, but not removed.
   enabled: true
   size: 8Gi
   # Empty: global.storageClass, global.defaultStorageClass, or the default class. "-": volumes without a class.
+  # Another class or access mode replaces the members one by one.
   storageClass: ""
   # Empty: ReadWriteOnce. accessMode is another spelling for a single mode.
   accessModes: []
@@ -72,6 +76,9 @@ persistence:
 #                                                          client CA and the passwords, too
 #   copy: {s3: {bucket: far, credentialsSecret: far-keys}} a second store
 backup: {}
+# If set, a new Cluster restores the latest backup of its own name. If there is none, StartEmpty starts without data, and
+# Wait starts nothing. Install with StartEmpty, which needs a bucket, and set Wait after the first backup.
+ifNoBackup: ""
 
 # The Service <cluster>-client.
 service:

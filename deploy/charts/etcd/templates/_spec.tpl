@@ -14,6 +14,8 @@ An empty value leaves its field out, because the operator has defaults of its ow
 {{- include "etcd.service" $state }}
 {{- include "etcd.storage" $state }}
 {{- include "etcd.overrides" $state }}
+{{- include "etcd.plainClients" $state }}
+{{- include "etcd.ifNoBackup" $state }}
 {{- include "etcd.certificateNames" $state }}
 {{- include "etcd.unknownKeys" $state }}
 {{- toJson (pick $state "spec" "ignored") }}
@@ -46,7 +48,9 @@ An empty value leaves its field out, because the operator has defaults of its ow
 {{- if $auth.rbac.create }}
 {{- $_ := set .spec "auth" (dict "enabled" true) }}
 {{- /* With its own certificates the operator needs no login, and finds the chart's Secret by its name. */}}
-{{- if or $auth.rbac.existingSecret (not $auth.client.secureTransport) }}
+{{- /* It still needs the login while TLS is being turned on. */}}
+{{- $mayBePlain := or (not $auth.client.secureTransport) $auth.client.plainClients ((.values.spec).TLS).plainClients }}
+{{- if or $auth.rbac.existingSecret $mayBePlain }}
 {{- $_ := set .spec.auth "rootSecret" (include "etcd.rootSecret" .root) }}
 {{- end }}
 {{- end }}
@@ -79,6 +83,30 @@ An empty value leaves its field out, because the operator has defaults of its ow
 {{- /* etcd spells the mode in lower case. */}}
 {{- with ($spec.etcd).autoCompactionMode }}
 {{- $_ := set $spec.etcd "autoCompactionMode" (toString . | lower | title) }}
+{{- end }}
+{{- end }}
+
+{{- /* Runs after the overrides, because TLS may come from `spec`. */}}
+{{- define "etcd.plainClients" -}}
+{{- $wanted := .values.auth.client.plainClients | default "" }}
+{{- if and $wanted .spec.TLS }}
+{{- $_ := merge .spec.TLS (dict "plainClients" $wanted) }}
+{{- else if eq $wanted "Refuse" }}
+{{- fail "auth.client.plainClients is Refuse, but the cluster would have no TLS; set auth.client.secureTransport=true" }}
+{{- end }}
+{{- end }}
+
+{{- /* Points spec.restore to the cluster's own backups. Runs after the overrides, because these may come from `spec`. */}}
+{{- define "etcd.ifNoBackup" -}}
+{{- with (.spec.restore).ifNoBackup | default .values.ifNoBackup }}
+{{- if not $.spec.backup }}
+{{- fail "ifNoBackup needs a store in which to look for backups; set backup" }}
+{{- end }}
+{{- $own := dict
+  "ifNoBackup" .
+  "backupClusterName" (include "etcd.fullname" $.root)
+  "storageType" ($.spec.backup.storageType | default "PersistentVolume") }}
+{{- $_ := set $.spec "restore" (merge ($.spec.restore | default dict) $own) }}
 {{- end }}
 {{- end }}
 

@@ -238,3 +238,33 @@ async fn service_values_reach_the_service_for_clients() -> Result<()> {
     ]))
     .await
 }
+
+#[tokio::test]
+async fn if_no_backup_restores_from_the_name_and_store_of_the_cluster() -> Result<()> {
+    let bucket = json!({"storageType": "S3", "s3": {"bucket": "far"}});
+    let cases = json!([
+        [{"backup": bucket}, null, []],
+        [{"backup": bucket, "ifNoBackup": "StartEmpty"},
+         {"backupClusterName": "kv-etcd", "storageType": "S3", "ifNoBackup": "StartEmpty"}, []],
+        [{"clusterName": "own", "spec": {"backup": {"pv": {"volumeSizeInMB": 64}}, "restore": {"ifNoBackup": "Wait"}}},
+         {"backupClusterName": "own", "storageType": "PersistentVolume", "ifNoBackup": "Wait"}, []],
+    ]);
+    renders("/restore", cases).await?;
+    refuses(json!([[{"ifNoBackup": "Wait"}, "ifNoBackup needs a store"]])).await
+}
+
+#[tokio::test]
+async fn plain_clients_apply_to_any_tls_and_the_operator_keeps_its_login() -> Result<()> {
+    let both = json!({"secureTransport": true, "plainClients": "Allow"});
+    let allow = json!({"client": {"plainClients": "Allow"}});
+    let own = json!({"operatorSecret": "operator", "member": {"clientSecret": "members"}});
+    let cases = json!([
+        [{"auth": {"client": both}}, {"auto": {}, "plainClients": "Allow"}, []],
+        [{"auth": allow, "spec": {"TLS": {"static": own}}}, {"static": own, "plainClients": "Allow"}, []],
+        [{"auth": allow}, null, []],
+    ]);
+    renders("/TLS", cases).await?;
+    let auth = json!({"client": both, "rbac": {"create": true, "rootPassword": "plum"}});
+    renders("/auth/rootSecret", json!([[{"auth": auth}, "kv-etcd-root", []]])).await?;
+    refuses(json!([[{"auth": {"client": {"plainClients": "Refuse"}}}, "would have no TLS"]])).await
+}
