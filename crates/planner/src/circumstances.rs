@@ -1,6 +1,7 @@
 //! What a decision depends on besides the spec and [`crate::Observed`].
 
 use crate::in_place::InPlace;
+use crate::modes::Modes;
 use crate::way::Way;
 
 /// What the operator knows besides the spec and [`crate::Observed`]. The default is a cluster with nothing unusual, so
@@ -20,6 +21,9 @@ pub struct Circumstances {
     pub refused_login: Option<String>,
     /// Certificates that cannot be used.
     pub certificates: Option<UnusableCertificates>,
+    /// The members' storage and TLS.
+    #[doc(hidden)]
+    pub modes: Modes,
 }
 
 /// Whose certificates cannot be used, and why.

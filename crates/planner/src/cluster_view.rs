@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use crate::databases::AlarmKind;
 use crate::desired::Desired;
+use crate::modes::{Modes, UNCHANGED};
 use crate::observed::{Member, MemberPod, Members, Observed, PodRole, quorum};
 
 /// The membership that etcd confirmed, with all other observations.
@@ -14,10 +15,21 @@ pub(crate) struct ClusterView<'a> {
     pub(crate) desired: &'a Desired,
     pub(crate) observed: &'a Observed,
     pub(crate) members: &'a Members,
+    pub(crate) modes: &'a Modes,
     pub(crate) now: Timestamp,
 }
 
 impl<'a> ClusterView<'a> {
+    /// A view in which every member keeps its mode.
+    pub(crate) fn new(
+        desired: &'a Desired,
+        observed: &'a Observed,
+        members: &'a Members,
+        now: Timestamp,
+    ) -> Self {
+        Self { desired, observed, members, modes: &UNCHANGED, now }
+    }
+
     pub(crate) fn all(&self) -> impl Iterator<Item = &'a Member> + use<'a> {
         self.members.members.iter()
     }
@@ -133,22 +145,38 @@ pub(crate) fn has_volume(observed: &Observed, number: u32) -> bool {
     observed.volumes.get(&number).is_some_and(|volume| !volume.terminating)
 }
 
-/// Whether the pod must be recreated. While new pods get the last good template, running pods keep theirs.
+/// Whether the member needs another pod, or another member in its place.
 pub(crate) fn is_outdated(view: &ClusterView<'_>, number: u32) -> bool {
-    let has_failed = template_for_new_pods(view.desired, view.observed) != view.desired.template;
-    must_recreate(view, number) || !has_failed && differs_from_new_pods(view, number)
+    must_recreate(view, number) || needs_new_template(view, number)
+}
+
+/// Whether a rollout replaces this member, instead of restarting it on its volume. A new template comes first, since the
+/// old pod's anti-affinity may be what keeps the successor from a node.
+pub(crate) fn needs_successor(view: &ClusterView<'_>, number: u32) -> bool {
+    !has_volume(view.observed, number)
+        || view.modes.needs_new_member(number) && !needs_new_template(view, number)
 }
 
 /// Whether a new pod would be different from this one.
 pub(crate) fn differs_from_new_pods(view: &ClusterView<'_>, number: u32) -> bool {
+    must_recreate(view, number) || has_other_template(view, number)
+}
+
+/// While new pods get the last good template, running pods keep theirs.
+fn needs_new_template(view: &ClusterView<'_>, number: u32) -> bool {
+    let has_failed = template_for_new_pods(view.desired, view.observed) != view.desired.template;
+    !has_failed && has_other_template(view, number)
+}
+
+fn has_other_template(view: &ClusterView<'_>, number: u32) -> bool {
     let revision = view.observed.revisions.get(&number);
     let template = revision.and_then(|it| it.template.as_ref());
-    let is_other = |it: &String| it != template_for_new_pods(view.desired, view.observed);
-    must_recreate(view, number) || template.is_some_and(is_other)
+    template.is_some_and(|it| it != template_for_new_pods(view.desired, view.observed))
 }
 
 fn must_recreate(view: &ClusterView<'_>, number: u32) -> bool {
-    view.observed.revisions.get(&number).is_some_and(|revision| revision.must_recreate)
+    view.modes.purpose(number).is_some()
+        || view.observed.revisions.get(&number).is_some_and(|revision| revision.must_recreate)
 }
 
 /// Whether the member answers and its pod is to end.

@@ -39,7 +39,7 @@ pub(crate) fn plan(
     usual: impl FnOnce() -> Plan,
 ) -> Plan {
     let members = observed.trusted_membership().ok();
-    let view = members.map(|members| ClusterView { desired, observed, members, now });
+    let view = members.map(|members| ClusterView::new(desired, observed, members, now));
     let planned = match (&observed.record.hibernation, &view) {
         (None, Some(view)) if desired.hibernated && observed.record.served => {
             begin(view, purpose, way).map(Some)

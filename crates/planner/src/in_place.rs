@@ -87,7 +87,7 @@ fn obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<St
         Archive::NoPolicy => Some("set spec.backup, so that the present data can be stored".into()),
         Archive::Unknown(why) => Some(format!("the backup sidecar does not answer: {why}")),
         Archive::Known { .. } => {
-            hibernation::obstacle(&ClusterView { desired, observed, members, now })
+            hibernation::obstacle(&ClusterView::new(desired, observed, members, now))
                 .or_else(|| unreachable(desired, observed, now))
         }
     }

@@ -21,10 +21,13 @@ mod databases;
 mod desired;
 mod hibernation;
 mod in_place;
+#[doc(hidden)]
+pub mod internal;
 mod kept_volumes;
 mod maintenance;
 mod member_health;
 mod member_states;
+mod modes;
 pub mod names;
 mod no_quorum;
 mod node;
@@ -46,6 +49,7 @@ mod serving;
 mod shutdown;
 mod spread;
 mod stalled_restore;
+mod tls_modes;
 mod unmanaged;
 mod unusable_backups;
 pub mod version;
@@ -87,6 +91,7 @@ pub use way::Way;
 use jiff::Timestamp;
 
 use crate::hibernation::Purpose;
+use crate::modes::Modes;
 
 /// Decides the next step for one cluster, or why it waits. An unclear observation leads to waiting, never to a change.
 pub fn plan_with(
@@ -147,36 +152,42 @@ fn by_rules(
             "paused: nothing is changed until spec.paused is false",
         );
     }
-    let Circumstances { in_place, way, .. } = circumstances;
+    let Circumstances { in_place, way, modes, .. } = circumstances;
     match (&in_place.recorded, &in_place.requested) {
         (Some(it), _) => {
             if let Some(why) = stalled_restore::failure(desired, observed, circumstances, it, now) {
                 return in_place::give_up(it, why);
             }
             let desired = &in_place.desired(desired);
-            let usual = || as_specified(desired, observed, now);
+            let usual = || as_specified(desired, observed, modes, now);
             in_place::plan(desired, observed, (in_place, it), way, now, usual)
         }
         // Without certificates the restored member would not start, or the operator would not reach it.
         (None, Some(it)) if circumstances.certificates.is_none() => {
-            let usual = not_in_place(desired, observed, way, now);
+            let usual = not_in_place(desired, observed, way, modes, now);
             in_place::begin(desired, observed, it, way, now, usual)
         }
-        (None, _) => not_in_place(desired, observed, way, now),
+        (None, _) => not_in_place(desired, observed, way, modes, now),
     }
 }
 
 /// The plan of a cluster that is not being restored in place.
-fn not_in_place(desired: &Desired, observed: &Observed, way: &Way, now: Timestamp) -> Plan {
+fn not_in_place(
+    desired: &Desired,
+    observed: &Observed,
+    way: &Way,
+    modes: &Modes,
+    now: Timestamp,
+) -> Plan {
     if let Some(restore) = &observed.record.restore {
         return restore::plan(desired, observed, restore, now);
     }
-    let usual = || as_specified(desired, observed, now);
+    let usual = || as_specified(desired, observed, modes, now);
     hibernation::plan(desired, observed, Purpose::Hibernation, way, now, usual)
 }
 
 /// The plan of a cluster whose members are to run.
-fn as_specified(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+fn as_specified(desired: &Desired, observed: &Observed, modes: &Modes, now: Timestamp) -> Plan {
     match (observed.trusted_membership(), observed.has_served()) {
         (_, false) if matches!(observed.source, RestoreSource::ToFreeze(_)) => {
             restore::begin(observed)
@@ -187,7 +198,7 @@ fn as_specified(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
         (_, false) if desired.from_backup => restore::begin(observed),
         (Ok(members), false) => create::serves(desired, observed, members),
         (Err(_), false) => create::plan(desired, observed, now),
-        (Ok(members), true) => serving::plan(desired, observed, members, now),
+        (Ok(members), true) => serving::plan(desired, observed, members, modes, now),
         (Err(why), true) => no_quorum::plan(desired, observed, &why, now),
     }
 }

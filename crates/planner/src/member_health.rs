@@ -87,7 +87,8 @@ impl ClusterView<'_> {
         let is_going = |it: &&Rollout| it.rolling && it.stopped.is_none() && is_as_wanted;
         let upgrade = upgrade.filter(is_going);
         let number = member.number.filter(|number| self.observed.volumes.contains_key(number));
-        number.is_some() && upgrade.is_some_and(|upgrade| upgrade.is_recreating(member.number))
+        let stays = number.is_some_and(|number| !self.modes.needs_new_member(number));
+        stays && upgrade.is_some_and(|upgrade| upgrade.is_recreating(member.number))
     }
 
     /// The health of a member with a volume whose pod has ended or waits for the volume.

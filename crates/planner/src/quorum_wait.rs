@@ -33,8 +33,10 @@ pub(crate) fn wait_for_quorum(
     );
     if !observed.record.old_members.is_empty() {
         let names = observed.record.old_members.values().cloned().collect::<Vec<_>>().join(", ");
-        message =
-            format!("{message}; start the old members of the adopted etcd that are down: {names}");
+        message = format!(
+            "{message}; start the old members of the adopted etcd that are down: {names}; if their data is gone, keep \
+             this Cluster and follow docs/runbook.md#the-old-members-were-deleted"
+        );
     } else if let Some(advice) = loss.unmanaged.advice(desired, &loss.gone) {
         message = format!("{message}; {advice}");
     }

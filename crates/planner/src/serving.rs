@@ -14,6 +14,7 @@ use crate::cluster_view::ClusterView;
 use crate::desired::Desired;
 use crate::member_health::MemberHealth;
 use crate::member_states::list;
+use crate::modes::Modes;
 use crate::observed::{Member, Members, Observed, quorum};
 use crate::plan::{Decision, Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
 use crate::shutdown::wanted_members;
@@ -26,9 +27,10 @@ pub(crate) fn plan(
     desired: &Desired,
     observed: &Observed,
     members: &Members,
+    modes: &Modes,
     now: Timestamp,
 ) -> Plan {
-    let view = ClusterView { desired, observed, members, now };
+    let view = ClusterView { desired, observed, members, modes, now };
     let phase = phase(&view);
     let is_healthy = phase == Phase::Running && !maintenance::is_running(&view);
     let phase = rollout::phase(&view, maintenance::phase(&view, phase));

@@ -128,7 +128,7 @@ pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp)
     let Ok(members) = observed.trusted_membership() else {
         return leaving.filter(|number| !is_on_volume(number)).collect();
     };
-    let view = ClusterView { desired, observed, members, now };
+    let view = ClusterView::new(desired, observed, members, now);
     // In a paused cluster no new member joins, so the old one ends if the others hold a quorum.
     let replaced = self::leaving(&view, false).into_iter().filter(|_| desired.paused);
     let mut next = self::leaving(&view, true).into_iter().find(|it| can_be_missed(&view, it));

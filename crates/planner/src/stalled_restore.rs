@@ -29,7 +29,7 @@ pub(crate) fn failure(
     let members = observed.trusted_membership().ok()?;
     let saved = observed.record.hibernation.as_ref().and_then(|it| it.backup.as_ref());
     // Once too many members have stopped, the way back needs all that the way forward needs.
-    if saved.is_some() && !has_staying_quorum(&ClusterView { desired, observed, members, now }) {
+    if saved.is_some() && !has_staying_quorum(&ClusterView::new(desired, observed, members, now)) {
         return None;
     }
     match &circumstances.certificates {

@@ -5,13 +5,15 @@
 //! | the image only | The image in the pod is changed, and the kubelet restarts the container. |
 //! | the template; the member has a volume | The pod is deleted, and the member returns on its volume with template and image. |
 //! | the template; no volume | A new member joins. When it votes and has caught up, the old one is removed. |
+//! | the TLS mode, with the same peer URL | As for the template. |
+//! | the storage or the peer URL | A new member joins, even if the old one has a volume. |
 //!
 //! Kubernetes can also change the resources of a running pod. The operator does not use that: some nodes refuse it, and
 //! a lower memory limit is often refused.
 
 use jiff::SignedDuration;
 
-use crate::cluster_view::{ClusterView, has_volume, is_outdated};
+use crate::cluster_view::{ClusterView, has_volume, is_outdated, needs_successor};
 use crate::observed::Member;
 use crate::plan::{Decision, PlannedStep, RecordChange, Step};
 use crate::revision::{MemberRevision, Rollout, Unschedulable};
@@ -111,7 +113,7 @@ fn needs_new_pod(view: &ClusterView<'_>, member: &Member) -> bool {
     member.number.is_some_and(|number| is_outdated(view, number))
 }
 
-/// Records that this member gets a new pod, then deletes the old one. Without a volume a new member joins instead.
+/// Records that this member gets a new pod, then deletes the old one. If it needs a successor, that joins instead.
 fn recreate(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> Option<PlannedStep> {
     let number = member.number?;
     let why = progress(view, member, rollout);
@@ -120,33 +122,36 @@ fn recreate(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> Optio
         return Some((Step::SaveRecord(RecordChange::Rollout(record)), why));
     }
     let step = Step::RecreatePod { number, image: Some(rollout.to.clone()) };
-    has_volume(view.observed, number).then_some((step, why))
+    (!needs_successor(view, number)).then_some((step, why))
 }
 
-/// The member without a volume that stays until a new one has taken its place.
+/// The member that stays until a new one has taken its place.
 pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let rollout = view.observed.record.rollout.as_ref();
     let rollout = rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?;
     let number = rollout.recreating.filter(|_| view.observed.pod_refusal.is_none())?;
     // A missing member is replaced first.
     let is_whole = view.voters().count() >= view.desired.size;
-    let has_volume = has_volume(view.observed, number);
     let old = view.managed().find(|member| member.number == Some(number) && !member.learner)?;
-    (is_whole && !has_volume && is_outdated(view, number)).then_some(old)
+    // A member that restarts on its volume returns before its successor joins.
+    let is_restarting = has_volume(view.observed, number) && !view.is_healthy(old);
+    let has_to_wait = !is_whole || is_restarting && view.count() <= view.desired.size;
+    (!has_to_wait && needs_successor(view, number) && is_outdated(view, number)).then_some(old)
 }
 
 /// Removes the old member when the new one has taken its place.
 ///
 /// With `antiAffinity` the only free node may be the old member's own. Then the old member leaves first, if the others
-/// hold a quorum.
+/// hold a quorum. A member with a volume never does, because its successor may get none.
 pub(super) fn remove_replaced(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let old = being_replaced(view)?;
     let is_ready = |member: &Member| has_caught_up(view, member) && !member.learner;
     let mut others = view.all().filter(|member| member.id != old.id);
     let voters = view.voters().count();
+    let may_leave_first = voters >= 3 && !has_volume(view.observed, old.number?);
     let why = if voters > view.desired.size {
         "a new member has taken its place"
-    } else if voters >= 3 && needs_node_of_member(view, voters) {
+    } else if may_leave_first && needs_node_of_member(view, voters) {
         "the new member cannot be scheduled on another node"
     } else {
         return None;
@@ -178,11 +183,12 @@ pub(super) fn progress(view: &ClusterView<'_>, member: &Member, rollout: &Rollou
     };
     let is_recreated = rollout.is_recreating(member.number) && revision.is_none_or(keeps_image);
     if is_recreated || needs_new_pod(view, member) {
-        let has_volume = member.number.is_some_and(|it| has_volume(view.observed, it));
-        return if has_volume {
-            format!("recreating the pod of {name} from the new template {count}")
+        let purpose = member.number.and_then(|number| view.modes.purpose(number));
+        let purpose = purpose.unwrap_or("from the new template");
+        return if member.number.is_none_or(|number| needs_successor(view, number)) {
+            format!("replacing {name} with a new member {purpose} {count}")
         } else {
-            format!("replacing {name} with a new member from the new template {count}")
+            format!("recreating the pod of {name} {purpose} {count}")
         };
     }
     let from = revision.map(|it| it.change.as_ref().map_or(&it.image, |change| &change.from));

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use crate::cluster_view::template_for_new_pods;
+use crate::cluster_view::{has_volume, template_for_new_pods};
 use crate::desired::Desired;
 use crate::observed::Observed;
 use crate::rollout::failure::blocked_by;
@@ -56,9 +56,14 @@ fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> Str
     let Some(old) = recreating.filter(is_there) else {
         return format!("{new} is down ({why}) and no other member is changed: correct spec.pod");
     };
+    let unschedulable = observed.revisions.get(&number).and_then(|it| it.unschedulable.as_ref());
+    let remedy = if !has_volume(observed, number) {
+        "correct spec.pod, or make room for one more pod"
+    } else if unschedulable.is_some_and(|it| it.kept_apart_from > 0) {
+        "add a node, or set spec.pod.antiAffinity to false"
+    } else {
+        "correct spec.storage or spec.pod, or make room for one more pod"
+    };
     let old = desired.cluster.member(old);
-    format!(
-        "{new} is meant to replace {old} ({why}), and all members stay until it does: correct spec.pod, or make room \
-         for one more pod"
-    )
+    format!("{new} is meant to replace {old} ({why}), and all members stay until it does: {remedy}")
 }

@@ -1,0 +1,4 @@
+//! What only our own crates share. It may change in any release.
+
+pub use crate::modes::{Mode, Modes, Storage};
+pub use crate::tls_modes::{PresentModes, TlsMode, TlsModes};

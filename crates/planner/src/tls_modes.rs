@@ -1,0 +1,85 @@
+//! How a running cluster gets from plain HTTP to TLS, and back.
+//!
+//! Plain and secure members must never meet: a plain member cannot connect to a secure one, so it could not send it a
+//! Raft snapshot. Every change therefore passes through members that serve both.
+
+use std::collections::BTreeSet;
+
+/// What a member serves, from the least to the most secure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum TlsMode {
+    /// It has no certificates.
+    Plain,
+    /// It serves clients with and without TLS. Its peer URL is plain, but it can connect to secure members.
+    Both,
+    /// It uses the certificates wherever the spec has some.
+    Secure,
+}
+
+impl TlsMode {
+    /// The mode in which a member of this mode returns on its volume, while new members get `new`. Its peer URL is part
+    /// of etcd's membership, so it stays.
+    #[must_use]
+    pub fn after_restart(self, new: Self) -> Self {
+        let keeps_peer_url = (self == Self::Secure) == (new == Self::Secure);
+        if keeps_peer_url { new } else { self }
+    }
+}
+
+/// The modes that members may have. They are recorded before a member gets a new one, so that admission can rely on
+/// them, and they outlast the loss of all members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct TlsModes {
+    /// While this is [`TlsMode::Plain`], the operator and the clients connect without TLS.
+    pub least_secure: TlsMode,
+    /// While this is [`TlsMode::Secure`], the spec must keep its certificates.
+    pub most_secure: TlsMode,
+    /// The mode of new members, including the first one of a recovery.
+    pub new: TlsMode,
+}
+
+/// The modes on the pods and volumes that belong to a member, or may still become one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PresentModes {
+    pub modes: BTreeSet<TlsMode>,
+    /// Whether every member has a pod or a volume. Another one may still run in any recorded mode.
+    pub is_complete: bool,
+}
+
+impl TlsModes {
+    /// A cluster in which nothing is changing.
+    pub fn all(mode: TlsMode) -> Self {
+        Self { least_secure: mode, most_secure: mode, new: mode }
+    }
+
+    /// The record of a cluster that has none. `None` if a member is two modes away from the spec, as on volumes that
+    /// were taken over under other settings: following that member could open a port.
+    pub fn first(present: &BTreeSet<TlsMode>, wanted: TlsMode) -> Option<Self> {
+        let least_secure = present.first().copied().unwrap_or(wanted);
+        let most_secure = present.last().copied().unwrap_or(wanted);
+        let would_meet = least_secure.min(wanted) == TlsMode::Plain
+            && most_secure.max(wanted) == TlsMode::Secure;
+        let new = wanted.clamp(least_secure, most_secure);
+        (!would_meet).then_some(Self { least_secure, most_secure, new })
+    }
+
+    /// The record that takes the members toward `wanted`. Certificates may be the only access control, so a cluster
+    /// that has become secure stays so unless `may_open`.
+    #[must_use]
+    pub fn next(self, present: &PresentModes, wanted: TlsMode, may_open: bool) -> Self {
+        let mut possible = present.modes.clone();
+        if !present.is_complete {
+            possible.extend([self.least_secure, self.most_secure]);
+        }
+        let least_secure = possible.first().copied().unwrap_or(self.least_secure);
+        let most_secure = possible.last().copied().unwrap_or(self.most_secure);
+        let is_closed = least_secure == TlsMode::Secure && self.new == TlsMode::Secure;
+        let new = match wanted {
+            _ if is_closed && !may_open => TlsMode::Secure,
+            TlsMode::Secure if least_secure == TlsMode::Plain => TlsMode::Both,
+            TlsMode::Plain if most_secure == TlsMode::Secure => TlsMode::Both,
+            reachable => reachable,
+        };
+        Self { least_secure: least_secure.min(new), most_secure: most_secure.max(new), new }
+    }
+}
