@@ -112,15 +112,21 @@ impl Live {
 
     /// A URL such as that of localhost may lead to another member from here, or to another etcd.
     async fn reach(&self, member: &Member, cluster: ClusterId) -> Option<Witness> {
+        let mut failures = Vec::new();
         for url in &member.client_urls {
             match Box::pin(async { self.connect(url).await?.status().await }).await {
                 Ok(status) if status.member_id == member.id && status.cluster_id == cluster => {
                     let member = NamedMember::new(member.id.0, url);
                     return Some(Witness { member, address: Address::Url(url.clone()) });
                 }
-                Ok(_) => eprintln!("warning: {url} does not lead to the member {}", member.name),
-                Err(error) => eprintln!("warning: {url} is not compared: {error}"),
+                Ok(_) => {
+                    failures.push(format!("{url} does not lead to the member {}", member.name))
+                }
+                Err(error) => failures.push(format!("{url} is not compared: {error}")),
             }
+        }
+        for failure in failures {
+            eprintln!("warning: {failure}");
         }
         None
     }

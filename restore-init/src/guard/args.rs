@@ -22,7 +22,7 @@ pub(crate) struct GuardArgs {
     #[arg(long, value_enum)]
     pub role: Role,
 
-    /// Members from which a joining member reads the member list: `http://IP:2380`, or https with certificates.
+    /// Members from which a joining member reads the member list: `http://IP:2380`, or https if --peer-url has it.
     /// Separate several with commas, or repeat the flag
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub ask: Vec<String>,
@@ -32,8 +32,8 @@ pub(crate) struct GuardArgs {
     #[arg(long, value_name = "HOST:PORT")]
     pub ask_service: Option<String>,
 
-    /// The peer URL of a member that this operator does not manage; repeat the flag for several. Its host is resolved,
-    /// and its certificate must be valid for that host
+    /// The peer URL of a member that this operator does not manage, or whose scheme differs from that of --peer-url;
+    /// repeat the flag for several. Its host is resolved, and its certificate must be valid for that host
     #[arg(long, value_name = "URL")]
     pub ask_member: Vec<String>,
 

@@ -23,7 +23,8 @@ pub(crate) struct Config {
 pub(crate) struct OtherMember {
     /// Host and port.
     pub address: String,
-    pub server_name: ServerName<'static>,
+    /// `None` if its peer URL is plain.
+    pub server_name: Option<ServerName<'static>>,
 }
 
 /// How a joiner finds the existing members. At least one of `ask`, `service` and `others` is set.
@@ -33,9 +34,9 @@ pub(crate) struct Joining {
     pub ask: Vec<SocketAddr>,
     /// Host and port.
     pub service: Option<String>,
-    /// Members that this operator did not create.
+    /// Members that this operator did not create, or whose peer URL has another scheme.
     pub others: Vec<OtherMember>,
-    /// `None` without TLS.
+    /// `None` without certificates. `ask` and `service` use them only if `peer_url` does.
     pub tls: Option<PeerTls>,
 }
 
@@ -67,10 +68,18 @@ fn joining(args: &GuardArgs) -> anyhow::Result<Joining> {
         check_service(service)?;
     }
     let tls = tls(peer_url, &args.certificates)?;
-    let ask = ask.iter().map(|url| address(url, tls.is_some())).collect::<anyhow::Result<_>>()?;
+    let ask = ask
+        .iter()
+        .map(|url| address(url, tls.is_some() && is_secure(peer_url)))
+        .collect::<anyhow::Result<_>>()?;
     let others = args.ask_member.iter().map(|url| other_member(url, tls.is_some()));
     let others = others.collect::<anyhow::Result<_>>()?;
     Ok(Joining { peer_url: peer_url.clone(), ask, service: service.clone(), others, tls })
+}
+
+/// While TLS is being turned on or off, members with certificates may have plain peer URLs.
+pub(super) fn is_secure(peer_url: &str) -> bool {
+    !peer_url.starts_with("http://")
 }
 
 /// The certificate of every member is for the host names of all members, so it is checked with the host of this member.
@@ -78,7 +87,8 @@ pub(crate) fn tls(peer_url: &str, args: &CertificateArgs) -> anyhow::Result<Opti
     let CertificateArgs { cacert, cert, key } = args;
     let (Some(authorities), Some(chain), Some(key)) = (cacert, cert, key) else { return Ok(None) };
     let bad = || format!("--peer-url {peer_url:?} is invalid; use the form https://HOST:PORT");
-    let host = peer_url.strip_prefix("https://").and_then(|rest| rest.rsplit_once(':'));
+    let host = peer_url.strip_prefix("https://").or_else(|| peer_url.strip_prefix("http://"));
+    let host = host.and_then(|rest| rest.rsplit_once(':'));
     let host = host.map(|(host, _)| host.to_owned()).with_context(bad)?;
     let server_name = ServerName::try_from(host).with_context(bad)?;
     let (authorities, chain) = (authorities.clone(), chain.clone());
@@ -95,7 +105,8 @@ fn address(url: &str, is_tls: bool) -> anyhow::Result<SocketAddr> {
         .with_context(|| format!("--ask {url:?} is invalid; use the form {scheme}://IP:PORT"))
 }
 
-pub(super) fn other_member(url: &str, is_tls: bool) -> anyhow::Result<OtherMember> {
+pub(super) fn other_member(url: &str, has_certificates: bool) -> anyhow::Result<OtherMember> {
+    let is_tls = has_certificates && is_secure(url);
     let scheme = if is_tls { "https" } else { "http" };
     let bad = || format!("--ask-member {url:?} is invalid; use the form {scheme}://HOST:PORT");
     let address = url.strip_prefix(scheme).and_then(|rest| rest.strip_prefix("://"));
@@ -104,7 +115,7 @@ pub(super) fn other_member(url: &str, is_tls: bool) -> anyhow::Result<OtherMembe
     port.parse::<u16>().with_context(bad)?;
     let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
     let server_name = ServerName::try_from(host).with_context(bad)?;
-    Ok(OtherMember { address: address.to_owned(), server_name })
+    Ok(OtherMember { address: address.to_owned(), server_name: is_tls.then_some(server_name) })
 }
 
 fn check_service(service: &str) -> anyhow::Result<()> {
@@ -134,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn with_certificates_members_are_asked_by_https_alone() {
+    fn addresses_have_the_scheme_of_the_own_peer_url() {
         assert_eq!(address("https://10.244.1.5:2380", true).unwrap().port(), 2380);
         for (url, is_tls) in [("http://10.244.1.5:2380", true), ("https://10.244.1.5:2380", false)]
         {
@@ -145,12 +156,13 @@ mod tests {
     #[test]
     fn an_old_member_is_asked_by_name_and_checked_for_that_name() {
         let of = |url, is_tls| other_member(url, is_tls).map(|it| (it.address, it.server_name));
-        let name = |host: &str| ServerName::try_from(host.to_owned()).unwrap();
+        let name = |host: &str| Some(ServerName::try_from(host.to_owned()).unwrap());
         let address = "etcd-0.etcd.shop.svc:2380".to_owned();
         let expected = (address, name("etcd-0.etcd.shop.svc"));
         assert_eq!(of("https://etcd-0.etcd.shop.svc:2380/", true).unwrap(), expected);
-        assert_eq!(of("http://[fd00::5]:2380", false).unwrap().1, name("fd00::5"));
-        for url in ["http://etcd-0:2380", "https://etcd-0", "https://:2380", "https://a b:2380"] {
+        assert_eq!(of("https://[fd00::5]:2380", true).unwrap().1, name("fd00::5"));
+        assert_eq!(of("http://etcd-0:2380", true).unwrap().1, None);
+        for url in ["etcd-0:2380", "https://etcd-0", "https://:2380", "https://a b:2380"] {
             let error = of(url, true).unwrap_err().to_string();
             assert!(error.contains("use the form https://HOST:PORT"), "{url}: {error}");
         }

@@ -29,6 +29,7 @@ pub(crate) struct StartupProbeArgs {
 /// Fails if the member is a learner, or does not answer.
 pub(crate) async fn run(args: &StartupProbeArgs) -> anyhow::Result<()> {
     let tls = config::tls(&args.peer_url, &args.certificates)?;
+    let tls = tls.filter(|_| config::is_secure(&args.peer_url));
     let tls = tls.as_ref().map(PeerTls::read).transpose().map_err(anyhow::Error::msg)?;
     let mut failure = None;
     for address in lookup_host(&args.ask).await? {

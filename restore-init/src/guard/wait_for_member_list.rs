@@ -11,7 +11,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::config::{Joining, OtherMember, other_member};
+use super::config::{Joining, OtherMember, is_secure, other_member};
 use super::{
     peers::{self, Member},
     tls::{Connector, PeerTls},
@@ -58,11 +58,14 @@ enum Found {
 pub(crate) async fn wait(joining: &Joining) -> Listed {
     let mut progress = Progress::default();
     let mut service = Service { name: joining.service.as_deref(), looked_up: None };
+    let is_secure = is_secure(&joining.peer_url);
     let mut longest = FIRST_PAUSE;
     loop {
         let tls = joining.tls.as_ref().map(PeerTls::read).transpose();
         let (mut found, mut failures) = match &tls {
-            Ok(tls) => ask_all(&joining.ask, tls.as_ref(), &joining.peer_url).await,
+            Ok(tls) => {
+                ask_all(&joining.ask, tls.as_ref().filter(|_| is_secure), &joining.peer_url).await
+            }
             Err(error) => (Found::NoAnswer, vec![format!("the certificates: {error}")]),
         };
         if let (Found::NoAnswer, Ok(tls)) = (&found, &tls)
@@ -77,7 +80,8 @@ pub(crate) async fn wait(joining: &Joining) -> Listed {
             && service.is_lookup_due()
         {
             let addresses = service.look_up(&mut failures).await;
-            let (answer, more) = ask_all(&addresses, tls.as_ref(), &joining.peer_url).await;
+            let (answer, more) =
+                ask_all(&addresses, tls.as_ref().filter(|_| is_secure), &joining.peer_url).await;
             found = answer;
             failures.extend(more);
         }
@@ -167,7 +171,8 @@ async fn ask_by_name(
                 continue;
             }
         };
-        let tls = tls.map(|tls| Connector { server_name: server_name.clone(), ..tls.clone() });
+        let tls = tls.zip(server_name.clone());
+        let tls = tls.map(|(tls, server_name)| Connector { server_name, ..tls.clone() });
         let (answer, more) = ask_all(&found, tls.as_ref(), peer_url).await;
         failures.extend(more);
         if answer != Found::NoAnswer {
