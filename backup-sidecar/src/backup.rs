@@ -21,6 +21,7 @@ mod owner;
 pub(crate) mod pipeline;
 mod read_back;
 mod runner;
+pub(crate) mod saved_spec;
 mod secrets;
 pub(crate) mod succession;
 mod upload;

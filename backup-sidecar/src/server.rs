@@ -14,6 +14,7 @@
 
 mod api;
 mod changed_files;
+mod changed_spec;
 mod client_name;
 mod health;
 mod key_file;
@@ -108,6 +109,8 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         announced: announced.clone(),
     };
     let secrets = secret_watch(&args, &settings, cluster_info.clone())?;
+    let is_scheduled = !args.read_only && !settings.config.policy.suspend;
+    let spec = is_scheduled.then(|| cluster_info.clone());
     let backup = EtcdBackup {
         members: EtcdConnection::of_sidecar(&settings.config, args.user.clone()),
         owner: Owner::Known(settings.archive.clone()),
@@ -134,7 +137,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     let spread = Spread::new(args.spread.unwrap_or_default(), &settings.config.cluster.uid);
     let client = settings.client.take();
     let context = settings.into_context(protection.keys.clone(), spread, runner, metrics);
-    let parts = Parts { log, protection, secrets, copy_runner, live, client, announced };
+    let parts = Parts { log, protection, secrets, spec, copy_runner, live, client, announced };
     Box::pin(serve(&args, context, parts, registry, stop)).await
 }
 
@@ -166,6 +169,8 @@ struct Parts {
     log: Option<change_log::Settings>,
     protection: Protection,
     secrets: Option<SecretWatch>,
+    /// Where the spec is watched, if its changes may cause backups.
+    spec: Option<ClusterInfoSource>,
     copy_runner: Arc<dyn BackupRunner>,
     live: Option<LiveEtcd>,
     client: Option<ClientName>,
@@ -175,7 +180,7 @@ struct Parts {
 async fn serve(
     args: &Options,
     context: SchedulerContext,
-    Parts { log, protection, secrets, copy_runner, live, client, announced }: Parts,
+    Parts { log, protection, secrets, spec, copy_runner, live, client, announced }: Parts,
     mut registry: telemetry::Metrics,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -194,6 +199,8 @@ async fn serve(
         shared.checks.begin(Subject::Attachments);
         Box::pin(watch.run(shared.clone(), send.clone()))
     });
+    let watching_spec =
+        spec.map(|source| Box::pin(changed_spec::watch(source, shared.clone(), send.clone())));
     let writing = log.map(|settings| {
         metrics.log.register(registry.registry());
         let (log, work) = ChangeLog::checked_by(metrics.log.clone(), shared.checks.clone());
@@ -241,6 +248,7 @@ async fn serve(
         never = key_file::watch(watched_file, &args.keys, &shared) => match never {},
         _ = work => bail!("the change log ended unexpectedly"),
         Some(()) = OptionFuture::from(watching) => bail!("the watch of the Secrets ended unexpectedly"),
+        Some(()) = OptionFuture::from(watching_spec) => bail!("the watch of the spec ended unexpectedly"),
     }
 }
 

@@ -137,8 +137,8 @@ pub(super) fn with_spec(files: &Files, spec: Option<&Value>) -> Files {
     files
 }
 
-/// Whether the backup has these files intact, so that they need no new one. Any spec will do: a change of it does not
-/// make an idle cluster write.
+/// Whether the backup has these files intact, so that they need no new one. Any spec will do: most changes of it do
+/// not make an idle cluster write.
 pub(super) async fn are_stored(
     store: &dyn Store,
     backup: &Manifest,

@@ -26,6 +26,7 @@ use super::handling::Handling;
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use super::owner::Owner;
 use super::pipeline::{Rate, StreamError, Streamed};
+use super::saved_spec::MemberSettings;
 use super::{compare, manifest, read_back};
 use crate::clock::now;
 use crate::cluster_archive::both::CopyArchive;
@@ -177,6 +178,7 @@ impl EtcdBackup {
             None if !Box::pin(attachments::are_stored(store, &newest, files, needs_spec)).await => {
                 Ok(false)
             }
+            None if Box::pin(self.has_other_settings(store, &newest)).await => Ok(false),
             // A service checks this between its backups.
             None if has_no_operator
                 && job.cluster.is_none()
@@ -186,6 +188,11 @@ impl EtcdBackup {
             }
             None => Ok(!is_by_etcd || compare::has_same_keys(&newest, all).await),
         }
+    }
+
+    async fn has_other_settings(&self, store: &dyn Store, newest: &Manifest) -> bool {
+        let Some(spec) = self.cluster_info.read().await.spec else { return false };
+        MemberSettings::of(&spec).differ_from(store, newest).await.unwrap_or(true)
     }
 
     /// The manifest of an encrypted backup omits the spec, so it is attached.

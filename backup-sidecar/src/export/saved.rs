@@ -19,7 +19,7 @@ use super::choice::Chosen;
 
 type Files = BTreeMap<String, Bytes>;
 
-/// The settings of the restored backup, with the stores and escrow recipients of the newest one.
+/// The settings of the restored backup, with the backup policy, TLS and volumes of the newest one.
 pub(super) struct Saved {
     /// With the fields of later releases.
     pub spec: Value,
@@ -45,9 +45,11 @@ impl Saved {
         if args.files_from.is_none() && !chosen.plan.target.is_latest() {
             let last = newest_authentic(chosen).await?;
             newest = files(chosen, &last).await?;
-            let policy = spec_of(&last, &newest)?.and_then(|spec| spec.get("backup").cloned());
-            if let (Some(fields), Some(policy)) = (spec.as_object_mut(), policy) {
-                fields.insert("backup".to_owned(), policy);
+            let latest = spec_of(&last, &newest)?.unwrap_or_default();
+            for field in ["backup", "TLS", "storage"] {
+                if let (Some(fields), Some(value)) = (spec.as_object_mut(), latest.get(field)) {
+                    fields.insert(field.to_owned(), value.clone());
+                }
             }
         }
         let typed = ClusterSpec::deserialize(&spec).with_context(|| unreadable(own.id))?;
