@@ -130,7 +130,7 @@ spec:
             description: "The condition TLSReady names the certificate and its expiry, and says what to do."
             runbook_url: "{{ with `` }}{{ . }}/status.md#conditions{{ end }}"
         - alert: EtcdVolumeUnfit
-          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="StorageReady",status="False",reason!="VolumeGrowing"}) == 1
+          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="StorageReady",status="False",reason!~"VolumeGrowing|VolumesChanging"}) == 1
           for: 5m
           labels:
             severity: warning

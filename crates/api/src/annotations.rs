@@ -22,6 +22,17 @@ pub const TAKE_OVER: &str = "etcd.coreos.com/take-over";
 /// therefore silences no other cluster.
 pub const IGNORE_LATER_DATA: &str = "etcd.coreos.com/ignore-later-data";
 
+/// On a `Cluster`, set by users: its own UID, to let `spec.TLS.plainClients: Allow` open a cluster whose members are all
+/// secure. The operator removes it afterwards.
+pub const ALLOW_PLAIN_CLIENTS: &str = "etcd.coreos.com/allow-plain-clients";
+
+/// On the pod and the `PersistentVolumeClaim` of a member: `Plain`, `Both` or `Secure`.
+pub const TLS_MODE: &str = "etcd.coreos.com/tls-mode";
+
+/// On the `PersistentVolumeClaim` of a member: the class and the access modes in the spec at its creation, in JSON.
+/// Defaults, webhooks and Velero change those in the claim's own spec.
+pub const REQUESTED_VOLUME: &str = "etcd.coreos.com/requested-volume";
+
 /// How the member is created: [`ROLE_SEED`] or [`ROLE_JOINER`].
 pub const ROLE: &str = "etcd.coreos.com/role";
 

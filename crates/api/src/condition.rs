@@ -189,6 +189,10 @@ pub mod reason {
     pub const DRILL_OVERDUE: &str = "DrillOverdue";
     /// The certificates can be used.
     pub const CERTIFICATES_VALID: &str = "CertificatesValid";
+    /// Members also serve clients without TLS.
+    pub const PLAIN_CLIENTS_ALLOWED: &str = "PlainClientsAllowed";
+    /// `plainClients: Allow` would open a secure cluster, and waits for an annotation.
+    pub const APPROVAL_REQUIRED: &str = "ApprovalRequired";
     /// The certificates can be used, but one expires soon or its CA will be replaced: a person has to act.
     pub const CERTIFICATE_ENDING: &str = "CertificateEnding";
     /// A Secret with a certificate, or a key in it, is missing.
@@ -205,6 +209,10 @@ pub mod reason {
     pub const VOLUMES_AS_SPECIFIED: &str = "VolumesAsSpecified";
     /// The `PersistentVolumeClaim` of a member has no volume yet, and its pod waits.
     pub const VOLUME_PENDING: &str = "VolumePending";
+    /// Members are being replaced by members on the volumes of `spec.storage`.
+    pub const VOLUMES_CHANGING: &str = "VolumesChanging";
+    /// The database does not fit the quota that members would have on the new volumes.
+    pub const VOLUME_TOO_SMALL: &str = "VolumeTooSmall";
     /// The `PersistentVolumeClaim` of a running member is being deleted: the data is lost when the pod ends.
     pub const VOLUME_GOING: &str = "VolumeGoing";
     /// The volumes should be kept when the cluster is deleted, but would still be deleted with it.

@@ -71,7 +71,7 @@ fn announcement(at: &BackupContext<'_>, current: &ClusterState) -> Option<Announ
             IpAddr::V4(ip) => ip.to_string(),
             IpAddr::V6(ip) => format!("[{ip}]"),
         };
-        Some(at.cluster.tls.clients.url(&host, ports::CLIENT))
+        Some(at.cluster.client_tls().clients.url(&host, ports::CLIENT))
     };
     let endpoints = numbers.iter().filter_map(url).collect();
     Some(Announcement::new(ClusterId(recorded).to_string(), endpoints))

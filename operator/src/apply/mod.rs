@@ -13,6 +13,7 @@ pub mod fault_points;
 pub mod image_pull;
 pub mod joining;
 pub mod leave_adopted;
+pub mod modes;
 pub mod needed_backup;
 pub mod node_probes;
 pub mod objects;

@@ -199,6 +199,9 @@ pub fn problems(
     if let Some(message) = not_kept(cluster, current) {
         return problem(reason::VOLUME_NOT_KEPT, message);
     }
+    if let Some(message) = changing(cluster, current) {
+        return problem(reason::VOLUMES_CHANGING, message);
+    }
     let wanted = cluster.storage.as_ref().and_then(size)?;
     for claim in current.claims.values().filter(|claim| is_short(claim, wanted)) {
         if let Some(why) = refusals.why(claim, wanted) {
@@ -223,6 +226,15 @@ pub fn problems(
         return problem(reason::VOLUME_NOT_GROWN, message);
     }
     problem(reason::VOLUME_GROWING, format!("the volume of {name} is being resized to {wanted}"))
+}
+
+/// The members that have still to be replaced for `spec.storage`.
+fn changing(cluster: &ValidatedCluster, current: &ClusterState) -> Option<String> {
+    let members = current.observed.record.members.keys().filter(|_| !cluster.desired.hibernated);
+    let left = members.filter(|number| cluster.modes.has_other_storage(**number));
+    let names: Vec<String> = left.map(|number| cluster.name.member(*number)).collect();
+    (!names.is_empty())
+        .then(|| format!("these members do not match spec.storage yet: {}", names.join(", ")))
 }
 
 /// The storage's message about a volume that it could not make larger. Kubernetes keeps trying.

@@ -10,6 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Client, ResourceExt};
 use planner::Way;
+use planner::internal::Storage;
 
 use crate::apply::dry_run::{DryRun, Room};
 use crate::apply::volume_sizes;
@@ -87,7 +88,7 @@ impl WayCheck<'_> {
         let dry_run = DryRun { client, cluster, init_image, number };
         let pods: Vec<&Pod> = current.pods.values().map(Arc::as_ref).collect();
         let count = current.observed.pods.values().filter(|pod| !pod.terminating).count();
-        if returns_on_volumes(&current.cluster) {
+        if returns_on_volumes(&current.cluster) && !is_adding_volumes(cluster) {
             return dry_run.pod(&dry_run.joining(), &pods, count).await.map(|()| Room::Free);
         }
         dry_run.pod(&dry_run.restored(), &pods, count).await?;
@@ -118,4 +119,8 @@ impl WayCheck<'_> {
 fn returns_on_volumes(cluster: &Cluster) -> bool {
     let is_restored = crate::spec::in_place::running(cluster).is_some();
     cluster.spec.hibernated && cluster.spec.storage.is_some() && !is_restored
+}
+
+fn is_adding_volumes(cluster: &ValidatedCluster) -> bool {
+    cluster.modes.members.values().any(|mode| mode.storage == Storage::Pod)
 }

@@ -13,6 +13,7 @@ use kube::{Client, ResourceExt};
 use crate::certificates::check;
 use crate::certificates::connection::EtcdUsers;
 use crate::certificates::connections::EtcdConnections;
+use crate::certificates::gateway::Gateway;
 use crate::certificates::issued::Validity;
 use crate::certificates::load::{CertificateSettings, LoadedSecrets, SecretLoader};
 use crate::certificates::problem::CertificateProblem;
@@ -21,6 +22,7 @@ use crate::clock;
 use crate::error::Error;
 use crate::k8s::watches::{Caches, ReadFrom};
 use crate::pace::Pace;
+use crate::spec::modes::TlsProgress;
 use crate::spec::tls::TlsSettings;
 use crate::spec::{keeps_backups, validate};
 
@@ -58,12 +60,21 @@ pub struct Certificates {
     pub is_root: bool,
     /// Changes with the user or the password with which the operator logs in.
     pub user_fingerprint: Option<String>,
+    /// The user's server certificate, as etcd's JSON API uses it.
+    pub gateway: Option<Gateway>,
+    /// Whether some members are still plain, so that nothing depends on the certificates.
+    pub is_starting: bool,
 }
 
 impl Certificates {
-    /// The first problem with certificates. Those with credentials do not count.
+    /// The first problem with certificates that the cluster depends on. Those with credentials do not count.
     pub fn problem(&self) -> Option<&CertificateProblem> {
-        self.problems.iter().find(|problem| problem.condition == TLS_READY)
+        self.problems.iter().find(|problem| problem.condition == TLS_READY && !self.is_starting)
+    }
+
+    /// Whether all certificates of the spec can be used.
+    pub fn are_usable(&self) -> bool {
+        self.problems.iter().all(|problem| problem.condition != TLS_READY)
     }
 
     /// Without `spec.TLS` and `spec.auth`.
@@ -90,6 +101,7 @@ struct LastRead {
 #[derive(Clone, Default, PartialEq)]
 struct CertificatePolicy {
     tls: Option<TlsPolicy>,
+    tls_progress: Option<TlsProgress>,
     auth: Option<AuthPolicy>,
     service: Option<ServicePolicy>,
     jwt: Option<JwtPolicy>,
@@ -122,7 +134,9 @@ pub async fn ensure(
     let served = cluster.status.as_ref().is_some_and(|status| status.served);
     let jwt = cluster.spec.etcd.as_ref().and_then(|etcd| etcd.jwt.clone());
     let keeps_backups = keeps_backups(&cluster.spec);
-    let policy = CertificatePolicy { tls, auth, service, jwt, keeps_backups, served, is_held };
+    let tls_progress = tls.as_ref().map(|_| TlsProgress::of(cluster));
+    let policy =
+        CertificatePolicy { tls, tls_progress, auth, service, jwt, keeps_backups, served, is_held };
     if policy.tls.is_none() && policy.auth.is_none() && policy.jwt.is_none() && !served {
         return Ok(Arc::new(Certificates::plain()));
     }
@@ -201,21 +215,22 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
     // Members run on with their certificates of before, so their addresses are still those.
     let reach = match previous.as_ref().filter(|_| concerns_members) {
         Some(previous) => previous.reach.clone(),
-        None => tls.clients.clone(),
+        None => loaded.client_scheme(),
     };
     // Open connections are kept unless something has changed. After a problem the same certificate may work, since
     // members may trust its authority by now.
     let same = last.filter(|last| last.own == *own && last.user == *user);
-    let same = same.filter(|last| !has_own_problem(&last.certificates.problems));
+    let same =
+        same.filter(|last| loaded.is_starting || !has_own_problem(&last.certificates.problems));
     let same = same.and_then(|last| last.certificates.connections.clone());
     let connections = match (same, own, reach.encrypted) {
-        _ if has_own_problem(problems) && previous.is_some() => previous,
+        _ if has_own_problem(problems) && !loaded.is_starting && previous.is_some() => previous,
         (Some(same), ..) if same.reach == reach => Some(same),
         (_, Some(own), true) => match check::readable(own) {
             Ok(tls) => Some(EtcdConnections::new(reach, Some(tls), user.clone())),
             Err(_) => previous,
         },
-        (_, None, false) if !tls.clients.encrypted => {
+        (_, None, false) if !loaded.client_scheme().encrypted => {
             Some(EtcdConnections::new(reach, None, user.clone()))
         }
         _ => previous,
@@ -246,6 +261,8 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
         users,
         is_root,
         user_fingerprint: loaded.user_fingerprint.clone(),
+        gateway: loaded.gateway.clone(),
+        is_starting: loaded.is_starting,
     }
 }
 

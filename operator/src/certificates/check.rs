@@ -40,12 +40,15 @@ pub fn readable(content: &SecretContent) -> Result<etcd::Tls, RefusedCertificate
 
 /// Whether etcd takes a client with this certificate for its user root.
 pub fn is_of_root(content: &SecretContent) -> bool {
-    let Ok(own) = CertificateDer::from_pem_slice(content.certificate.as_bytes()) else {
-        return false;
-    };
-    parse_x509_certificate(&own).is_ok_and(|(_, own)| {
-        own.subject().iter_common_name().any(|name| name.as_str() == Ok(etcd::ROOT))
-    })
+    common_name(content).is_some_and(|name| name == etcd::ROOT)
+}
+
+/// The user that etcd takes a client with this certificate for. Go uses the last of several names.
+pub fn common_name(content: &SecretContent) -> Option<String> {
+    let own = CertificateDer::from_pem_slice(content.certificate.as_bytes()).ok()?;
+    let (_, own) = parse_x509_certificate(&own).ok()?;
+    let name = own.subject().iter_common_name().last()?.as_str().ok()?;
+    (!name.is_empty()).then(|| name.to_owned())
 }
 
 /// Whether a program with the authorities of `trusts` accepts the certificate at this time.

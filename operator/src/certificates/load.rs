@@ -7,8 +7,11 @@ use etcd::User;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use kube::{Client, ResourceExt};
+use planner::internal::TlsMode;
+use planner::names::UrlScheme;
 
 use crate::certificates::connection::{ConnectionSecret, EtcdUsers};
+use crate::certificates::gateway::Gateway;
 use crate::certificates::issued::{self, CertificateIssuer, IssuedCertificates, Validity};
 use crate::certificates::member_trust::started;
 use crate::certificates::problem::CertificateProblem;
@@ -54,6 +57,35 @@ pub struct LoadedSecrets {
     pub notice: Option<String>,
     /// Authorities that have to sign now, and that some members do not trust yet.
     pub next_authorities: Vec<String>,
+    /// The user's server certificate, as etcd's JSON API uses it.
+    pub gateway: Option<Gateway>,
+    /// Whether some members are still plain, so that nothing may depend on the certificates.
+    pub is_starting: bool,
+}
+
+impl LoadedSecrets {
+    /// The scheme with which clients reach every member.
+    pub fn client_scheme(&self) -> UrlScheme {
+        if self.is_starting { UrlScheme::default() } else { self.tls.clients.clone() }
+    }
+
+    /// While some members are plain, only new members use the certificates, and only usable ones.
+    fn for_new_members(read: Result<Self, Error>, mode: TlsMode) -> Self {
+        let Self { tls, problems, notice, gateway, .. } = read.unwrap_or_else(|error| Self {
+            problems: vec![CertificateProblem::missing(error.message())],
+            ..Self::default()
+        });
+        let is_used = problems.is_empty() && mode != TlsMode::Plain;
+        Self {
+            tls: if is_used { tls } else { TlsSettings::default() },
+            for_clients: Some(Data::new()),
+            problems: problems.into_iter().map(CertificateProblem::of_operator).collect(),
+            notice,
+            gateway,
+            is_starting: true,
+            ..Self::default()
+        }
+    }
 }
 
 /// Reads the Secrets of one cluster.
@@ -77,10 +109,16 @@ impl SecretLoader<'_> {
     pub async fn load(&self) -> Result<LoadedSecrets, Error> {
         let store = SecretStore::new(self.client, self.validated);
         let tls = self.cluster.spec.tls.as_ref();
-        let mut loaded = match tls.map(|tls| (&tls.auto, &tls.static_tls)) {
-            Some((Some(_), _)) => self.issued(store).await?,
-            Some((None, Some(wanted))) => self.of_user(store, wanted).await?,
-            _ => LoadedSecrets { for_clients: Some(Data::new()), ..LoadedSecrets::default() },
+        let read = match tls.map(|tls| (&tls.auto, &tls.static_tls)) {
+            Some((Some(_), _)) => self.issued(store).await,
+            Some((None, Some(wanted))) => self.of_user(store, wanted).await,
+            _ => Ok(LoadedSecrets { for_clients: Some(Data::new()), ..LoadedSecrets::default() }),
+        };
+        let progress = self.validated.tls_progress;
+        let mut loaded = if progress.is_starting() {
+            LoadedSecrets::for_new_members(read, progress.modes.new)
+        } else {
+            read?
         };
         self.add_users(store, &mut loaded).await?;
         if let Some(jwt) = &self.validated.etcd.jwt {
@@ -106,7 +144,8 @@ impl SecretLoader<'_> {
             None
         };
         let before = connection.as_ref().and_then(ConnectionSecret::user);
-        let has_root_certificate = spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
+        let has_root_certificate =
+            spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some()) && !loaded.is_starting;
         let is_named = root_secret.is_some();
         // Also if the spec does not say it any more: authentication stays on, and the operator needs its user.
         let has_default = is_needed || before.is_some();
@@ -123,7 +162,7 @@ impl SecretLoader<'_> {
             }
         }
         if let Some(connection) = connection {
-            let (reach, certificates) = (&loaded.tls.clients, loaded.for_clients.take());
+            let (reach, certificates) = (&loaded.client_scheme(), loaded.for_clients.take());
             let needs_user = is_needed && root.is_some();
             let (clients, problem) = connection.write(reach, certificates, needs_user).await?;
             loaded.problems.extend(problem);
@@ -146,7 +185,7 @@ impl SecretLoader<'_> {
         let (cluster, domain) = (self.validated, &*self.settings.domain);
         let started = started(self.caches, cluster, domain);
         let check = CertificateCheck { cluster, domain, started: &started, now: self.now };
-        let UserCertificates { tls, own, problem, own_problem, notice } =
+        let UserCertificates { tls, own, gateway, problem, own_problem, notice } =
             user::read(wanted, &store, &check).await?;
         let problems: Vec<_> = problem.into_iter().chain(own_problem).collect();
         let trusted = own.as_ref().filter(|_| problems.is_empty()).map(|own| &own.authorities);
@@ -156,7 +195,15 @@ impl SecretLoader<'_> {
         } else {
             Some(Data::new())
         };
-        Ok(LoadedSecrets { tls, own, for_clients, problems, notice, ..LoadedSecrets::default() })
+        Ok(LoadedSecrets {
+            tls,
+            own,
+            for_clients,
+            problems,
+            notice,
+            gateway,
+            ..LoadedSecrets::default()
+        })
     }
 
     async fn issued(&self, store: SecretStore<'_>) -> Result<LoadedSecrets, Error> {
@@ -211,7 +258,8 @@ impl SecretLoader<'_> {
         let has_volumes =
             !self.caches.claims.in_namespace(namespace, |head| head.is_of_uid(uid)).is_empty();
         let has_had = self.cluster.status.as_ref().is_some_and(|status| status.next_member > 0);
-        has_had && (has_volumes || !trusts.is_empty())
+        let has_used_tls = self.validated.tls_progress.modes.most_secure != TlsMode::Plain;
+        has_had && has_used_tls && (has_volumes || !trusts.is_empty())
     }
 }
 

@@ -22,6 +22,8 @@ pub struct MemberTrust {
     pub name: String,
     /// The cluster domain, if the other members know this one by a name with it.
     pub domain: Option<String>,
+    /// Whether its peer URL is plain, so that no certificate has to cover its name.
+    pub has_plain_url: bool,
     /// The trusted authorities, as [`annotation`] writes them. `None` if etcd has restarted since, and may have read
     /// others.
     pub trusts: Option<BTreeSet<String>>,
@@ -47,6 +49,7 @@ fn read(pod: &Pod, cluster: &ValidatedCluster, domain: &str) -> Option<MemberTru
     Some(MemberTrust {
         name,
         domain: is_long.then(|| domain.to_owned()),
+        has_plain_url: initial.contains(&cluster.name.peer_url(number, &UrlScheme::default())),
         trusts: trusts.map(|trusts| trusts.split(',').map(str::to_owned).collect()),
     })
 }

@@ -20,6 +20,7 @@ pub mod cache;
 pub mod check;
 pub mod connection;
 pub mod connections;
+pub mod gateway;
 pub mod issued;
 pub mod load;
 pub mod member_trust;

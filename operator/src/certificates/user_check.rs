@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use planner::names::{ClusterName, UrlScheme};
 
 use crate::certificates::check::{CertificateUse, RefusedCertificate, accepted, readable};
+use crate::certificates::gateway::Gateway;
 use crate::certificates::member_trust::{self, MemberTrust};
 use crate::certificates::problem::CertificateProblem;
 use crate::certificates::secrets::SecretContent;
@@ -76,7 +77,8 @@ impl CertificateCheck<'_> {
             None => (of_operator, None),
         };
         let notice = self.ending(peer.as_ref(), server.as_ref(), own.as_ref());
-        UserCertificates { tls, own, problem, own_problem, notice }
+        let gateway = server.as_ref().map(|server| Gateway::of(server, self.now));
+        UserCertificates { tls, own, gateway, problem, own_problem, notice }
     }
 
     /// The URLs of members for each other. Running members know each other by the URLs of their start.
@@ -84,13 +86,14 @@ impl CertificateCheck<'_> {
         readable(peer)?;
         let reach = self.reach(peer, peer)?;
         accepted(peer, peer, CertificateUse::ByClient, self.now)?;
-        for one in self.started {
+        let secure = || self.started.iter().filter(|one| !one.has_plain_url);
+        for one in secure() {
             let reach = UrlScheme { encrypted: true, domain: one.domain.clone() };
             self.covers(peer, peer, &reach).map_err(|why| {
                 if why.is_name { lacks_old_names(peer, &self.cluster.name, &reach) } else { why }
             })?;
         }
-        let domain = self.started.first().map_or(reach.domain, |one| one.domain.clone());
+        let domain = secure().next().map_or(reach.domain, |one| one.domain.clone());
         Ok(UrlScheme { encrypted: true, domain })
     }
 
@@ -264,6 +267,8 @@ pub struct UserCertificates {
     pub tls: TlsSettings,
     /// The operator's certificate.
     pub own: Option<SecretContent>,
+    /// How etcd would forward plain JSON requests with the server certificate.
+    pub gateway: Option<Gateway>,
     /// The first problem. Those with members' certificates come before those with the operator's.
     pub problem: Option<CertificateProblem>,
     /// A problem with the operator's certificate beside one with the members'.

@@ -4,6 +4,7 @@ mod authentication;
 mod backups;
 mod drills;
 mod leftover;
+mod modes;
 mod postponed;
 mod step;
 mod surroundings;
@@ -134,6 +135,13 @@ async fn one_step(
     let desired = in_place::read(&decided.current, now()).desired(&decided.cluster.desired);
     let stay = planner::must_keep_running(&desired, &decided.current.observed, now());
     ctx.waiting.decide(&decided.current, &stay);
+    if is_prepared {
+        match Box::pin(modes::update(&decided, key, ctx, history)).await {
+            Ok(true) => return Ok(Action::requeue(CAUGHT_UP)),
+            Err(conflict @ Error::Conflict { .. }) => return Err(conflict),
+            unchanged => drop(postponed.keep(unchanged)),
+        }
+    }
 
     // First what surrounds the members, then at most one step on a member.
     let (mut decided, backups) = Box::pin(backups::apply(decided, ctx, history)).await;

@@ -8,6 +8,8 @@ use jiff::Timestamp;
 use kube::runtime::reflector::{ObjectRef, Store};
 use planner::{Circumstances, Plan, UnusableCertificates};
 
+use crate::apply::modes::obstacles;
+use crate::apply::modes::wanted::with_modes;
 use crate::apply::sidecar::BackupContext;
 use crate::apply::volume_sizes::with_possible_size;
 use crate::apply::way::WayCheck;
@@ -72,7 +74,8 @@ pub async fn decide(
     let shared = Box::pin(history.foreign_services.problem(client, &current, from, now())).await?;
     let old_etcd = Box::pin(history.old_etcd.problem(client, &current, now())).await;
     let mut cluster = validated(&current, ctx, history);
-    cluster.problems.extend(old_etcd.into_iter().chain(shared));
+    let of_tls = Box::pin(obstacles::of_tls(&cluster, &current)).await;
+    cluster.problems.extend(old_etcd.into_iter().chain(shared).chain(of_tls));
     let backups = backup_context(&cluster, ctx);
     cluster.held_encryption = Box::pin(needed_backup::held_encryption(&current, &backups)).await;
 
@@ -112,8 +115,9 @@ pub async fn decide(
 
 /// The spec as far as it can be followed now, and what is wrong with it.
 fn validated(current: &ClusterState, ctx: &Context, history: &History) -> ValidatedCluster {
-    let cluster = validate(&current.cluster);
-    let cluster = with_possible_size(cluster, &current.claims);
+    let tls = current.certificates.tls.clone();
+    let cluster = ValidatedCluster { tls, ..validate(&current.cluster) };
+    let cluster = with_modes(with_possible_size(cluster, &current.claims), current);
     let problems = certificate_problems(&current.certificates)
         .chain(volume_sizes::problems(&cluster, current, &history.refused_sizes))
         .chain(freeze::problem(&current.cluster))
@@ -121,7 +125,6 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
         .chain(earlier_cluster::problem(&ctx.caches, &current.cluster))
         .chain(pitfalls::find(&current.cluster, now()));
     let cluster = ValidatedCluster {
-        tls: current.certificates.tls.clone(),
         sees_nodes: ctx.caches.nodes.is_some(),
         restores_with_etcdutl: ctx.restores_with_etcdutl,
         problems: cluster.problems.iter().cloned().chain(problems).collect(),
@@ -144,6 +147,7 @@ fn circumstances(
 ) -> Circumstances {
     let mut all = Circumstances::default();
     all.in_place = in_place::read(current, now);
+    all.modes = cluster.modes.clone();
     all.way = current.way.clone();
     all.failed_copy = freeze::problem(&current.cluster).map(|problem| problem.message);
     all.blocked = cluster.blocked().map(|problem| problem.message.clone());
@@ -164,7 +168,8 @@ fn certificate_problems(certificates: &Certificates) -> impl Iterator<Item = Spe
         condition: problem.condition,
         reason: problem.reason,
         message: problem.message.clone(),
-        blocks: problem.condition == TLS_READY || problem.reason == reason::TOKEN_KEY_UNUSABLE,
+        blocks: problem.condition == TLS_READY && !certificates.is_starting
+            || problem.reason == reason::TOKEN_KEY_UNUSABLE,
     })
 }
 

@@ -18,6 +18,7 @@ use crate::status::drills::{self, DrillState, with_drills};
 use crate::status::ending_quorum::with_ending_quorum;
 use crate::status::later_data::{self, with_later_data};
 use crate::status::outcome::StepOutcome;
+use crate::status::plain_clients::with_plain_clients;
 use crate::status::pod_readiness::until_pods_are_ready;
 use crate::status::ready::with_ready;
 use crate::status::sidecar_wait::with_sidecar_cause;
@@ -42,6 +43,7 @@ pub async fn report(
     let Decision { current, cluster, plan } = decided;
     let plan = until_pods_are_ready(plan.clone(), current);
     let plan = with_failure(with_ending_quorum(plan, current), attempt);
+    let plan = with_plain_clients(plan, cluster);
     let plan = with_sidecar_cause(plan, &current.observed, backups);
     let plan = &Box::pin(namespace::as_reported(plan, current, &ctx.client)).await;
     let creates = plan.step.as_ref().is_some_and(Step::creates_member);

@@ -10,6 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::observe::state::ClusterState;
 use crate::spec::SpecProblem;
+use crate::spec::modes::TlsProgress;
 
 /// The result of the last check.
 #[derive(Default)]
@@ -49,7 +50,8 @@ impl ClientAccess {
     /// The problem, if the Secret names a user by a certificate or a password, and etcd refuses that user.
     pub async fn problem(&mut self, current: &ClusterState, now: Timestamp) -> Option<SpecProblem> {
         let (spec, name) = (&current.cluster.spec, &current.name.name);
-        let has_certificate = spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
+        let has_certificate = spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some())
+            && !TlsProgress::of(&current.cluster).is_starting();
         let serves = current.observed.has_served() && current.observed.record.restore.is_none();
         if !serves || !has_certificate && current.certificates.users.is_none() {
             return None;

@@ -65,6 +65,8 @@ pub struct History {
     pub foreign_services: ForeignServices,
     /// Whether etcd accepts the user in the Secret for clients.
     pub client_access: ClientAccess,
+    /// When the CRD last dropped `status.records.modes`.
+    pub modes_dropped: Option<Timestamp>,
     /// Since when writes fail.
     pub refused_writes: RefusedWrites,
     /// The kind and the name of another owner's object that the last report has named.

@@ -32,6 +32,7 @@ pub mod maintenance_tasks;
 pub mod member_answer;
 pub mod member_timeout;
 pub mod missing_pods;
+pub mod modes;
 pub mod name_clash;
 pub mod no_room;
 pub mod node_probes;
@@ -302,7 +303,8 @@ async fn claims_of(
 ) -> Result<MemberVolumes, Error> {
     let uid = cluster.uid().unwrap_or_default();
     let mut claims = volumes::labelled(client, caches, name, &uid, from).await?;
-    if from == ReadFrom::Fresh && cluster.spec.storage.is_some() {
+    let has_volumes = spec::modes::recorded(cluster).is_some_and(|modes| modes.has_volumes);
+    if from == ReadFrom::Fresh && (cluster.spec.storage.is_some() || has_volumes) {
         volumes::find(client, name, &uid, numbers.into_iter(), &mut claims).await?;
     }
     Ok(claims)

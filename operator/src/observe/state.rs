@@ -6,12 +6,14 @@ pub(crate) mod fixture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use api::annotations::INSTEAD_OF;
 use api::cluster::Cluster;
 use api::labels;
 use api::labels::COMPONENT_MEMBER as MEMBER;
 use api::v1beta1::EtcdRestore;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use planner::internal::TlsMode;
 use planner::names::ClusterName;
 use planner::{MemberPod, Members, Observed, PodState};
 
@@ -86,7 +88,6 @@ impl ClusterState {
         init_image: &str,
     ) -> BTreeMap<u32, MemberPod> {
         let mut observed = self.observed.pods.clone();
-        let template = template(cluster, init_image);
         let (wanted, policy) =
             (&cluster.desired.template, &template_hash(&cluster.pod, &cluster.etcd));
         // While a pod that is as the spec says does not run, members that may recover keep their
@@ -100,12 +101,22 @@ impl ClusterState {
             // While new pods are not created from the spec, a pod that was ready is kept: its own
             // template may have solved the problem.
             let stays = policy != wanted && containers::was_ready(pod);
-            let has_old_volume_size = !self.observed.has_served()
+            let is_member = self.observed.record.members.contains_key(number);
+            let returning = is_member.then(|| cluster.for_member(*number));
+            let next = returning.as_ref().unwrap_or(cluster);
+            let mode = cluster.modes.members.get(number);
+            // The certificates that it waits for may no longer be in the spec.
+            let has_old_tls = mode.is_some_and(|it| it.tls == TlsMode::Both)
+                && next.tls_mode() == TlsMode::Plain
+                && cluster.tls_progress.modes.least_secure == TlsMode::Plain;
+            let is_successor = !is_member && pod.annotations().contains_key(INSTEAD_OF);
+            let has_old_volume_size = (!self.observed.has_served() || is_successor)
                 && self.claims.get(number).is_some_and(|it| asks_for_another_size(cluster, it));
             let claim = self.claims.get(number).map(Arc::as_ref);
-            let is_outdated = pods::is_outdated(pod, &template)
+            let is_outdated = pods::is_outdated(pod, &template(next, init_image))
                 || failed_restore::is_outdated(pod, claim, cluster, &self.observed.record)
                 || has_old_volume_size
+                || has_volume && has_old_tls && pods::is_down(pod)
                 || has_volume && may_recreate && !stays && pods::is_down_since(pod, policy);
             if let Some(pod) = observed.get_mut(number).filter(|_| is_outdated) {
                 pod.state = PodState::Outdated;

@@ -5,6 +5,8 @@ use k8s_openapi::api::core::v1::{
     Container, ContainerPort, EnvVar, ExecAction, HTTPGetAction, Probe, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use planner::internal::TlsMode;
+use planner::names::UrlScheme;
 use planner::version::Version;
 
 use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER};
@@ -123,9 +125,12 @@ fn etcd_args(cluster: &ValidatedCluster, number: u32, start: &MemberStart) -> Ve
     let mut args = vec![
         format!("--name={}", cluster.name.member(number)),
         format!("--data-dir={DATA_DIR}"),
-        format!("--listen-client-urls={}", cluster.tls.clients.url("0.0.0.0", client)),
-        format!("--advertise-client-urls={}", cluster.client_url(number)),
-        format!("--listen-peer-urls={}", cluster.tls.peers.url("0.0.0.0", peer)),
+        format!("--listen-client-urls={}", client_urls(cluster, |it| it.url("0.0.0.0", client))),
+        format!(
+            "--advertise-client-urls={}",
+            client_urls(cluster, |it| cluster.name.client_url(number, it))
+        ),
+        format!("--listen-peer-urls={}", cluster.peer_scheme(number).url("0.0.0.0", peer)),
         format!("--initial-advertise-peer-urls={}", cluster.peer_url(number)),
         format!("--listen-metrics-urls=http://0.0.0.0:{metrics}"),
         format!("--initial-cluster={}", initial_cluster(cluster, number, start)),
@@ -136,6 +141,16 @@ fn etcd_args(cluster: &ValidatedCluster, number: u32, start: &MemberStart) -> Ve
     args.extend(certificates::etcd_args(cluster));
     args.extend(token_key::etcd_arg(cluster));
     args
+}
+
+/// One URL for each scheme that the member serves. etcd tells them apart on one port by the first bytes.
+fn client_urls(cluster: &ValidatedCluster, url: impl Fn(&UrlScheme) -> String) -> String {
+    let own = url(&cluster.tls.clients);
+    if cluster.tls_mode() == TlsMode::Both {
+        format!("{},{own}", url(&UrlScheme::default()))
+    } else {
+        own
+    }
 }
 
 /// Decides whether etcd may start; see `etcd-restore-init guard --help`.
@@ -157,10 +172,13 @@ pub fn guard(
         MemberStart::Seed | MemberStart::Restored(_) => {
             args.push(format!("--role={}", annotations::ROLE_SEED));
         }
-        MemberStart::Joiner { ask, old, .. } => {
+        MemberStart::Joiner { initial, ask, old, .. } => {
             args.push(format!("--role={}", annotations::ROLE_JOINER));
             args.extend(ask.iter().map(|url| format!("--ask={url}")));
-            let urls = old.iter().flat_map(|member| &member.peer_urls);
+            let own_scheme = cluster.peer_scheme(number);
+            let unlike = initial.iter().filter(|other| cluster.peer_scheme(**other) != own_scheme);
+            let urls = old.iter().flat_map(|member| member.peer_urls.clone());
+            let urls = urls.chain(unlike.map(|other| cluster.peer_url(*other)));
             args.extend(urls.map(|url| format!("--ask-member={url}")));
             let service = objects::headless_service(&cluster.name.name);
             let namespace = &cluster.name.namespace;

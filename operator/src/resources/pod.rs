@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1::{
     DownwardAPIVolumeFile, DownwardAPIVolumeSource, EmptyDirVolumeSource, ObjectFieldSelector,
     PersistentVolumeClaimVolumeSource, Pod, PodSpec, Volume,
 };
+use planner::internal::TlsMode;
 use serde::{Deserialize, Serialize};
 
 use crate::resources::etcd_container::{ANNOTATIONS_FILE, PODINFO_VOLUME};
@@ -21,6 +22,7 @@ use crate::resources::{
     token_key,
 };
 use crate::spec::ValidatedCluster;
+use crate::spec::modes::tls_annotation;
 use crate::spec::pod_template::{hash, template_hash};
 use crate::spec::tls::TlsSettings;
 
@@ -105,7 +107,8 @@ pub fn template(cluster: &ValidatedCluster, init_image: &str) -> String {
     let volume = cluster.storage.as_ref().map_or_else(String::new, |storage| {
         format!(" {:?} {:?}", storage.spec.storage_class_name, storage.spec.access_modes)
     });
-    hash(&format!("{init_image} {} {policy}{tls}{volume}", cluster.image))
+    let both = if cluster.tls_mode() == TlsMode::Both { " both" } else { "" };
+    hash(&format!("{init_image} {} {policy}{tls}{volume}{both}", cluster.image))
 }
 
 fn annotations_of(
@@ -131,6 +134,7 @@ fn annotations_of(
         (annotations::ETCD_VERSION, cluster.version.clone()),
         (annotations::IMAGE, cluster.image.clone()),
         (annotations::TEMPLATE, template(cluster, init_image)),
+        (annotations::TLS_MODE, tls_annotation(cluster.tls_mode()).to_owned()),
         (annotations::POLICY, template_hash(&cluster.pod, &cluster.etcd)),
     ];
     let managed = managed_keys(cluster).map(|keys| (annotations::GIVEN, keys));

@@ -7,12 +7,11 @@ use std::collections::BTreeMap;
 
 use api::{annotations, labels, objects};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec};
+use planner::internal::TlsMode;
 
 use crate::resources::metadata;
+use crate::spec::modes::{RequestedVolume, tls_annotation};
 use crate::spec::{ValidatedCluster, VolumeSettings};
-
-/// The default access mode: one member needs the volume on one node.
-const ACCESS_MODE: &str = "ReadWriteOnce";
 
 /// Builds the `PersistentVolumeClaim` of the member with this number.
 pub fn member_claim(
@@ -26,20 +25,26 @@ pub fn member_claim(
     let home = (annotations::NAMESPACE.to_owned(), cluster.name.namespace.clone());
     meta.annotations = Some(storage.annotations.clone().into_iter().chain([home]).collect());
     meta.owner_references = meta.owner_references.filter(|_| !storage.keep);
-    let mut modes = storage.spec.access_modes.clone();
-    if modes.is_empty() {
-        modes.push(ACCESS_MODE.into());
-    }
+    let RequestedVolume { storage_class_name, access_modes } = RequestedVolume::of(&storage.spec);
     PersistentVolumeClaim {
         metadata: meta,
         spec: Some(PersistentVolumeClaimSpec {
-            access_modes: Some(modes),
-            storage_class_name: storage.spec.storage_class_name.clone(),
+            access_modes: Some(access_modes),
+            storage_class_name,
             resources: storage.spec.resources.clone(),
             ..PersistentVolumeClaimSpec::default()
         }),
         status: None,
     }
+}
+
+/// The annotations that record a member's mode on its claim. Unlike the others, they do not follow the spec later.
+pub fn mode_annotations(tls: TlsMode, storage: &VolumeSettings) -> BTreeMap<String, String> {
+    let requested = RequestedVolume::of(&storage.spec).annotation();
+    BTreeMap::from([
+        (annotations::TLS_MODE.to_owned(), tls_annotation(tls).to_owned()),
+        (annotations::REQUESTED_VOLUME.to_owned(), requested),
+    ])
 }
 
 /// The labels of the user's template, replaced by the operator's own if they have the same keys.

@@ -9,6 +9,7 @@ pub mod certificate_names;
 pub mod drill;
 pub mod held_encryption;
 pub mod in_place;
+pub mod modes;
 pub mod origin;
 pub mod pitfalls;
 pub mod pod_template;
@@ -27,11 +28,13 @@ use api::v1beta1::{
 };
 use api::{image, objects};
 use kube::ResourceExt;
-use planner::names::ClusterName;
+use planner::internal::{Modes, Storage, TlsMode};
+use planner::names::{ClusterName, UrlScheme};
 use planner::version::Version;
 use planner::{AutoCompaction, Desired, Image, Observed, OldMembers};
 
 use crate::spec::held_encryption::HeldEncryption;
+use crate::spec::modes::TlsProgress;
 use crate::spec::pod_template::{PodTemplate, RESTARTED_AT, template_hash};
 use crate::spec::tls::TlsSettings;
 
@@ -65,8 +68,14 @@ pub struct ValidatedCluster {
     pub keeps_backups: bool,
     /// The encryption of backups, if it does not follow the spec yet.
     pub held_encryption: HeldEncryption,
-    /// The TLS settings. They are empty until the certificates were read.
+    /// The TLS settings of new members. They are empty until the certificates were read.
     pub tls: TlsSettings,
+    /// How far TLS has been turned on or off.
+    pub tls_progress: TlsProgress,
+    /// The modes that members have and should get. Empty until the members were read.
+    pub modes: Modes,
+    /// For each existing member, whether its peer URL is plain.
+    pub plain_peers: BTreeMap<u32, bool>,
     /// Whether the operator may read nodes.
     pub sees_nodes: bool,
     /// Whether etcdutl writes a restored data directory.
@@ -116,6 +125,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
         namespace: cluster.namespace().unwrap_or_default(),
         name: cluster.name_any(),
     };
+    let tls_progress = TlsProgress::of(cluster);
     let mut validated = ValidatedCluster {
         uid: cluster.uid().unwrap_or_default(),
         generation: cluster.metadata.generation.unwrap_or_default(),
@@ -140,7 +150,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
             image: image_of_spec(spec, repository, running.as_deref()),
             auto_compaction: auto_compaction(spec),
             template: String::new(),
-            client_secret: client_secret(spec, &name.name),
+            client_secret: client_secret(spec, &name.name).filter(|_| !tls_progress.is_starting()),
         },
         image: image::reference(repository, &version),
         name,
@@ -155,6 +165,9 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
         keeps_backups: keeps_backups(spec),
         held_encryption: HeldEncryption::No,
         tls: TlsSettings::default(),
+        tls_progress,
+        modes: Modes::default(),
+        plain_peers: BTreeMap::new(),
         sees_nodes: true,
         restores_with_etcdutl: false,
         problems,
@@ -164,14 +177,51 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
 }
 
 impl ValidatedCluster {
-    /// The URL that other members use for this member.
-    pub fn peer_url(&self, number: u32) -> String {
-        self.name.peer_url(number, &self.tls.peers)
+    /// The TLS mode of a pod with these settings.
+    pub fn tls_mode(&self) -> TlsMode {
+        match self.tls_progress.modes.new {
+            _ if self.tls.peer.is_none() && self.tls.server.is_none() => TlsMode::Plain,
+            TlsMode::Both => TlsMode::Both,
+            TlsMode::Plain | TlsMode::Secure => TlsMode::Secure,
+        }
     }
 
-    /// The URL that this member advertises to clients.
+    /// The TLS settings with which a client reaches every member.
+    pub fn client_tls(&self) -> TlsSettings {
+        if self.tls_progress.is_starting() {
+            self.tls.without_certificates()
+        } else {
+            self.tls.clone()
+        }
+    }
+
+    /// How other members reach this existing or new member.
+    pub fn peer_scheme(&self, number: u32) -> UrlScheme {
+        let is_new_plain = self.tls_mode() == TlsMode::Both;
+        let is_plain = self.plain_peers.get(&number).copied().unwrap_or(is_new_plain);
+        if is_plain { UrlScheme::default() } else { self.tls.peers.clone() }
+    }
+
+    /// The URL that other members use for this member.
+    pub fn peer_url(&self, number: u32) -> String {
+        self.name.peer_url(number, &self.peer_scheme(number))
+    }
+
+    /// The URL at which the sidecar reaches this member.
     pub fn client_url(&self, number: u32) -> String {
-        self.name.client_url(number, &self.tls.clients)
+        self.name.client_url(number, &self.client_tls().clients)
+    }
+
+    /// The settings with which this member returns. It keeps its volume and its peer URL, whatever the spec says.
+    #[must_use]
+    pub fn for_member(&self, number: u32) -> Self {
+        let mut own = self.clone();
+        let Some(mode) = self.modes.members.get(&number) else { return own };
+        own.tls_progress.modes.new = mode.tls.after_restart(self.tls_mode());
+        if mode.storage != Storage::Pod {
+            own.storage.get_or_insert_default();
+        }
+        own
     }
 
     /// Replaces the pod template and the image by those that new pods get now. They differ from the spec during a

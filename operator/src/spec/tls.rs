@@ -21,6 +21,14 @@ pub struct TlsSettings {
     pub user: Option<String>,
 }
 
+impl TlsSettings {
+    /// Plain HTTP with the same user.
+    #[must_use]
+    pub fn without_certificates(&self) -> Self {
+        Self { user: self.user.clone(), ..Self::default() }
+    }
+}
+
 /// A Secret with a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsSecret {

@@ -10,7 +10,7 @@ use crate::observe::pods::restore::failure_reason;
 use crate::observe::state::ClusterState;
 use crate::spec::{SpecProblem, ValidatedCluster};
 use crate::status::condition::ConditionValue;
-use crate::status::{alarms, recovery, root_user};
+use crate::status::{alarms, plain_clients, recovery, root_user};
 
 /// The conditions after this reconcile. A condition that did not change keeps its transition time.
 pub fn conditions(
@@ -106,9 +106,10 @@ fn certificates_and_user(
 ) -> Vec<ConditionValue> {
     let spec = &current.cluster.spec;
     let is_well = |type_: &str| cluster.problems.iter().all(|problem| problem.condition != type_);
-    let (why, message) = match &current.certificates.notice {
-        Some(notice) => (reason::CERTIFICATE_ENDING, notice.clone()),
-        None => (reason::CERTIFICATES_VALID, "the certificates are valid".to_owned()),
+    let (why, message) = match (&current.certificates.notice, plain_clients::notice(cluster)) {
+        (Some(notice), _) => (reason::CERTIFICATE_ENDING, notice.clone()),
+        (None, Some(notice)) => (reason::PLAIN_CLIENTS_ALLOWED, notice),
+        (None, None) => (reason::CERTIFICATES_VALID, "the certificates are valid".to_owned()),
     };
     let tls = (condition::TLS_READY, status::TRUE, why, message);
     let tls = spec.tls.as_ref().map(|_| tls);

@@ -12,6 +12,7 @@ pub mod later_data;
 pub mod maintenance_events;
 pub mod members;
 pub mod outcome;
+pub mod plain_clients;
 pub mod pod_readiness;
 pub mod ready;
 pub mod recovery;

@@ -120,9 +120,10 @@ fn progress(of: &Condition) -> Option<Progress> {
         UNSUPPORTED_FIELD, UNSUPPORTED_VERSION,
     };
     use reason::{
-        AS_SPECIFIED, CORRUPT, FAILED_CREATE, FREEZE_TIMED_OUT, HIBERNATED, INVALID_POLICY,
-        KUBERNETES_REFUSED, LAST_BACKUP_MISSING, NAME_CLASH, NO_BACKUP_POLICY, NO_QUORUM, PAUSED,
-        RESTORE_FAILS, RESTORE_STORE_FAILS, VOLUME_GROWING, VOLUME_NOT_KEPT, VOLUME_PENDING,
+        APPROVAL_REQUIRED, AS_SPECIFIED, CORRUPT, FAILED_CREATE, FREEZE_TIMED_OUT, HIBERNATED,
+        INVALID_POLICY, KUBERNETES_REFUSED, LAST_BACKUP_MISSING, NAME_CLASH, NO_BACKUP_POLICY,
+        NO_QUORUM, PAUSED, RESTORE_FAILS, RESTORE_STORE_FAILS, VOLUME_GROWING, VOLUME_NOT_KEPT,
+        VOLUME_PENDING, VOLUMES_CHANGING,
     };
     let progress = match (&*of.type_, &*of.status, &*of.reason) {
         (PROGRESSING, status::FALSE, AS_SPECIFIED | HIBERNATED | PAUSED | NO_QUORUM) => {
@@ -131,10 +132,16 @@ fn progress(of: &Condition) -> Option<Progress> {
         (PROGRESSING, status::FALSE, RESTORE_STORE_FAILS | RESTORE_FAILS)
         | (DEGRADED, status::TRUE, FAILED_CREATE | KUBERNETES_REFUSED)
         | (STORAGE_READY, status::FALSE, VOLUME_PENDING)
-        | (TLS_READY | AUTH_READY, status::FALSE, _) => Progress::Waiting,
+        | (TLS_READY | AUTH_READY, status::FALSE, _)
+            if of.reason != APPROVAL_REQUIRED =>
+        {
+            Progress::Waiting
+        }
         (PROGRESSING, status::TRUE, _)
-        | (STORAGE_READY, status::FALSE, VOLUME_GROWING | VOLUME_NOT_KEPT) => Progress::Working,
-        (PROGRESSING | STORAGE_READY, status::FALSE, _)
+        | (STORAGE_READY, status::FALSE, VOLUME_GROWING | VOLUME_NOT_KEPT | VOLUMES_CHANGING) => {
+            Progress::Working
+        }
+        (PROGRESSING | STORAGE_READY | TLS_READY, status::FALSE, _)
         | (UNRECOVERABLE | UNSUPPORTED_FIELD | UNSUPPORTED_VERSION, status::TRUE, _)
         | (
             DEGRADED,

@@ -4,10 +4,11 @@ use api::condition::reason;
 
 use crate::spec::{SpecProblem, ValidatedCluster};
 
-/// The phase does not show these problems, so the message does. Volumes that are growing are no problem.
+/// The phase does not show these problems, so the message does. Volumes that are growing or changing are no problem.
 pub fn with_problems(message: &str, cluster: &ValidatedCluster) -> String {
+    let passing = [reason::VOLUME_GROWING, reason::VOLUMES_CHANGING];
     let is_reported =
-        |it: &&SpecProblem| it.reason != reason::VOLUME_GROWING && !message.contains(&it.message);
+        |it: &&SpecProblem| !passing.contains(&it.reason) && !message.contains(&it.message);
     let problems =
         cluster.problems.iter().filter(is_reported).map(|problem| problem.message.as_str());
     [message].into_iter().chain(problems).collect::<Vec<_>>().join("; ")

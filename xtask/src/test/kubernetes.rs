@@ -14,7 +14,7 @@ use tokio::process::Command;
 /// Installs what comes from Debian. Scenarios cannot do that themselves, because they have no network.
 pub(super) async fn install_packages(progress: &Progress) -> Result<()> {
     packages::install(packages::KUBERNETES, progress).await?;
-    packages::install(&["curl", "openssl"], progress).await?;
+    packages::install(&["curl", "lua5.1", "openssl"], progress).await?;
     packages::unpacked("prometheus", progress).await?;
     localkube::patroni::install_packages(progress).await?;
     etcd_alerts::file(progress).await?;

@@ -117,7 +117,8 @@ pub struct ClusterSpec {
     pub self_hosted: Option<SelfHostedPolicy>,
 
     /// TLS for members and clients. Default: plain HTTP. The condition TLSReady reports the state of the certificates.
-    /// The field cannot be added or removed once the cluster has members.
+    /// Once the cluster has members, the field can be added or removed only with plainClients: Allow, and nothing else in
+    /// it can change.
     #[serde(rename = "TLS", default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsPolicy>,
 
@@ -133,7 +134,8 @@ pub struct ClusterSpec {
     pub service: Option<ServicePolicy>,
 
     /// Gives each member its own volume, so that its data outlives its pod. If unset, the data is deleted with the pod.
-    /// The field cannot be added or removed once the cluster has members, but the size can grow.
+    /// The size can grow in place. If you add the field, or change storageClassName or accessModes, the members are
+    /// replaced one at a time. Neither the field nor storageClassName can be removed once such a volume holds data.
     ///
     /// etcd is not started on a volume that has lost its data, and that member is replaced while the others have a
     /// quorum. A deleted claim has no effect until its pod is gone too; the member is then replaced.

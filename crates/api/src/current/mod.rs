@@ -8,11 +8,13 @@
 #[cfg(feature = "crd")]
 mod cluster;
 pub mod legacy;
+mod modes;
 mod records;
 mod status;
 
 #[cfg(feature = "crd")]
 pub use cluster::Cluster;
+pub use modes::{MemberModes, TlsMode};
 pub use records::{
     BackupFailure, CredentialsRecord, DroppedChanges, LaterRecord, Records, RestoredInPlace,
 };

@@ -1,7 +1,9 @@
-//! `status.records`. An earlier CRD drops it, so no step may depend on it.
+//! `status.records`. An earlier CRD drops it, so only what that CRD refuses may depend on it.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
+
+use super::modes::MemberModes;
 
 /// What the operator remembers for its own decisions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +42,10 @@ pub struct Records {
     /// A failure that is reported until a backup succeeds, even if the sidecar restarts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_failure: Option<BackupFailure>,
+    /// The TLS modes and the volumes that members may have. spec.TLS and spec.storage of a running cluster can be changed
+    /// only while this is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub modes: Option<MemberModes>,
 }
 
 /// Backups that have failed in a row.

@@ -11,6 +11,7 @@
 
 mod backup;
 mod etcd;
+mod modes;
 mod pod;
 mod restore;
 mod rule;
@@ -30,7 +31,7 @@ pub(crate) use self::tls::*;
 /// The rules at the root of today's CRD. Only these may name fields that the exhaustive types lack.
 pub(crate) fn cluster() -> impl Iterator<Item = Rule> {
     let general = [NAME, VERSION_STAYS_UP, ONE_TOKEN_SETTING, JWT_STAYS, TOKEN_VARIABLE_STAYS];
-    general.into_iter().chain([TLS_STAYS, STORAGE_STAYS, VOLUMES_STAY])
+    general.into_iter().chain(modes::TLS_CHANGES).chain(modes::STORAGE_CHANGES)
 }
 
 /// `metadata.name`, checked at the root: CEL sees it nowhere else. A DNS label, because members'

@@ -46,7 +46,7 @@ pub struct VolumeClaimTemplate {
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::CLAIM)))]
 pub struct ClaimSpec {
-    /// Access modes of the volumes. Default: ReadWriteOnce. Once the cluster has served, the field can change only during a restore.
+    /// Access modes of the volumes. Default: ReadWriteOnce. A change replaces the members one at a time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "crd",
@@ -58,7 +58,7 @@ pub struct ClaimSpec {
     )]
     pub access_modes: Vec<String>,
 
-    /// The StorageClass. Default: the default class. Once the cluster has served, the field can change only during a restore.
+    /// The StorageClass. Default: the default class. A change replaces the members one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub storage_class_name: Option<String>,

@@ -43,7 +43,7 @@ impl StepRunner<'_> {
         initial: Vec<u32>,
         leaving: Option<u32>,
     ) -> Result<StepOutcome, Error> {
-        let ask = self.peer_addresses();
+        let ask = self.peer_addresses(number);
         // A member that leaves a shared node must not move to another shared node.
         let moving = leaving.filter(|_| leaving == self.current.observed.sharing.moves);
         let off = moving.map_or_else(Vec::new, |old| shared_nodes::crowded(self.current, old));
@@ -115,14 +115,16 @@ impl StepRunner<'_> {
         dry_run.claim(claim.as_slice(), 1).await.map(drop)
     }
 
-    /// Where the guard asks first: by IP, so that no name is looked up before it is published.
-    pub fn peer_addresses(&self) -> Vec<String> {
-        let scheme = if self.cluster.tls.peers.encrypted { "https" } else { "http" };
+    /// Where the guard of this member asks first: by IP, so that no name is looked up before it is published. It asks
+    /// members with another scheme by name, since their certificates may not cover its own.
+    pub fn peer_addresses(&self, asking: u32) -> Vec<String> {
+        let own = self.cluster.peer_scheme(asking);
+        let scheme = if own.encrypted { "https" } else { "http" };
         let members = &self.current.etcd.answers;
-        let pods =
-            self.current.pods.iter().filter(|(number, _)| {
-                members.get(number).is_some_and(|answer| answer.status.is_ok())
-            });
+        let pods = self.current.pods.iter().filter(|(number, _)| {
+            let answers = members.get(number).is_some_and(|answer| answer.status.is_ok());
+            answers && self.cluster.peer_scheme(**number) == own
+        });
         pods.filter_map(|(_, pod)| pod.status.as_ref()?.pod_ip.as_deref())
             .map(|ip| format!("{scheme}://{}", host_port(ip, ports::PEER)))
             .collect()

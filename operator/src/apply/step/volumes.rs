@@ -20,8 +20,9 @@ use crate::observe::pod_image::desired_image;
 use crate::observe::volumes::is_ours;
 use crate::resources::member_start::MemberStart;
 use crate::resources::pod::member_pod;
-use crate::resources::volume::member_claim;
+use crate::resources::volume::{member_claim, mode_annotations};
 use crate::spec::ValidatedCluster;
+use crate::spec::modes::tls_annotation;
 use crate::status::outcome::StepOutcome;
 
 impl StepRunner<'_> {
@@ -29,7 +30,8 @@ impl StepRunner<'_> {
     /// attempt, since each number is used once.
     pub async fn create_volume(&self, number: u32) -> Result<(), Error> {
         let Some(storage) = &self.cluster.storage else { return Ok(()) };
-        let claim = member_claim(self.cluster, storage, number);
+        let mut claim = member_claim(self.cluster, storage, number);
+        claim.annotations_mut().extend(mode_annotations(self.cluster.tls_mode(), storage));
         match self.claims().create(&claim, CREATING_A_CLAIM).await {
             Ok(_) => Ok(()),
             Err(Error::Conflict { .. }) => self.claimed(&claim.name_any()).await,
@@ -114,15 +116,19 @@ impl StepRunner<'_> {
     ) -> Result<StepOutcome, Error> {
         let start = MemberStart::Joiner {
             initial,
-            ask: self.peer_addresses(),
+            ask: self.peer_addresses(number),
             old: self.old_members(),
             leaving: None,
             off: Vec::new(),
         };
+        let own = Box::new(self.cluster.for_member(number));
+        if self.cluster.modes.members.get(&number).is_some_and(|mode| mode.tls != own.tls_mode()) {
+            let mode = tls_annotation(own.tls_mode());
+            self.annotate_volume(number, &json!({annotations::TLS_MODE: mode})).await?;
+        }
         let claim = self.current.claims.get(&number).filter(|_| marked);
-        let noted = claim.map(|claim| as_noted(as_claimed(self.cluster, claim), claim));
-        let mut pod =
-            member_pod(noted.as_ref().unwrap_or(self.cluster), number, &start, self.init_image);
+        let noted = claim.map(|claim| as_noted(as_claimed(&own, claim), claim));
+        let mut pod = member_pod(noted.as_ref().unwrap_or(&own), number, &start, self.init_image);
         if marked {
             pod.annotations_mut().insert(annotations::SERVED.into(), "true".into());
         }

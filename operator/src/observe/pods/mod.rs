@@ -81,7 +81,8 @@ pub fn is_down_by(pod: &Pod, policy: &str) -> bool {
     is_down(pod) && made_from.is_some_and(|made_from| made_from == policy)
 }
 
-fn is_down(pod: &Pod) -> bool {
+/// Whether the pod is pending or crash-looping.
+pub fn is_down(pod: &Pod) -> bool {
     matches!(state::pod_state(pod), PodState::Pending(_) | PodState::CrashLooping(_))
 }
 

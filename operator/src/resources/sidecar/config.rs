@@ -25,6 +25,7 @@ pub fn config_map(
     backup: &ValidatedBackup,
 ) -> (ConfigMap, String) {
     let (id, is_another) = etcd_cluster_id(object);
+    let scheme = cluster.client_tls().clients;
     let mut config = SidecarConfig {
         cluster: ClusterIdentity {
             namespace: cluster.name.namespace.clone(),
@@ -36,11 +37,7 @@ pub fn config_map(
         store: backup.store.clone(),
         endpoints: endpoints(cluster, false),
         // The Service leads to any member.
-        etcd_server_name: cluster
-            .tls
-            .clients
-            .encrypted
-            .then(|| of_any(&cluster.name, &cluster.tls.clients)),
+        etcd_server_name: scheme.encrypted.then(|| of_any(&cluster.name, &scheme)),
         client_name: Some(objects::backup_client_host(&cluster.name.name, &cluster.name.namespace)),
         etcd_cluster_id: None,
         spec: serde_json::Value::Null,
@@ -48,8 +45,13 @@ pub fn config_map(
     let hash = hash(&text(&config));
     config.etcd_cluster_id = id;
     config.endpoints = endpoints(cluster, is_another);
+    let mut spec = object.spec.clone();
+    // A rebuilt cluster would allow plain clients without the approval.
+    if let Some(tls) = spec.tls.as_mut().filter(|_| cluster.tls_progress.needs_approval()) {
+        tls.plain_clients = None;
+    }
     // The spec names Secrets and contains none.
-    config.spec = serde_json::to_value(&object.spec).unwrap_or_default();
+    config.spec = serde_json::to_value(spec).unwrap_or_default();
     (map(cluster, &SidecarMode::backup(cluster), &config), hash)
 }
 
@@ -88,8 +90,8 @@ fn map(cluster: &ValidatedCluster, mode: &SidecarMode, config: &SidecarConfig) -
 /// the addresses of the lost members, while the address of the Service for clients stays the same.
 fn endpoints(cluster: &ValidatedCluster, is_recovered: bool) -> Vec<String> {
     let (name, namespace) = (&cluster.name.name, &cluster.name.namespace);
-    let url =
-        |service| cluster.tls.clients.url(&format!("{service}.{namespace}.svc"), ports::CLIENT);
+    let scheme = cluster.client_tls().clients;
+    let url = |service| scheme.url(&format!("{service}.{namespace}.svc"), ports::CLIENT);
     let for_clients = is_recovered.then(|| objects::client_service(name));
     std::iter::once(objects::headless_service(name)).chain(for_clients).map(url).collect()
 }

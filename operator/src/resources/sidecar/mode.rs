@@ -93,7 +93,7 @@ impl SidecarMode {
             container: "backup-sidecar",
             args: &["serve"],
             spread: None,
-            etcd: cluster.tls.clone(),
+            etcd: cluster.client_tls(),
             beside: None,
             // Time to finish an upload. Kubernetes delays the deletion of a namespace by half of the longest grace
             // period in it, so this is no longer than that of the members.

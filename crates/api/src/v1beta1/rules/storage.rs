@@ -7,8 +7,7 @@ pub(crate) const STORAGE: [Rule; 1] = [Rule {
     message: "storage needs a volumeClaimTemplate with a size; omit storage to keep the data in the pods",
 }];
 
-/// Where members keep their data cannot change once there are any. Checked at the root: the status says
-/// whether a member was ever made.
+/// Only for the CRD of the exhaustive types, which lacks the record of modes.
 pub(crate) const STORAGE_STAYS: Rule = Rule {
     rule: "!has(oldSelf.status) || !has(oldSelf.status.nextMember) || \
            oldSelf.status.nextMember == 0 || has(self.spec.storage) == has(oldSelf.spec.storage)",
@@ -16,9 +15,7 @@ pub(crate) const STORAGE_STAYS: Rule = Rule {
               into a new cluster with spec.restore",
 };
 
-/// Kubernetes can change only the size of an existing claim. Until the cluster has served, the volumes are empty and
-/// are recreated. The rule is at the root because it reads status.served. A smaller size is allowed: it reverts an
-/// expansion that failed. While a backup is being restored no member has a volume, and the class may be gone.
+/// Like [`STORAGE_STAYS`], only for the CRD of the exhaustive types.
 pub(crate) const VOLUMES_STAY: Rule = Rule {
     rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || \
            has(oldSelf.status.restore) && has(oldSelf.status.restore.backup) || \

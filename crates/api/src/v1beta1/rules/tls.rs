@@ -29,8 +29,7 @@ pub(crate) const TLS: [Rule; 4] = [
     },
 ];
 
-/// Members keep the addresses and the files that they were started with, so this cannot change once
-/// there are any. Checked at the root: the status says whether a member was ever made.
+/// Only for the CRD of the exhaustive types, which lacks `plainClients`.
 pub(crate) const TLS_STAYS: Rule = Rule {
     rule: "!has(oldSelf.status) || !has(oldSelf.status.nextMember) || \
            oldSelf.status.nextMember == 0 || \

@@ -1,0 +1,35 @@
+//! `status.records.modes`.
+
+use serde::{Deserialize, Serialize};
+
+/// The TLS modes and the volumes that members may have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct MemberModes {
+    /// The least secure mode that a member may have: Plain, Both or Secure.
+    pub least_secure: TlsMode,
+    /// The most secure mode that a member may have.
+    pub most_secure: TlsMode,
+    /// The mode that new members get.
+    pub new_members: TlsMode,
+    /// True if a volume holds data.
+    pub has_volumes: bool,
+    /// True if such a volume was requested with a storageClassName.
+    pub has_storage_class: bool,
+}
+
+/// What a member serves.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub enum TlsMode {
+    /// Only HTTP.
+    #[default]
+    Plain,
+    /// HTTP and HTTPS to clients, and HTTP to other members.
+    Both,
+    /// HTTPS wherever spec.TLS has a certificate.
+    Secure,
+}

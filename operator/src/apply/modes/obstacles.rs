@@ -1,0 +1,88 @@
+//! What keeps the members from the storage or the TLS mode of the spec.
+
+use api::condition::{STORAGE_READY, TLS_READY, reason};
+use api::{annotations, objects};
+use kube::ResourceExt;
+use planner::internal::TlsMode;
+
+use crate::observe::state::ClusterState;
+use crate::resources::pod_settings::etcd_settings;
+use crate::spec::{SpecProblem, ValidatedCluster};
+
+const MIB: u64 = 1024 * 1024;
+
+/// One member whose database exceeds its quota stops all writes. A tenth stays free for those during the change.
+pub fn too_small(cluster: &ValidatedCluster, current: &ClusterState) -> Option<SpecProblem> {
+    let quota = etcd_settings(cluster).quota_backend_bytes;
+    let databases = current.observed.space.databases.iter();
+    let shrinking = databases
+        .filter(|(number, it)| cluster.modes.has_other_storage(**number) && quota < it.quota);
+    let size = shrinking.map(|(_, database)| database.size).max()?;
+    (size > quota / 10 * 9).then(|| SpecProblem {
+        condition: STORAGE_READY,
+        reason: reason::VOLUME_TOO_SMALL,
+        message: format!(
+            "no member is moved to a new volume, because the database has {} MiB and its quota there would be {} MiB: \
+             raise the size in spec.storage, half of which is the default quota, or spec.etcd.quotaBackendBytes",
+            size.div_ceil(MIB),
+            quota / MIB
+        ),
+        blocks: false,
+    })
+}
+
+/// Whether the user has approved that a secure cluster serves plain clients again.
+pub fn may_open(current: &ClusterState) -> bool {
+    let approved = current.cluster.annotations().get(annotations::ALLOW_PLAIN_CLIENTS);
+    approved.is_some() && approved == current.cluster.metadata.uid.as_ref()
+}
+
+/// Why members must not begin to serve both schemes. A cluster that has served is healed and backed up meanwhile.
+pub async fn of_tls(cluster: &ValidatedCluster, current: &ClusterState) -> Option<SpecProblem> {
+    let progress = cluster.tls_progress;
+    if progress.wanted != TlsMode::Both && !progress.is_starting() {
+        return None;
+    }
+    let blocks = !current.observed.has_served();
+    let problem =
+        |reason, message| Some(SpecProblem { condition: TLS_READY, reason, message, blocks });
+    if blocks && cluster.desired.adopts.is_some() {
+        let message = "TLS cannot be turned on during an adoption: remove spec.TLS.plainClients, use the TLS settings \
+                       of the running etcd, and change them after the adoption";
+        return problem(reason::WAITING, message.into());
+    }
+    if progress.needs_approval() && !may_open(current) {
+        let message = format!(
+            "plain clients stay refused, because they would need no certificate: set spec.TLS.plainClients to Refuse, \
+             or confirm with `kubectl -n {} annotate --overwrite etcd/{} {}={}`",
+            cluster.name.namespace,
+            cluster.name.name,
+            annotations::ALLOW_PLAIN_CLIENTS,
+            cluster.uid
+        );
+        return problem(reason::APPROVAL_REQUIRED, message);
+    }
+    let gateway = current.certificates.gateway.as_ref()?;
+    let clients = objects::client_user(&cluster.name.name);
+    let mut is_other_user = false;
+    // Reading a user adds an entry to etcd's log, so only the start of a change asks.
+    if let Some(name) = gateway.common_name.as_ref().filter(|_| progress.modes.new != TlsMode::Both)
+    {
+        let Some(exists) = has_user(current, name).await else {
+            let message = format!(
+                "the TLS mode is not changed until etcd says whether it has a user {name}, which is the common name \
+                 of the server certificate"
+            );
+            return problem(reason::WAITING, message);
+        };
+        is_other_user = exists;
+    }
+    let message = gateway.problem(|name| is_other_user || name == etcd::ROOT || name == clients)?;
+    problem(reason::CERTIFICATE_UNUSABLE, message)
+}
+
+/// `None` if etcd does not answer.
+async fn has_user(current: &ClusterState, name: &str) -> Option<bool> {
+    let (_, member) = current.etcd.list.as_ref()?;
+    Some(Box::pin(member.roles(name)).await.ok()?.is_some())
+}

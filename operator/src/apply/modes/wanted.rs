@@ -1,0 +1,46 @@
+//! Which modes the members should get now. Pure.
+
+use std::collections::BTreeMap;
+
+use planner::internal::{Mode, Modes, Storage, TlsMode};
+
+use crate::apply::modes::obstacles;
+use crate::observe::state::ClusterState;
+use crate::spec::ValidatedCluster;
+use crate::spec::modes::{RequestedVolume, recorded};
+
+/// Adds the members' modes. Without a record, admission has refused every change, and all pods follow the spec.
+#[must_use]
+pub fn with_modes(mut cluster: ValidatedCluster, current: &ClusterState) -> ValidatedCluster {
+    if recorded(&current.cluster).is_none() {
+        return cluster;
+    }
+    let members = crate::observe::modes::read(&cluster, &current.pods, &current.claims);
+    let has_data_in_pods = members.values().any(|mode| mode.storage == Storage::Pod);
+    let wanted_storage = match &cluster.storage {
+        Some(storage) => Some(Storage::Volume(RequestedVolume::of(&storage.spec).annotation())),
+        // Only a change that was reverted at its start takes a volume away.
+        None => has_data_in_pods.then_some(Storage::Pod),
+    };
+    let new = cluster.tls_progress.modes.new;
+    let can_have_it = cluster.tls_mode() == new && current.certificates.are_usable();
+    cluster.plain_peers = plain_peers(&members, current);
+    cluster.modes = Modes { members, wanted_tls: can_have_it.then_some(new), wanted_storage };
+    if let Some(problem) = obstacles::too_small(&cluster, current) {
+        cluster.problems.push(problem);
+        cluster.modes.wanted_storage = None;
+        // A lost member must still be replaced.
+        cluster.storage.take_if(|_| has_data_in_pods);
+    }
+    cluster
+}
+
+/// A joiner must name every member by the URL in etcd's list, including one that has lost its pod.
+fn plain_peers(members: &BTreeMap<u32, Mode>, current: &ClusterState) -> BTreeMap<u32, bool> {
+    let listed = current.etcd.list.iter().flat_map(|(list, _)| &list.members);
+    let by_url = listed.flat_map(|member| &member.peer_urls).filter_map(|url| {
+        Some((current.name.number_of_peer_url(url)?, url.starts_with("http://")))
+    });
+    let by_mode = members.iter().map(|(&number, mode)| (number, mode.tls != TlsMode::Secure));
+    by_url.chain(by_mode).collect()
+}

@@ -1,0 +1,114 @@
+//! The TLS mode and the volumes that the spec asks for, and how far the status says that members have followed. Pure.
+
+use api::cluster::{Cluster, ClusterSpec, PlainClients};
+use api::current::{self, MemberModes};
+use api::v1beta1::ClaimSpec;
+use planner::internal::{TlsMode, TlsModes};
+use serde::{Deserialize, Serialize};
+
+/// The default access mode: one member needs the volume on one node.
+const ACCESS_MODE: &str = "ReadWriteOnce";
+
+/// Where the members are on their way to the spec's TLS mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TlsProgress {
+    /// The spec's mode.
+    pub wanted: TlsMode,
+    /// Without a record, admission has refused every change, so all members have the spec's mode.
+    pub modes: TlsModes,
+}
+
+impl TlsProgress {
+    /// Reads the spec and the record.
+    pub fn of(cluster: &Cluster) -> Self {
+        let wanted = wanted_tls(&cluster.spec);
+        Self { wanted, modes: recorded(cluster).map_or(TlsModes::all(wanted), read) }
+    }
+
+    /// Whether the spec has certificates that not all members use yet. Every client still connects without TLS then.
+    pub fn is_starting(self) -> bool {
+        self.wanted != TlsMode::Plain && self.modes.least_secure == TlsMode::Plain
+    }
+
+    /// Whether the spec allows plain clients, while all members are secure and stay so.
+    pub fn needs_approval(self) -> bool {
+        self.wanted == TlsMode::Both && self.modes == TlsModes::all(TlsMode::Secure)
+    }
+}
+
+fn wanted_tls(spec: &ClusterSpec) -> TlsMode {
+    match &spec.tls {
+        None => TlsMode::Plain,
+        Some(tls) if tls.plain_clients == Some(PlainClients::Allow) => TlsMode::Both,
+        Some(_) => TlsMode::Secure,
+    }
+}
+
+/// `status.records.modes`.
+pub fn recorded(cluster: &Cluster) -> Option<MemberModes> {
+    cluster.status.as_ref()?.records.as_ref()?.modes
+}
+
+/// The TLS modes in a record.
+pub fn read(record: MemberModes) -> TlsModes {
+    let mode = |recorded| match recorded {
+        current::TlsMode::Plain => TlsMode::Plain,
+        current::TlsMode::Both => TlsMode::Both,
+        _ => TlsMode::Secure,
+    };
+    TlsModes {
+        least_secure: mode(record.least_secure),
+        most_secure: mode(record.most_secure),
+        new: mode(record.new_members),
+    }
+}
+
+/// Puts the TLS modes into a record.
+pub fn write(modes: TlsModes, record: &mut MemberModes) {
+    let recorded = |mode| match mode {
+        TlsMode::Plain => current::TlsMode::Plain,
+        TlsMode::Both => current::TlsMode::Both,
+        TlsMode::Secure => current::TlsMode::Secure,
+    };
+    record.least_secure = recorded(modes.least_secure);
+    record.most_secure = recorded(modes.most_secure);
+    record.new_members = recorded(modes.new);
+}
+
+/// The value of [`api::annotations::TLS_MODE`].
+pub fn tls_annotation(mode: TlsMode) -> &'static str {
+    match mode {
+        TlsMode::Plain => "Plain",
+        TlsMode::Both => "Both",
+        TlsMode::Secure => "Secure",
+    }
+}
+
+/// The part of a claim's spec that only a new volume can change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RequestedVolume {
+    /// `None` for the default class.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub storage_class_name: Option<String>,
+    /// Sorted and never empty, so that another spelling of the same modes replaces no volume.
+    pub access_modes: Vec<String>,
+}
+
+impl RequestedVolume {
+    /// What this template requests.
+    pub fn of(spec: &ClaimSpec) -> Self {
+        let mut access_modes = spec.access_modes.clone();
+        if access_modes.is_empty() {
+            access_modes.push(ACCESS_MODE.into());
+        }
+        access_modes.sort();
+        access_modes.dedup();
+        Self { storage_class_name: spec.storage_class_name.clone(), access_modes }
+    }
+
+    /// The value of [`api::annotations::REQUESTED_VOLUME`].
+    pub fn annotation(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
+    }
+}

@@ -1,0 +1,47 @@
+//! What the status says while TLS is being turned on or off. Pure.
+
+use api::condition::TLS_READY;
+use api::objects;
+use planner::internal::{TlsMode, TlsModes};
+use planner::{Phase, Plan};
+
+use crate::spec::ValidatedCluster;
+
+/// That members with certificates also serve plain clients, and what comes next.
+pub fn notice(cluster: &ValidatedCluster) -> Option<String> {
+    let progress = cluster.tls_progress;
+    match (progress.wanted, progress.modes.least_secure) {
+        (TlsMode::Plain, _) | (_, TlsMode::Secure) => None,
+        (_, TlsMode::Plain) => {
+            Some("not all members serve TLS yet, so do not move the clients".into())
+        }
+        (TlsMode::Secure, TlsMode::Both) => {
+            Some("plain clients are allowed until all members have been replaced".into())
+        }
+        (TlsMode::Both, TlsMode::Both) if progress.modes.most_secure == TlsMode::Secure => {
+            Some("only some members allow plain clients yet".into())
+        }
+        (TlsMode::Both, TlsMode::Both) => Some(format!(
+            "plain clients are still allowed: move them to TLS with Secret {}, and then set spec.TLS.plainClients to \
+             Refuse",
+            objects::connection(&cluster.name.name)
+        )),
+    }
+}
+
+/// Adds the notice. Between two passes the planner has nothing to do, but the cluster does not match its spec yet.
+#[must_use]
+pub fn with_plain_clients(mut plan: Plan, cluster: &ValidatedCluster) -> Plan {
+    if !matches!(plan.phase, Phase::Running | Phase::Upgrading) {
+        return plan;
+    }
+    let progress = cluster.tls_progress;
+    let has_obstacle = cluster.problems.iter().any(|problem| problem.condition == TLS_READY);
+    if progress.modes != TlsModes::all(progress.wanted) && !has_obstacle {
+        plan.phase = Phase::Upgrading;
+    }
+    if let Some(notice) = notice(cluster) {
+        plan.message = format!("{}; {notice}", plan.message);
+    }
+    plan
+}
