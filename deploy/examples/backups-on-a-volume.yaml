@@ -6,11 +6,10 @@ metadata:
   name: example-with-backups
 spec:
   size: 3
-  # Recommended: TLS, with certificates that the operator issues and renews. It cannot be turned on later.
+  # Recommended: TLS, with certificates that the operator issues and renews.
   TLS:
     auto: {}
-  # Without storage, a member's data is lost with its pod. Storage cannot be added later, so for real data, uncomment
-  # this before you create the cluster.
+  # Without storage, a member's data is lost with its pod. For real data, uncomment this.
   # storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 8Gi}}}}}
   backup:
     pv:

@@ -1,6 +1,5 @@
 # Three members on volumes, and a backup every 30 minutes on another volume. The operator chooses the etcd version when
-# the cluster is created. This example does not enable TLS, and TLS cannot be turned on later: for real data, start from
-# production.yaml.
+# the cluster is created. This example does not enable TLS. For real data, start from production.yaml.
 apiVersion: etcd.coreos.com/v1beta1
 kind: Cluster
 metadata:

@@ -211,8 +211,6 @@ pub mod reason {
     pub const VOLUME_PENDING: &str = "VolumePending";
     /// Members are being replaced by members on the volumes of `spec.storage`.
     pub const VOLUMES_CHANGING: &str = "VolumesChanging";
-    /// The database does not fit the quota that members would have on the new volumes.
-    pub const VOLUME_TOO_SMALL: &str = "VolumeTooSmall";
     /// The `PersistentVolumeClaim` of a running member is being deleted: the data is lost when the pod ends.
     pub const VOLUME_GOING: &str = "VolumeGoing";
     /// The volumes should be kept when the cluster is deleted, but would still be deleted with it.
