@@ -1,7 +1,7 @@
 //! Validates `spec.backup.drill`. An error does not affect the backups: the condition `RestoreProven` has its message.
 
 use api::drill::{COPY, FIRST};
-use api::{annotations, current::Cluster};
+use api::{annotations, cluster::Cluster};
 use jiff::SignedDuration;
 use kube::ResourceExt;
 use schedule::Cron;
