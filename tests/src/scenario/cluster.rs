@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use api::labels;
 use api::v1beta1::{Cluster, ClusterStatus, Phase, Role};
-use etcd::{Endpoint, MemberClient, MemberList, Timeouts, Tls};
+use etcd::{Endpoint, MemberClient, MemberList, Timeouts, Tls, User};
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
@@ -38,14 +38,23 @@ pub fn away_from(node: &str) -> Value {
     }}})
 }
 
+/// How the scenario connects to members.
+#[derive(Clone)]
+enum Access {
+    Plain(Option<Box<User>>),
+    /// With the certificate in this Secret.
+    Tls(String),
+    /// With or without TLS, as the connection Secret says at that moment.
+    ByConnectionSecret,
+}
+
 /// A cluster under test. Cheap to clone.
 #[derive(Clone)]
 pub struct TestCluster {
     api: Api<Cluster>,
     pods: Api<Pod>,
     secrets: Api<Secret>,
-    /// The Secret with a client's certificate, if the cluster uses TLS.
-    client_tls: Option<String>,
+    access: Access,
     /// The name of the object.
     pub name: String,
     /// The UID of the object.
@@ -118,7 +127,8 @@ impl TestCluster {
         let pods = Api::namespaced(client.clone(), namespace);
         let secrets = Api::namespaced(client, namespace);
         let client_tls = client_tls(&name, &serde_json::to_value(&object.spec)?);
-        Ok(Self { api, pods, secrets, client_tls, name, uid })
+        let access = client_tls.map_or(Access::Plain(None), Access::Tls);
+        Ok(Self { api, pods, secrets, access, name, uid })
     }
 
     /// Reads the object.
@@ -273,12 +283,30 @@ impl TestCluster {
 
     /// Connects to the member in a pod.
     pub async fn connect(&self, pod: &Pod) -> Result<MemberClient> {
-        if let Some(secret) = &self.client_tls {
-            return self.connect_with(pod, &self.tls(secret).await?).await;
+        if let Some(secret) = Box::pin(self.certificate_secret()).await? {
+            return self.connect_with(pod, &self.tls(&secret).await?).await;
         }
         let url = format!("http://{}:{}", ip_of(pod)?, api::ports::CLIENT);
         let endpoint = Endpoint { url, server_name: None };
-        Ok(Box::pin(MemberClient::connect(&endpoint, &Timeouts::default())).await?)
+        let timeouts = Timeouts::default();
+        if let Access::Plain(Some(user)) = &self.access {
+            return Ok(Box::pin(MemberClient::connect_as(&endpoint, None, user, &timeouts)).await?);
+        }
+        Ok(Box::pin(MemberClient::connect(&endpoint, &timeouts)).await?)
+    }
+
+    /// `None` if the next connection is plain.
+    async fn certificate_secret(&self) -> Result<Option<String>> {
+        match &self.access {
+            Access::Plain(_) => Ok(None),
+            Access::Tls(secret) => Ok(Some(secret.clone())),
+            Access::ByConnectionSecret => {
+                let secret = api::objects::connection(&self.name);
+                let data = request(self.secrets.get(&secret)).await?.data.unwrap_or_default();
+                let endpoints = data.get("endpoints").context("the Secret has no endpoints")?;
+                Ok(endpoints.0.starts_with(b"https://").then_some(secret))
+            }
+        }
     }
 
     /// As [`TestCluster::connect`], with these certificates and not those in the Secrets.
@@ -294,8 +322,20 @@ impl TestCluster {
     /// root.
     #[must_use]
     pub fn as_root(&self) -> Self {
-        let client_tls = Some(api::objects::operator_tls(&self.name));
-        Self { client_tls, ..self.clone() }
+        Self { access: Access::Tls(api::objects::operator_tls(&self.name)), ..self.clone() }
+    }
+
+    /// The same cluster, with plain clients that log in as this user, if any.
+    #[must_use]
+    pub fn without_tls(&self, user: Option<User>) -> Self {
+        Self { access: Access::Plain(user.map(Box::new)), ..self.clone() }
+    }
+
+    /// The same cluster, with clients that read the connection Secret whenever they connect. They keep working while
+    /// `TLS.auto` is turned on or off. [`TestCluster::etcdctl_flags`] stays plain.
+    #[must_use]
+    pub fn following_its_secret(&self) -> Self {
+        Self { access: Access::ByConnectionSecret, ..self.clone() }
     }
 
     /// The certificates in a Secret with the keys ca.crt, tls.crt and tls.key.
@@ -311,7 +351,7 @@ impl TestCluster {
 
     /// The flags with which etcdctl in a member's pod connects to that member.
     pub fn etcdctl_flags(&self) -> &'static [&'static str] {
-        if self.client_tls.is_some() { &ETCDCTL_TLS_FLAGS } else { &[] }
+        if matches!(self.access, Access::Tls(_)) { &ETCDCTL_TLS_FLAGS } else { &[] }
     }
 
     /// Connects to a voter that knows a leader.

@@ -29,6 +29,7 @@ pub mod operator;
 mod pod;
 pub mod protected;
 mod sandbox;
+pub mod storage_class;
 mod strict_writer;
 mod upgrade;
 pub mod wait;

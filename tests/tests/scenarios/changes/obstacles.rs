@@ -1,0 +1,69 @@
+//! Volumes that cannot work replace no member.
+
+use anyhow::{Result, ensure};
+use api::condition::{STORAGE_READY, reason};
+use api::current::TlsMode::Plain;
+use serde_json::{Value, json};
+use tests::localkube::layout::STORAGE_CLASS;
+use tests::scenario::Sandbox;
+use tests::scenario::storage_class::storage_of;
+
+use super::checks::{claims, keeps_members, reports, settled};
+use crate::storage::storage;
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_class_that_does_not_exist_is_reported_and_can_be_reverted() -> Result<()> {
+    Sandbox::run("change-no-class", async |sandbox| {
+        let on_a_volume = json!({"size": 1, "storage": storage_of(STORAGE_CLASS)});
+        tokio::try_join!(
+            Box::pin(mistype_class(sandbox, "added", json!({"size": 1}), None)),
+            Box::pin(mistype_class(sandbox, "changed", on_a_volume, Some(STORAGE_CLASS))),
+        )?;
+        Ok(())
+    })
+    .await
+}
+
+async fn mistype_class(
+    sandbox: &Sandbox,
+    name: &str,
+    spec: Value,
+    class: Option<&str>,
+) -> Result<()> {
+    let cluster = sandbox.cluster(name, spec).await?;
+    let before = settled(sandbox, &cluster, Plain, class).await?;
+    cluster.change(json!({"storage": storage_of("mistyped")})).await?;
+    reports(&cluster, STORAGE_READY, reason::VOLUME_PENDING, "StorageClass mistyped").await?;
+    cluster.client().await?.put(b"meanwhile", b"served").await?;
+    cluster.change(json!({"storage": class.map(storage_of)})).await?;
+    settled(sandbox, &cluster, Plain, class).await?;
+    keeps_members(&cluster, &before).await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_database_that_exceeds_the_new_quota_moves_once_the_size_is_raised() -> Result<()> {
+    Sandbox::run("change-quota", async |sandbox| {
+        let cluster = sandbox.cluster("kv", json!({"size": 1})).await?;
+        let before = settled(sandbox, &cluster, Plain, None).await?;
+        let (client, value) = (cluster.client().await?, vec![7_u8; 1 << 20]);
+        for key in b'a'..=b'p' {
+            client.put(&[key], &value).await?;
+        }
+        let writer = cluster.writer();
+        // etcd commits to its database in batches, so the size lags behind the puts.
+        writer.wait_for_puts(20).await?;
+
+        cluster.change(json!({"storage": storage("16Mi")})).await?;
+        reports(&cluster, STORAGE_READY, reason::VOLUME_TOO_SMALL, "would be 8 MiB").await?;
+        writer.wait_for_puts(100).await?;
+        keeps_members(&cluster, &before).await?;
+        ensure!(claims(sandbox, &cluster).await?.is_empty(), "a volume was requested");
+
+        cluster.change(json!({"storage": storage_of(STORAGE_CLASS)})).await?;
+        settled(sandbox, &cluster, Plain, Some(STORAGE_CLASS)).await?;
+        writer.finish().await.map(drop)
+    })
+    .await
+}
