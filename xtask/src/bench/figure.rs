@@ -41,6 +41,12 @@ impl Figure {
         Self { name, unit, goal, median: median(&values), least, most, values, baseline: None }
     }
 
+    /// The median of `values` as a multiple of the median of `baseline`.
+    pub(super) fn ratio(name: &'static str, goal: f64, values: &[f64], baseline: &[f64]) -> Self {
+        let baseline = median(baseline);
+        Self::new(name, "×", Some(goal), values.iter().map(|value| value / baseline).collect())
+    }
+
     /// Adds a baseline.
     pub(super) fn beside(mut self, name: &'static str, values: Vec<f64>) -> Self {
         let median = median(&values);

@@ -6,11 +6,11 @@ use ::tests::progress::Progress;
 use anyhow::Result;
 use kube::Client;
 
-use super::figure::{Figure, Figures, median};
+use super::figure::{Figure, Figures};
 use super::kubernetes::deploy_operator;
 use super::lifecycle::{self, Created, Healed};
 use super::upgrade::{self, Upgraded};
-use super::{baseline, idle_cost, moving};
+use super::{baseline, changes, idle_cost, moving, tls_start};
 use crate::cluster::{Namespace, Operator, manifests};
 use crate::interrupt::unless_interrupted;
 
@@ -19,6 +19,10 @@ use crate::interrupt::unless_interrupted;
 pub(super) enum Part {
     /// Clusters are created, healed and upgraded
     Lifecycle,
+    /// A cluster starts with and without TLS
+    Tls,
+    /// A running cluster gets volumes, another storage class and TLS
+    Changes,
     /// A running etcd is joined and copied; a cluster hibernates and is deleted
     Moving,
     /// What the operator costs while nothing changes
@@ -28,7 +32,6 @@ pub(super) enum Part {
 #[derive(Default)]
 struct Timings {
     three: Vec<Created>,
-    encrypted: Vec<Created>,
     five: Vec<Created>,
     upgraded: Vec<Upgraded>,
     healed: Vec<Healed>,
@@ -55,6 +58,7 @@ pub(super) async fn run(runs: u8, only: Option<Part>, json: bool) -> Result<()> 
 async fn remove(client: &Client, runs: u8, operator: Option<&Operator>) -> Result<()> {
     let of_runs = lifecycle::namespaces(runs).chain(upgrade::namespaces(runs));
     let of_runs = of_runs.chain(baseline::namespaces(runs)).chain(moving::namespaces(runs));
+    let of_runs = of_runs.chain(tls_start::namespaces(runs)).chain(changes::namespaces(runs));
     for namespace in of_runs.chain([idle_cost::NAMESPACE.to_owned()]) {
         Namespace::existing(client, &namespace).delete().await?;
     }
@@ -83,6 +87,12 @@ async fn measure(
     }
     // The figures so far are printed also if this fails.
     let rest = async {
+        if runs > 0 && is_wanted(Part::Tls) {
+            figures.extend(Box::pin(tls_start::measure(client, runs, progress)).await?);
+        }
+        if runs > 0 && is_wanted(Part::Changes) {
+            figures.extend(Box::pin(changes::measure(client, runs, progress)).await?);
+        }
         if runs > 0 && is_wanted(Part::Moving) {
             figures.extend(moving::measure(client, runs, progress).await?);
         }
@@ -105,10 +115,6 @@ async fn timed(client: &Client, run: u8, timings: &mut Timings, progress: &Progr
     ));
     timings.three.push(created);
     timings.healed.push(healed);
-    let encrypted = Box::pin(lifecycle::create_encrypted(client, run));
-    let encrypted = progress.step("three members with TLS.auto", seconds(20), encrypted).await?;
-    progress.say(&format!("        three vote after {:.1} s", encrypted.seconds));
-    timings.encrypted.push(encrypted);
     let five = lifecycle::create_five(client, run);
     let five = progress.step("five members", seconds(25), five).await?;
     progress.say(&format!("        five vote after {:.1} s", five.seconds));
@@ -135,18 +141,15 @@ async fn upgraded(client: &Client, run: u8, progress: &Progress) -> Result<Upgra
 }
 
 fn of_timings(timings: Timings) -> Vec<Figure> {
-    let Timings { three, encrypted, five, upgraded, healed, by_hand, stateful_set } = timings;
+    let Timings { three, five, upgraded, healed, by_hand, stateful_set } = timings;
     let took = |created: &[Created]| created.iter().map(|one| one.seconds).collect::<Vec<f64>>();
-    let all = three.iter().chain(&encrypted).chain(&five);
+    let all = three.iter().chain(&five);
     let joins = all.map(|one| f64::from(one.failed_puts)).collect();
-    let adds = median(&took(&encrypted)) - median(&took(&three));
     let of_upgraded = |what: fn(&Upgraded) -> f64| upgraded.iter().map(what).collect();
     let of_healed = |what: fn(&Healed) -> f64| healed.iter().map(what).collect();
     vec![
         Figure::new("three members vote, from apply", "s", Some(12.0), took(&three))
             .beside(baseline::STATIC_PODS, by_hand),
-        Figure::new("the same with TLS.auto", "s", None, took(&encrypted)),
-        Figure::new("what TLS.auto adds, by the medians", "s", Some(2.0), vec![adds]),
         Figure::new("five members vote, from apply", "s", Some(18.0), took(&five)),
         Figure::new(
             "leader of three killed: three vote",

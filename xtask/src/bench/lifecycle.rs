@@ -50,13 +50,8 @@ fn namespace(size: i32, run: u8) -> String {
     format!("bench-operator-{size}-{run}")
 }
 
-fn encrypted_namespace(run: u8) -> String {
-    format!("bench-operator-tls-{run}")
-}
-
 pub(super) fn namespaces(runs: u8) -> impl Iterator<Item = String> {
-    let plain = (1..=runs).flat_map(|run| SIZES.map(|size| namespace(size, run)));
-    plain.chain((1..=runs).map(encrypted_namespace))
+    (1..=runs).flat_map(|run| SIZES.map(|size| namespace(size, run)))
 }
 
 /// Measures the creation of a cluster of five.
@@ -65,14 +60,8 @@ pub(super) async fn create_five(client: &Client, run: u8) -> Result<Created> {
     create(client, &namespace(size, run), &json!({"size": size})).await
 }
 
-/// Measures the creation of a cluster of three with `TLS.auto`.
-pub(super) async fn create_encrypted(client: &Client, run: u8) -> Result<Created> {
-    let [size, _] = SIZES;
-    let spec = json!({"size": size, "TLS": {"auto": {}}});
-    create(client, &encrypted_namespace(run), &spec).await
-}
-
-async fn create(client: &Client, namespace: &str, spec: &Value) -> Result<Created> {
+/// Measures the creation of a cluster with this spec.
+pub(super) async fn create(client: &Client, namespace: &str, spec: &Value) -> Result<Created> {
     let namespace = Namespace::create(client, namespace).await?;
     let created = Box::pin(create_in(&namespace, spec)).await;
     namespace.delete().await?;

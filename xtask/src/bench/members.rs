@@ -19,7 +19,16 @@ pub(super) struct Members {
 impl Members {
     /// The members in these pods, with the client's certificate if the cluster has `TLS.auto`.
     pub(super) async fn of(namespace: &Namespace, cluster: &str, pods: &[Pod]) -> Result<Self> {
-        let tls = certificates(namespace, cluster).await?;
+        Self::new(namespace, cluster, pods, certificates(namespace, cluster).await?)
+    }
+
+    /// The members in these pods, with this certificate or without TLS.
+    pub(super) fn new(
+        namespace: &Namespace,
+        cluster: &str,
+        pods: &[Pod],
+        tls: Option<Tls>,
+    ) -> Result<Self> {
         let scheme = if tls.is_some() { "https" } else { "http" };
         let endpoint = |pod: &Pod| {
             let ip = pod.status.as_ref().and_then(|status| status.pod_ip.as_deref());
@@ -57,7 +66,8 @@ impl Connect for Members {
     }
 }
 
-async fn certificates(namespace: &Namespace, cluster: &str) -> Result<Option<Tls>> {
+/// The client's certificate, once the operator has issued it.
+pub(super) async fn certificates(namespace: &Namespace, cluster: &str) -> Result<Option<Tls>> {
     let (secrets, name): (Api<Secret>, _) = (namespace.all(), objects::client_tls(cluster));
     let secret = within("reading the clients' certificate", secrets.get_opt(&name)).await?;
     let Some(data) = secret.and_then(|secret| secret.data) else { return Ok(None) };

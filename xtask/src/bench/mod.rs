@@ -6,6 +6,7 @@
 mod backup;
 mod baseline;
 mod by_hand;
+mod changes;
 mod figure;
 mod fleet;
 mod history;
@@ -24,6 +25,7 @@ mod restore;
 mod smallest;
 mod speed;
 mod standalone;
+mod tls_start;
 mod undo;
 mod upgrade;
 

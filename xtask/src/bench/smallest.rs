@@ -28,6 +28,8 @@ const LINES: &[&str] = &[
     "rebuild --runs=1 --megabytes=1 --backups=10",
     "operator --runs=1 --only=lifecycle",
     "operator --runs=1 --only=moving",
+    "operator --runs=1 --only=tls",
+    "operator --runs=1 --only=changes",
 ];
 
 #[derive(clap::Args)]
