@@ -12,18 +12,27 @@
 //! | `Protected` | If the status is healthy two minutes after the last fault, losing all members and their volumes brings back everything outside the window. With a copy, the first store may be emptied too. Every seed checks this at least once |
 //! | `Exact` | etcd drops writes only on request, or after the loss of all members. A restore gives the requested state, its undo has every write, and a `Backup` keeps its data |
 //! | `LaterData` | A recreated cluster serves the data of the last one, or has a condition that says that it does not |
-//! | `Quiet` | `BackupHealthy` does not become false during backups, drills, scaling, restarts, upgrades, hibernations and restores, as long as nothing else has happened |
+//! | `Quiet` | `BackupHealthy` does not become false during backups, drills, scaling, restarts, upgrades, changes of storage and TLS, hibernations and restores, as long as nothing else has happened |
 //! | `Lasting` | If `BackupHealthy` is false because a bucket is missing, hangs or refuses the credentials, it does not become true in the minute after the sidecar or the operator is killed |
 //! | `Serving` | No request stops a cluster that serves, whichever faults were there before |
 //! | `Available` | In a run without faults, a backup and its restore succeed |
 //! | `Recovers` | Once the faults are repaired, all work ends and the status becomes healthy. The tester may request a drill, or revert `spec.backup` |
+//!
+//! `modes.rs`, `edits.rs` and `from_git.rs` in `kubernetes/` have the rules for changes of storage and TLS, and for the
+//! rebuild from Git. Two fixed plans reach all of those operations:
+//!
+//! ```sh
+//! cargo run --bin random-tester -- --kubernetes --jobs 2 \
+//!   --replay tests/random/kubernetes/volumes-and-git.json --replay tests/random/kubernetes/tls-on-and-off.json
+//! ```
 //!
 //! The window is 30 seconds with a change log, and 75 seconds for the copy. Without a log, it begins at the newest
 //! backup in the status. A copy that holds backups and then hangs or refuses may lag for 15 minutes, so the first store
 //! is kept during that time.
 //!
 //! - If members or a store are lost while other work is under way, or an Event says that the final backup has failed,
-//!   any earlier state passes, and so does a recovery that waits. The tester then starts an empty cluster.
+//!   any earlier state passes, and so does a recovery that waits. The tester then starts an empty cluster. A change of
+//!   storage or TLS alone is no such excuse if all members are lost, or one of three.
 //! - Just before its last check, a seed may change root's password, or delete a database or a piece of the log from the
 //!   backup volume.
 //! - It may instead revert the volume of a single member, and then lose that member. The status must report the revert
@@ -35,8 +44,11 @@
 
 mod check;
 mod client;
+mod edits;
 mod faults;
+mod from_git;
 pub mod generate;
+mod modes;
 mod objects;
 mod plan;
 mod rebuild;

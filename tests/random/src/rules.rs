@@ -30,6 +30,11 @@ pub enum Rule {
     Readable,
     Undone,
     Explained,
+    Apart,
+    AsSpecified,
+    Closed,
+    Admitted,
+    NeverEmpty,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -47,6 +47,11 @@ impl World<'_> {
             self.begin_work();
             self.settle().await?;
         }
+        // The status is not healthy while it asks for the approval.
+        if self.approve().await? {
+            self.begin_work();
+            self.settle().await?;
+        }
         if !self.is_at_rest() {
             return Ok(None);
         }

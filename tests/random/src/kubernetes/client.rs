@@ -1,13 +1,18 @@
 //! Reads and writes as an application does: with the connection Secret, at a member behind the Service.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, io::ErrorKind, time::Duration};
 
 use anyhow::{Context, Result};
 use etcd_client::{
     Certificate, Client, Compare, CompareOp, ConnectOptions, GetOptions, GetResponse, Identity,
     TlsOptions, Txn, TxnOp, TxnOpResponse,
 };
+use k8s_openapi::api::core::v1::Pod;
 use tests::scenario::ip_of;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
 
 use super::objects::{ENDPOINTS, NAME, Objects, items};
 use crate::ledger::{Data, Entry};
@@ -53,6 +58,22 @@ pub async fn connect_with(
     }
     let url = format!("{scheme}://{}:2379", ip_of(member)?);
     Ok(tokio::time::timeout(TIMEOUT, Client::connect([url], Some(options))).await??)
+}
+
+/// Whether a member tells its version without TLS, which needs no login. Fails if the member is unreachable.
+pub async fn answers_plain_request(member: &Pod) -> Result<bool> {
+    const REQUEST: &[u8] = b"GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    let asking = async {
+        let mut stream = TcpStream::connect(format!("{}:2379", ip_of(member)?)).await?;
+        stream.write_all(REQUEST).await?;
+        let mut answer = Vec::new();
+        let read = stream.take(4096).read_to_end(&mut answer).await;
+        match read {
+            Err(error) if error.kind() != ErrorKind::ConnectionReset => Err(error.into()),
+            _ => anyhow::Ok(answer.starts_with(b"HTTP/1.1 200")),
+        }
+    };
+    tokio::time::timeout(TIMEOUT, asking).await?
 }
 
 /// The revision and all keys.

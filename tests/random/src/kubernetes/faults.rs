@@ -18,6 +18,7 @@ use tests::{
 
 use super::{
     client,
+    modes::claim_of,
     objects::{CLAIM, NAME, POD, QUOTA, SECRET, text},
     plan::{Resource, Secret, Share, Store},
     requests::{KEY_FILE, KEY_SECRET},
@@ -27,7 +28,7 @@ use super::{
 };
 use crate::{cli::files_by_age, plan::Part, rules::Rule};
 
-const ROOT_SECRET: &str = "kv-root";
+pub const ROOT_SECRET: &str = "kv-root";
 const QUOTA_NAME: &str = "limits";
 /// A killed program is back by then, and has reported what it finds.
 const RESTART: Duration = Duration::from_mins(1);
@@ -74,8 +75,15 @@ impl World<'_> {
         if members.is_empty() {
             return Ok(false);
         }
-        let loses_data = with_volumes || !self.has("/storage");
-        if loses_data && !self.is_at_rest() {
+        let loses_data = with_volumes
+            || !self.has("/storage")
+            || members.iter().any(|pod| claim_of(pod).is_none());
+        let is_only_a_pass =
+            self.work.count == 1 && self.work.passes == 1 && self.faults.is_empty();
+        // A pass adds and removes pods, so other shares of them may or may not include all voters.
+        let has_known_cost = share == Share::All || share == Share::One && self.spec["size"] == 3;
+        let is_predictable = self.is_at_rest() || is_only_a_pass && has_known_cost;
+        if loses_data && !is_predictable {
             self.expect_anything();
         } else if loses_data && members.len() == size {
             let states = (0..=self.ledger.current()).filter(|it| !self.undone.contains(it));

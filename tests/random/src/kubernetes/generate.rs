@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use fastrand::Rng;
 
 use super::plan::{
-    Config, Feature, Moment, Operation, Plan, Policy, Resource, Secret, Share, Start, Store, Twist,
+    Config, Feature, Moment, Obstacle, Operation, Plan, Policy, Resource, Secret, Share, Start,
+    Store, Twist,
 };
 
 /// Not counting writes and the ending.
@@ -18,7 +19,9 @@ type Kind = (usize, fn(&mut Rng) -> Operation);
 
 const ALWAYS: [Kind; 3] = [(1, |_| Operation::BackUp), (1, lose), (1, |_| Operation::Repair)];
 
-const GROUPS: [&[Kind]; 11] = [
+const APPROVAL: [Kind; 1] = [(1, |_| Operation::ApprovePlainClients)];
+
+const GROUPS: [&[Kind]; 14] = [
     &[(2, |_| Operation::Scale), (2, |_| Operation::Restart), (1, |_| Operation::Upgrade)],
     &[(4, restore), (1, |_| Operation::BackUp)],
     &[(6, recreate)],
@@ -38,6 +41,18 @@ const GROUPS: [&[Kind]; 11] = [
     ],
     &[(3, quota), (2, restore), (1, |_| Operation::Restart)],
     &[(3, lose_namespace), (1, |_| Operation::RotateKey)],
+    &[(3, rebuild_from_git)],
+    &[
+        (4, |_| Operation::AddVolumes),
+        (4, |_| Operation::ChangeClass),
+        (3, |_| Operation::RevertEdit),
+    ],
+    &[
+        (6, |_| Operation::AllowPlainClients),
+        (3, |_| Operation::RefusePlainClients),
+        (3, |_| Operation::TurnTlsOff),
+        (3, |_| Operation::RevertEdit),
+    ],
 ];
 
 /// What changes the backups, the spec or the Secrets that a rebuild needs.
@@ -106,12 +121,22 @@ fn add(operations: &mut Vec<Operation>, kinds: &[Kind], config: &Config, rng: &m
         }
     };
     let interruption = interruption(rng).filter(|_| operation.starts_work());
+    if operation.changes_modes() && interruption.is_some() && rng.bool() {
+        operations.push(Operation::Midway);
+    }
     operations.extend(interruption);
     operations.push(operation);
     // A write takes the place of the operation that would overlap.
     let is_held = matches!(interruption, Some(Operation::Hold { .. }));
     if rng.u8(..4) < if is_held { 1 } else { 3 } {
         operations.push(Operation::Write { count: rng.u8(1..4) });
+    }
+    // Few seeds would get as far as turning TLS off if the approval took one of their operations.
+    let was_secure =
+        [Feature::Tls, Feature::Production].iter().any(|it| config.features.contains(it))
+            || operations.contains(&Operation::RefusePlainClients);
+    if operation == Operation::AllowPlainClients && was_secure && rng.u8(..4) > 0 {
+        add(operations, &APPROVAL, config, rng);
     }
 }
 
@@ -152,7 +177,27 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         since_repair().any(|it| may_remain(*it) || matches!(it, Operation::Quota { .. }));
     let mut since_resume = since_repair().take_while(|it| **it != Operation::Resume);
     let is_stop = |it: &Operation| matches!(it, Operation::Pause | Operation::Hibernate);
+    let has_volumes = has(Feature::Volumes, &[]) || before.contains(&Operation::AddVolumes);
+    let has_had_tls = has(Feature::Tls, &[]) || before.contains(&Operation::AllowPlainClients);
+    let last_edit = before
+        .iter()
+        .copied()
+        .rfind(|it| it.changes_modes() && *it != Operation::ApprovePlainClients);
+    let is_repeated = last_edit == Some(operation);
     match operation {
+        Operation::AddVolumes => !has_volumes,
+        Operation::ChangeClass => has_volumes,
+        Operation::AllowPlainClients => !is_repeated,
+        Operation::RefusePlainClients => {
+            !is_repeated && (!has_had_tls || before.contains(&Operation::AllowPlainClients))
+        }
+        Operation::TurnTlsOff => !is_repeated && has_had_tls,
+        Operation::RevertEdit => !is_repeated && last_edit.is_some(),
+        Operation::RebuildFromGit { obstacle, .. } => {
+            (has_key || obstacle != Obstacle::LateSecrets)
+                && (is_on(Feature::Bucket) || has_copy)
+                && !has_faults
+        }
         Operation::Reimport { .. } => before.contains(&Operation::BackUp),
         Operation::Drill => has(Feature::Drills, &[Policy::ToggleDrills]),
         Operation::Upgrade => config.minor < 7 && !before.contains(&operation),
@@ -160,7 +205,7 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         Operation::RotateKey
         | Operation::OverwriteKey
         | Operation::DeleteSecret { secret: Secret::BackupKey } => has_key,
-        Operation::DeleteSecret { .. } => has(Feature::Tls, &[]),
+        Operation::DeleteSecret { .. } => has_had_tls,
         Operation::Pause | Operation::Hibernate => since_resume.all(|it| *it != operation),
         Operation::Resume => since_resume.any(is_stop),
         Operation::Repair => has_faults,
@@ -257,6 +302,12 @@ fn lose_namespace(rng: &mut Rng) -> Operation {
     Operation::LoseNamespace { from: store(rng), twist }
 }
 
+fn rebuild_from_git(rng: &mut Rng) -> Operation {
+    let obstacle =
+        pick(rng, &[Obstacle::Nothing, Obstacle::WrongCredentials, Obstacle::LateSecrets]);
+    Operation::RebuildFromGit { obstacle, confirms: rng.u8(..3) > 0 }
+}
+
 fn delete_secret(rng: &mut Rng) -> Operation {
     use Secret::{BackupKey, OperatorCertificate, ServerCertificate};
     let secret = pick(rng, &[BackupKey, BackupKey, ServerCertificate, OperatorCertificate]);
@@ -284,6 +335,32 @@ mod tests {
                     | [.., Operation::Repair, _, Operation::Check { .. }]
             ));
             assert_eq!(serde_json::from_str::<Plan>(&plan.to_json().unwrap()).unwrap(), plan);
+        }
+    }
+
+    #[test]
+    fn the_seeds_and_the_fixed_plans_both_have_every_edit_and_the_rebuild_from_git() {
+        let files = [
+            include_str!("../../kubernetes/volumes-and-git.json"),
+            include_str!("../../kubernetes/tls-on-and-off.json"),
+        ];
+        let fixed: Vec<Plan> = files.iter().map(|it| serde_json::from_str(it).unwrap()).collect();
+        for plans in [fixed, (0..200).map(plan).collect()] {
+            let names: BTreeSet<_> =
+                plans.into_iter().flat_map(|it| it.operations).map(Operation::name).collect();
+            for name in [
+                "AddVolumes",
+                "ChangeClass",
+                "AllowPlainClients",
+                "ApprovePlainClients",
+                "RefusePlainClients",
+                "TurnTlsOff",
+                "RevertEdit",
+                "Midway",
+                "RebuildFromGit",
+            ] {
+                assert!(names.contains(name), "{name}");
+            }
         }
     }
 

@@ -43,6 +43,16 @@ pub enum Operation {
     Change {
         policy: Policy,
     },
+    AddVolumes,
+    ChangeClass,
+    /// Turns TLS on, or asks to reopen a secure cluster.
+    AllowPlainClients,
+    /// Sets the annotation that reopens a secure cluster.
+    ApprovePlainClients,
+    RefusePlainClients,
+    TurnTlsOff,
+    /// Reverts the last accepted edit of `storage` or `TLS`.
+    RevertEdit,
     RotateKey,
     Pause,
     Hibernate,
@@ -65,6 +75,12 @@ pub enum Operation {
         /// The other store is used if this one is not a bucket.
         from: Store,
         twist: Twist,
+    },
+    /// Waits for a healthy status, deletes the namespace, and applies the same manifest with `ifNoBackup`.
+    RebuildFromGit {
+        obstacle: Obstacle,
+        /// Confirms that the source is stopped, instead of waiting for three minutes.
+        confirms: bool,
     },
     KillSidecar,
     KillOperator,
@@ -108,6 +124,8 @@ pub enum Operation {
         /// Also empties the first store, if there is a copy.
         with_store: bool,
     },
+    /// The next `Hold` or `Kill` starts to count when a change of storage or TLS has made its first new pod ready.
+    Midway,
     /// The next operation is held after this many fault points, while the one after it starts.
     Hold {
         after: u8,
@@ -144,6 +162,15 @@ pub enum Start {
     Same,
     Latest,
     Past(Moment),
+}
+
+/// What keeps a rebuild from Git waiting at first.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Obstacle {
+    Nothing,
+    WrongCredentials,
+    /// The backup key and the cluster's other Secrets come after the Cluster.
+    LateSecrets,
 }
 
 /// What else happens around the loss of the namespace.
@@ -188,6 +215,20 @@ impl Operation {
         format!("{self:?}").chars().take_while(char::is_ascii_alphabetic).collect()
     }
 
+    /// Whether it asks for other storage or another TLS mode.
+    pub fn changes_modes(self) -> bool {
+        matches!(
+            self,
+            Self::AddVolumes
+                | Self::ChangeClass
+                | Self::AllowPlainClients
+                | Self::ApprovePlainClients
+                | Self::RefusePlainClients
+                | Self::TurnTlsOff
+                | Self::RevertEdit
+        )
+    }
+
     /// Whether healthy backups must stay healthy through it.
     pub fn is_routine(self) -> bool {
         matches!(
@@ -202,7 +243,7 @@ impl Operation {
                 | Self::Resume
                 | Self::Restore { .. }
                 | Self::Repair
-        )
+        ) || self.changes_modes()
     }
 
     /// Whether the operator has work to do afterwards, which the tester waits for.
@@ -223,6 +264,6 @@ impl Operation {
                 | Self::Recreate { .. }
                 | Self::Lose { .. }
                 | Self::Repair
-        )
+        ) || self.changes_modes()
     }
 }

@@ -75,13 +75,7 @@ impl World<'_> {
             self.stop("hibernated").await?;
             self.settle().await?;
         }
-        // A sidecar that is stopped gracefully would store the last write.
-        self.sandbox.kill_process(SIDECARS).await?;
-        let members = self.objects.members(&self.uid).await?;
-        self.destroy(&members, false).await?;
-        self.site.replace().await?;
-        self.sandbox.say("the namespace is new");
-        self.checkpoints.clear();
+        self.destroy_namespace().await?;
         set(&mut self.spec, "hibernated", Value::Null);
         set(&mut self.spec, "restore", Value::Null);
         // `export` prints only the credentials of the store that it reads.
@@ -106,6 +100,18 @@ impl World<'_> {
             return self.fail(Rule::LaterData, "restored data", &said);
         }
         Ok(true)
+    }
+
+    /// Leaves an empty namespace with a new operator.
+    pub async fn destroy_namespace(&mut self) -> Result<()> {
+        // A sidecar that is stopped gracefully would store the last write.
+        self.sandbox.kill_process(SIDECARS).await?;
+        let members = self.objects.members(&self.uid).await?;
+        self.destroy(&members, false).await?;
+        self.site.replace().await?;
+        self.sandbox.say("the namespace is new");
+        self.checkpoints.clear();
+        Ok(())
     }
 
     async fn export(&mut self, notes: &Notes<'_>, flags: &[&str]) -> Result<Output> {
@@ -157,6 +163,7 @@ impl World<'_> {
 
     /// Git applies the old manifest before anybody has run `export`. The user then follows the runbook.
     async fn create_and_remove_empty_cluster(&mut self) -> Result<()> {
+        self.rivals += 1;
         let empty = self.objects.apply(CLUSTER, NAME, json!({"spec": self.spec})).await?;
         let reporting = until("the report of earlier data", LIMIT, async || {
             let cluster = self.objects.get(CLUSTER, NAME).await?;
@@ -229,7 +236,7 @@ impl World<'_> {
     }
 
     /// A client still has the CA file, the certificate and the password from before the loss.
-    async fn judge_credentials(&mut self, old: &BTreeMap<String, String>) -> Result<()> {
+    pub async fn judge_credentials(&mut self, old: &BTreeMap<String, String>) -> Result<()> {
         let reading = until("a read with the old credentials", TIMEOUT, async || {
             let mut client = client::connect_with(&self.objects, &self.uid, old).await?;
             client::read(&mut client).await.map(|_| Poll::Ready(()))

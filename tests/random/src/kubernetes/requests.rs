@@ -206,6 +206,7 @@ impl World<'_> {
         set(&mut self.spec, "restore", restore);
         set(&mut self.spec, "paused", Value::Null);
         set(&mut self.spec, "hibernated", Value::Null);
+        self.rivals += 1;
         self.born = self.ledger.current() + 1;
         self.is_exposed = true;
         self.work.may_be_down = true;

@@ -92,7 +92,7 @@ impl World<'_> {
     }
 
     /// Returns the state that was stored.
-    async fn write_and_back_up(&mut self, count: u8) -> Result<StateId> {
+    pub async fn write_and_back_up(&mut self, count: u8) -> Result<StateId> {
         self.write(count).await?;
         self.back_up().await?;
         self.begin_work();

@@ -6,6 +6,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::{
+    modes::PlainAccess,
     objects::{BACKUP, RESTORE, text},
     world::{Checkpoint, Work, World},
 };
@@ -22,7 +23,7 @@ pub const LIMIT: Duration = Duration::from_mins(8);
 /// After this long without progress, the tester leaves work that a fault may hold up.
 const PATIENCE: Duration = Duration::from_secs(25);
 /// After this long without progress, a user would act.
-const STUCK: Duration = Duration::from_secs(75);
+pub const STUCK: Duration = Duration::from_secs(75);
 
 const STORED: [&str; 3] = ["Stored", "Verified", "Proven"];
 const ENDED: [&str; 3] = ["Succeeded", "Failed", "Skipped"];
@@ -44,7 +45,13 @@ impl World<'_> {
             if is_stopped && (view.is_in("Paused") || view.is_in("Hibernated")) {
                 return Ok(());
             }
-            let is_done = !is_stopped && view.is_running() && self.have_requests_ended().await?;
+            // An approval changes no generation, so the status may still be from before it.
+            let is_changing = self.modes.plain_access == PlainAccess::Approved
+                || view.condition("StorageReady")["reason"] == "VolumesChanging";
+            let is_done = !is_stopped
+                && !is_changing
+                && view.is_running()
+                && self.have_requests_ended().await?;
             if is_done && was_done && self.observe().await?.is_some() {
                 return self.judge().await;
             }
@@ -121,6 +128,7 @@ impl World<'_> {
         let restored = self.judge_restores(&work).await?;
         self.judge_data(&work, &restored)?;
         self.judge_backups(&work).await?;
+        Box::pin(self.judge_ports()).await?;
         if let Some(stored) = work.stored.filter(|_| work.restores.is_empty()) {
             self.judge_later_data(stored).await?;
         }

@@ -30,6 +30,11 @@ pub fn credentials(store: Store) -> &'static str {
     }
 }
 
+/// `spec.storage` with the default class.
+pub fn storage() -> Value {
+    json!({"volumeClaimTemplate": {"spec": {"resources": {"requests": {"storage": "8Gi"}}}}})
+}
+
 fn production() -> Result<Value> {
     let yaml = std::fs::read_to_string(workspace().join("deploy/examples/production.yaml"))?;
     let objects: Vec<Value> = serde_saphyr::from_multiple(&yaml)?;
@@ -64,10 +69,7 @@ impl World<'_> {
             match feature {
                 Feature::Production | Feature::SavedSecrets => {}
                 Feature::ThreeMembers => spec["size"] = json!(3),
-                Feature::Volumes => {
-                    let claim = json!({"resources": {"requests": {"storage": "8Gi"}}});
-                    spec["storage"] = json!({"volumeClaimTemplate": {"spec": claim}});
-                }
+                Feature::Volumes => spec["storage"] = storage(),
                 Feature::Bucket => {
                     let bucket = self.bucket(Store::First).await?;
                     spec["backup"] = json!({"storageType": "S3", "s3": bucket});

@@ -11,7 +11,7 @@ use kube::{
 use serde_json::json;
 use tests::{
     command::{command, run},
-    localkube::workspace,
+    localkube::{layout::PROVISIONER, workspace},
     scenario::{
         Poll, Sandbox, TIMEOUT,
         namespaced_operator::{self, Images},
@@ -31,8 +31,14 @@ pub struct Site<'a> {
 }
 
 impl Site<'_> {
-    /// Deploys the operator. A release brings its own manifests.
+    /// Creates a second storage class, and deploys the operator. A release brings its own manifests.
     pub async fn install(&self) -> Result<()> {
+        let owner = self.sandbox.owner().await?;
+        let class = json!({
+            "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": PROVISIONER,
+            "metadata": {"name": self.sandbox.namespace(), "ownerReferences": [owner]},
+        });
+        self.sandbox.kubectl(&["create", "-f", "-"], &class.to_string()).await?;
         let release = self.binaries.filter(|folder| folder.join("deploy").is_dir());
         let manifests = release.map_or_else(workspace, Path::to_owned);
         let images = Images::tagged(&tag(self.binaries));
@@ -79,8 +85,9 @@ impl Site<'_> {
         })
         .await?;
         // The garbage collector would otherwise race with the new operator's installation.
-        let rights = ["delete", "clusterrole,clusterrolebinding", name, "--ignore-not-found"];
-        self.sandbox.kubectl(&rights, "").await?;
+        let owned =
+            ["delete", "clusterrole,clusterrolebinding,storageclass", name, "--ignore-not-found"];
+        self.sandbox.kubectl(&owned, "").await?;
         self.sandbox.kubectl(&["create", "namespace", name], "").await?;
         self.install().await
     }

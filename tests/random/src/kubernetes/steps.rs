@@ -10,6 +10,7 @@ use tests::scenario::{
 use tokio::time::{sleep, timeout};
 
 use super::{
+    modes::Tls,
     plan::{Operation, Plan},
     world::World,
 };
@@ -36,11 +37,13 @@ pub async fn run(
 
     let mut interruption = None;
     let mut is_held = false;
+    let mut is_midway = false;
     for (step, &operation) in plan.operations.iter().enumerate() {
         world.step = step;
         world.must_stay_healthy &= operation.is_routine();
         world.sandbox.say(&format!("operation {step}: {operation:?}"));
         match operation {
+            Operation::Midway => is_midway = true,
             Operation::Hold { after } => interruption = Some((after, Answer::Wait)),
             Operation::Kill { after } => interruption = Some((after, Answer::Die)),
             _ => {
@@ -51,8 +54,12 @@ pub async fn run(
                     world.sandbox.say("    skipped");
                 }
                 let interruption = interruption.take();
+                let awaits_midway = std::mem::take(&mut is_midway);
                 if has_begun && operation.starts_work() {
                     world.begin_work();
+                    if awaits_midway && world.await_midway().await? {
+                        ran.push(Operation::Midway.name());
+                    }
                     is_held = interrupt(world, points, interruption).await;
                     if !is_held {
                         world.settle().await?;
@@ -121,6 +128,13 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::Restart => world.restart().await,
         Operation::Upgrade => world.upgrade(plan.config.minor).await,
         Operation::Change { policy } => world.change(policy).await,
+        Operation::AddVolumes => world.add_volumes().await,
+        Operation::ChangeClass => world.change_class().await,
+        Operation::AllowPlainClients => world.set_tls(Tls::Both).await,
+        Operation::ApprovePlainClients => world.approve().await,
+        Operation::RefusePlainClients => world.set_tls(Tls::Secure).await,
+        Operation::TurnTlsOff => world.set_tls(Tls::Plain).await,
+        Operation::RevertEdit => world.revert_edit().await,
         Operation::RotateKey => world.rotate_key().await,
         Operation::Pause => world.stop("paused").await,
         Operation::Hibernate => world.stop("hibernated").await,
@@ -129,6 +143,9 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::Recreate { from } => world.recreate(from).await,
         Operation::Lose { members, with_volumes } => world.lose(members, with_volumes).await,
         Operation::LoseNamespace { from, twist } => world.lose_namespace(from, twist).await,
+        Operation::RebuildFromGit { obstacle, confirms } => {
+            Box::pin(world.rebuild_from_git(obstacle, confirms)).await
+        }
         Operation::KillSidecar => world.kill(SIDECARS).await,
         Operation::KillOperator => world.kill(OPERATORS).await,
         Operation::Empty { store } => world.empty(store).await,
@@ -145,6 +162,6 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::Quota { on, zero } => world.quota(on, zero).await,
         Operation::Repair => world.repair().await,
         Operation::Check { with_store } => world.check(with_store).await,
-        Operation::Hold { .. } | Operation::Kill { .. } => Ok(false),
+        Operation::Midway | Operation::Hold { .. } | Operation::Kill { .. } => Ok(false),
     }
 }

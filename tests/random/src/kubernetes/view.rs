@@ -1,5 +1,7 @@
 //! What a user sees of the cluster at one moment, read as docs/status.md describes it.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::Value;
@@ -49,6 +51,24 @@ impl View {
             && rows.len() == self.members.len()
             && rows.iter().all(|row| row["health"] == "Healthy")
             && self.members.iter().all(is_well)
+    }
+
+    /// Whether `Ready` is true for the present spec. A paused cluster may be ready without following its spec.
+    pub fn is_ready(&self) -> bool {
+        let ready = self.condition("Ready");
+        ready["status"] == "True"
+            && ready["observedGeneration"] == self.cluster["metadata"]["generation"]
+            && self.cluster["spec"]["paused"] != true
+    }
+
+    /// The members' pods that are not being deleted.
+    pub fn staying(&self) -> impl Iterator<Item = &Pod> {
+        self.members.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none())
+    }
+
+    /// The UIDs of the pods that are ready.
+    pub fn ready_pods(&self) -> BTreeSet<String> {
+        self.staying().filter(|pod| is_ready(pod)).filter_map(ResourceExt::uid).collect()
     }
 
     /// Whether nothing needs attention, apart from later data.

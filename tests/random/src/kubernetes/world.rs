@@ -14,6 +14,7 @@ use tests::scenario::Sandbox;
 
 use super::{
     client,
+    modes::Modes,
     objects::{CLUSTER, NAME, Objects, text},
     plan::Store,
     site::Site,
@@ -43,6 +44,9 @@ pub struct World<'a> {
     /// `spec.backup` when the cluster was last at rest.
     pub settled_policy: Value,
     pub uid: String,
+    pub modes: Modes,
+    /// How many Clusters of this name the tester has created other than by a rebuild, after the first.
+    pub rivals: usize,
 
     pub ledger: Ledger,
     /// The first state of the present Cluster.
@@ -90,6 +94,8 @@ pub enum Fault {
 pub struct Work {
     /// The number of operations and faults. Zero means that the cluster is at rest.
     pub count: usize,
+    /// How many of them change the storage or the TLS mode of the members.
+    pub passes: usize,
     /// The last state before the work.
     pub since: StateId,
     pub backups: Vec<String>,
@@ -123,6 +129,8 @@ impl<'a> World<'a> {
             spec: Value::Null,
             settled_policy: Value::Null,
             uid: String::new(),
+            modes: Modes::default(),
+            rivals: 0,
             ledger: Ledger::default(),
             born: 0,
             doubts: BTreeMap::new(),
@@ -192,6 +200,7 @@ impl<'a> World<'a> {
         if self.must_stay_healthy && view.condition("BackupHealthy")["status"] == "False" {
             return self.fail(Rule::Quiet, "alarm", "nothing is wrong, but backups are unhealthy");
         }
+        Box::pin(self.judge_modes(&view)).await?;
         Ok(view)
     }
 
