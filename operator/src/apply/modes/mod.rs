@@ -4,3 +4,6 @@
 pub mod obstacles;
 pub mod record;
 pub mod wanted;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,59 @@
+//! Which changes of the spec cause a backup of an idle etcd.
+
+use serde_json::{Value, json};
+use testbed::{cluster::Cluster, programs::Version};
+
+use crate::{
+    harness::{Archive, add_key},
+    sidecar::Site,
+};
+
+fn spec(class: &str, size: &str, has_tls: bool) -> Value {
+    let claim = json!({"storageClassName": class, "resources": {"requests": {"storage": size}}});
+    let mut spec = json!({"size": 3, "storage": {"volumeClaimTemplate": {"spec": claim}}});
+    if has_tls {
+        spec["TLS"] = json!({"auto": {}, "plainClients": "Allow"});
+    }
+    spec
+}
+
+async fn change_class_and_tls_and_resize(archive: &Archive) {
+    let cluster = Cluster::start(Version::V3_6, 1).await;
+    let site = Site::of(&cluster, archive, 3600, 9);
+    site.change("spec", spec("slow", "1Gi", false));
+    let running = site.start(archive, &[]).await;
+    site.wait("the first backup", |status| status.backups == 1).await;
+    site.change("spec", spec("fast", "1Gi", false));
+    site.wait("a backup with the new class", |status| status.backups == 2).await;
+    site.change("spec", spec("fast", "1Gi", true));
+    site.wait("a backup with TLS", |status| status.backups == 3).await;
+    running.stop().await;
+
+    // Scheduled backups compare the spec in the same way, and the status shows when they have done so.
+    let mut resized = spec("fast", "2Gi", true);
+    resized["size"] = json!(5);
+    site.change("spec", resized);
+    site.change("policy", json!({"backupIntervalInSecond": 1, "maxBackups": 9}));
+    let _running = site.start(archive, &[]).await;
+    for _ in 0..2 {
+        let before = site.status().await.last_success;
+        site.wait("another check", |status| status.last_success > before).await;
+    }
+    assert_eq!(site.backups().await.len(), 3);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn another_class_or_tls_causes_one_backup_and_a_resize_none() {
+    change_class_and_tls_and_resize(&Archive::in_a_folder()).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_attached_spec_of_an_encrypted_backup_is_compared_too() {
+    let mut archive = Archive::in_a_folder();
+    let key = archive.scratch("key.txt");
+    add_key(&key);
+    archive.use_keys(Some(&key));
+    change_class_and_tls_and_resize(&archive).await;
+}
