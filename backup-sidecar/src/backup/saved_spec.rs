@@ -22,8 +22,9 @@ impl MemberSettings {
         backup: &Manifest,
     ) -> archive::Result<bool> {
         let saved = if backup.attachments().is_some_and(|it| it.files.contains_key(SPEC)) {
-            let files = attachments::read(store, backup).await?;
-            files.get(SPEC).and_then(|file| serde_json::from_slice(file).ok())
+            let files = attachments::read(store, backup).await?.unwrap_or_default();
+            let spec = files.contents().find(|(name, _)| name.to_string() == SPEC);
+            spec.and_then(|(_, file)| serde_json::from_slice(file).ok())
         } else {
             backup.spec.clone()
         };

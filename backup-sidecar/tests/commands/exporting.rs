@@ -1,5 +1,7 @@
 //! `export`: the manifests that rebuild a Cluster, and every reason to print none.
 
+mod changed_spec;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;

@@ -11,6 +11,7 @@
 
 mod api;
 mod both;
+mod changed_spec;
 mod client;
 mod ends;
 mod failures;

@@ -68,7 +68,10 @@ fn cases() -> Vec<Entry> {
 static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
     let crd = api::crd::cluster();
     let schema = crd.spec.versions[0].schema.as_ref().unwrap();
-    let text = serde_json::to_string(schema.open_api_v3_schema.as_ref().unwrap()).unwrap();
+    let mut root = schema.open_api_v3_schema.clone().unwrap();
+    // kube's validator cannot parse optional fields. `tests/tests/admission/changes.rs` covers those rules.
+    root.x_kubernetes_validations.as_mut().unwrap().retain(|it| !it.rule.contains(".?"));
+    let text = serde_json::to_string(&root).unwrap();
     // kube's validator lacks CEL's `type`. The test on a real API server evaluates the rule as it is.
     serde_json::from_str(&text.replace("type(self) in [int]", "string(self) != self")).unwrap()
 });
@@ -82,28 +85,6 @@ fn bad_specs_are_refused_with_one_sentence_that_says_what_to_write() {
         for (refusal, expected) in refusals.iter().zip(expected) {
             assert!(refusal.contains(expected), "{}: {refusal}", case.case);
         }
-    }
-}
-
-#[test]
-fn the_storage_class_can_be_changed_while_a_backup_is_being_restored() {
-    let of_class = |class: &str| {
-        let claim =
-            json!({"storageClassName": class, "resources": {"requests": {"storage": "1Gi"}}});
-        json!({
-            "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster", "metadata": {"name": "kv"},
-            "spec": {"size": 3, "storage": {"volumeClaimTemplate": {"spec": claim}}},
-        })
-    };
-    let saving = json!({"cause": "Recovery", "firstMember": 3, "stage": "Saving"});
-    let restoring =
-        json!({"cause": "Recovery", "firstMember": 3, "stage": "Restoring", "backup": {"id": "b"}});
-    for (restore, is_admitted) in [(saving, false), (restoring, true)] {
-        let mut old = of_class("retired");
-        old["status"] = json!({"nextMember": 3, "served": true, "restore": restore});
-        let verdict =
-            Validator::new().validate_with_defaults(&SCHEMA, &of_class("new"), Some(&old));
-        assert_eq!(verdict.is_ok(), is_admitted, "{verdict:?}");
     }
 }
 

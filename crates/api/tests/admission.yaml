@@ -470,11 +470,6 @@
   spec: {size: 3, service: {annotations: {etcd.coreos.com/from-spec: mine}}}
   refused: "are reserved for the operator"
 
-- case: TLS turned on once there are members
-  old: {size: 3}
-  spec: {size: 3, TLS: {auto: {}}}
-  refused: TLS cannot be turned on or off, or be changed, once the cluster has members
-
 - case: a volume for each member
   spec:
     size: 3
@@ -503,14 +498,6 @@
         metadata: {labels: {app: mine}}
         spec: {resources: {requests: {storage: 2Gi}}}
   refused: "are reserved for the operator"
-- case: volumes for members that have none
-  old: {size: 3}
-  spec: {size: 3, storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 2Gi}}}}}}
-  refused: "storage cannot be added or removed once the cluster has members: revert the change, or restore a backup into"
-- case: no volumes for members that have some
-  old: {size: 3, storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 2Gi}}}}}}
-  spec: {size: 3}
-  refused: "storage cannot be added or removed once the cluster has members: revert the change, or restore a backup into"
 - case: larger volumes, with other labels
   old: {size: 3, storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 2Gi}}}}}}
   spec:
@@ -523,18 +510,6 @@
 - case: a size taken back
   old: {size: 3, storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 800Gi}}}}}}
   spec: {size: 3, storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 80Gi}}}}}}
-- case: volumes of another class
-  old:
-    size: 3
-    storage:
-      volumeClaimTemplate:
-        spec: {storageClassName: slow, resources: {requests: {storage: 2Gi}}}
-  spec:
-    size: 3
-    storage:
-      volumeClaimTemplate:
-        spec: {storageClassName: fast, resources: {requests: {storage: 2Gi}}}
-  refused: "storageClassName and accessModes cannot be changed once the cluster holds data, only the size"
 - case: volumes of another class before anything was on them
   unserved: true
   old:
@@ -547,14 +522,6 @@
     storage:
       volumeClaimTemplate:
         spec: {storageClassName: fast, resources: {requests: {storage: 2Gi}}}
-- case: volumes that are mounted otherwise
-  old: {size: 3, storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 2Gi}}}}}}
-  spec:
-    size: 3
-    storage:
-      volumeClaimTemplate:
-        spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 2Gi}}}
-  refused: "storageClassName and accessModes cannot be changed once the cluster holds data, only the size"
 
 - case: another time to replace
   spec: {size: 3, recovery: {quorumLoss: Manual, replaceAfter: 1h30m}}

@@ -51,7 +51,7 @@ pub async fn follow_spec(
         if let Some(meta) = difference(claim, &wanted, &cluster.uid) {
             let change = json!({"metadata": meta});
             claims.patch_unchanged(claim.as_ref(), change, "adjusting a claim").await?;
-        } else {
+        } else if !cluster.modes.has_other_storage(number) {
             resize(&claims, claim, storage, refusals).await?;
         }
     }

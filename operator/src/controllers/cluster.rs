@@ -139,6 +139,8 @@ async fn one_step(
         match Box::pin(modes::update(&decided, key, ctx, history)).await {
             Ok(true) => return Ok(Action::requeue(CAUGHT_UP)),
             Err(conflict @ Error::Conflict { .. }) => return Err(conflict),
+            // After a lost status, only the record keeps `Allow` from opening secure members.
+            Err(error) if modes::would_open_unrecorded(&decided) => return Err(error),
             unchanged => drop(postponed.keep(unchanged)),
         }
     }

@@ -74,7 +74,8 @@ pub async fn decide(
     let shared = Box::pin(history.foreign_services.problem(client, &current, from, now())).await?;
     let old_etcd = Box::pin(history.old_etcd.problem(client, &current, now())).await;
     let mut cluster = validated(&current, ctx, history);
-    let of_tls = Box::pin(obstacles::of_tls(&cluster, &current)).await;
+    let of_tls = Box::pin(obstacles::of_tls(&cluster, &current, &mut history.known_user)).await;
+    cluster.modes.wanted_tls.take_if(|_| of_tls.is_some());
     cluster.problems.extend(old_etcd.into_iter().chain(shared).chain(of_tls));
     let backups = backup_context(&cluster, ctx);
     cluster.held_encryption = Box::pin(needed_backup::held_encryption(&current, &backups)).await;

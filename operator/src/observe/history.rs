@@ -9,6 +9,7 @@ use crate::observe::client_access::ClientAccess;
 use crate::observe::copy_source::CopyAccess;
 use crate::observe::crash_loops::CrashLoops;
 use crate::observe::foreign_services::ForeignServices;
+use crate::observe::known_user::KnownUser;
 use crate::observe::last_authentication::LastAuthentication;
 use crate::observe::lost_volume_nodes::LostVolumeNodes;
 use crate::observe::maintenance_tasks::MaintenanceTasks;
@@ -65,6 +66,8 @@ pub struct History {
     pub foreign_services: ForeignServices,
     /// Whether etcd accepts the user in the Secret for clients.
     pub client_access: ClientAccess,
+    /// Whether the server certificate names an etcd user.
+    pub known_user: KnownUser,
     /// When the CRD last dropped `status.records.modes`.
     pub modes_dropped: Option<Timestamp>,
     /// Since when writes fail.

@@ -22,6 +22,7 @@ pub mod failed_restore;
 pub mod foreign_services;
 pub mod history;
 pub mod in_place;
+pub mod known_user;
 pub mod last_address;
 pub mod last_authentication;
 pub mod later_data;

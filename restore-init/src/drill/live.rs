@@ -120,7 +120,7 @@ impl Live {
                     return Some(Witness { member, address: Address::Url(url.clone()) });
                 }
                 Ok(_) => {
-                    failures.push(format!("{url} does not lead to the member {}", member.name))
+                    failures.push(format!("{url} does not lead to the member {}", member.name));
                 }
                 Err(error) => failures.push(format!("{url} is not compared: {error}")),
             }

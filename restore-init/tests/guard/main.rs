@@ -13,4 +13,5 @@ mod arguments;
 mod harness;
 mod joining;
 mod misbehaving;
+mod mixed_schemes;
 mod states;

@@ -7,6 +7,7 @@
 
 #![allow(clippy::indexing_slicing, reason = "a missing field of JSON reads as null")]
 
+mod changes;
 mod cost;
 mod installing;
 mod kubeconfigs;

@@ -15,6 +15,7 @@ mod api_server;
 mod auth;
 mod backups;
 mod causes;
+mod changes;
 mod clients;
 mod connection;
 mod corruption;

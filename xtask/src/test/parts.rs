@@ -21,6 +21,7 @@ use crate::{arm64_image, first_release, previous_release};
 const THOROUGH: &str = "THOROUGH_TESTS";
 /// Overrides the fixed seed of the properties in `.cargo/config.toml`.
 const SEED: &str = "PROPTEST_RNG_SEED";
+const FIXED_PLANS: [&str; 2] = ["volumes-and-git", "tls-on-and-off"];
 const CLEAN_LIMIT: Duration = Duration::from_mins(10);
 
 /// Runs the parts that `options` ask for. Fails at the end if the last run of any of them has failed.
@@ -204,6 +205,10 @@ impl Parts<'_> {
         self.run.stages.work("images", "cargo xtask images --dev", packing).await?;
         let starting = kubernetes::start_fresh(Kubernetes::Newest, false, &self.run.progress);
         self.run.stages.work("local Kubernetes", "cargo xtask kube up", starting).await?;
+        let mut plans = cargo(&["run", "--locked", "--bin", "random-tester", "--"]);
+        plans.args(["--kubernetes", "--jobs=2", "--out=target/random-kubernetes"]);
+        plans.args(FIXED_PLANS.map(|name| format!("--replay=tests/random/kubernetes/{name}.json")));
+        self.run.stages.command("the fixed plans on Kubernetes", &mut plans).await?;
         let mut tester = cargo(&["run", "--locked", "--bin", "random-tester", "--"]);
         tester.args(["--kubernetes", "--seeds=12", "--jobs=6", "--out=target/random-kubernetes"]);
         self.run.stages.command("the random tester on Kubernetes", &mut tester).await

@@ -14,6 +14,9 @@ pub struct MemberModes {
     pub most_secure: TlsMode,
     /// The mode that new members get.
     pub new_members: TlsMode,
+    /// True if the members' certificates are those of spec.TLS.static.
+    #[serde(default)]
+    pub has_static_certificates: bool,
     /// True if a volume holds data.
     pub has_volumes: bool,
     /// True if such a volume was requested with a storageClassName.

@@ -5,6 +5,8 @@ use api::{annotations, objects};
 use kube::ResourceExt;
 use planner::internal::TlsMode;
 
+use crate::clock::now;
+use crate::observe::known_user::KnownUser;
 use crate::observe::state::ClusterState;
 use crate::resources::pod_settings::etcd_settings;
 use crate::spec::{SpecProblem, ValidatedCluster};
@@ -37,8 +39,12 @@ pub fn may_open(current: &ClusterState) -> bool {
     approved.is_some() && approved == current.cluster.metadata.uid.as_ref()
 }
 
-/// Why members must not begin to serve both schemes. A cluster that has served is healed and backed up meanwhile.
-pub async fn of_tls(cluster: &ValidatedCluster, current: &ClusterState) -> Option<SpecProblem> {
+/// Why members must not serve both schemes. A cluster that has served is healed and backed up meanwhile.
+pub async fn of_tls(
+    cluster: &ValidatedCluster,
+    current: &ClusterState,
+    known_user: &mut KnownUser,
+) -> Option<SpecProblem> {
     let progress = cluster.tls_progress;
     if progress.wanted != TlsMode::Both && !progress.is_starting() {
         return None;
@@ -64,25 +70,17 @@ pub async fn of_tls(cluster: &ValidatedCluster, current: &ClusterState) -> Optio
     }
     let gateway = current.certificates.gateway.as_ref()?;
     let clients = objects::client_user(&cluster.name.name);
-    let mut is_other_user = false;
-    // Reading a user adds an entry to etcd's log, so only the start of a change asks.
-    if let Some(name) = gateway.common_name.as_ref().filter(|_| progress.modes.new != TlsMode::Both)
-    {
-        let Some(exists) = has_user(current, name).await else {
-            let message = format!(
-                "the TLS mode is not changed until etcd says whether it has a user {name}, which is the common name \
-                 of the server certificate"
-            );
-            return problem(reason::WAITING, message);
-        };
-        is_other_user = exists;
+    let is_other_user = match &gateway.common_name {
+        Some(name) => known_user.exists(name, &current.etcd, now()).await,
+        None => Some(false),
+    };
+    let is_user = |name: &str| is_other_user == Some(true) || name == etcd::ROOT || name == clients;
+    if let Some(message) = gateway.problem(is_user) {
+        return problem(reason::CERTIFICATE_UNUSABLE, message);
     }
-    let message = gateway.problem(|name| is_other_user || name == etcd::ROOT || name == clients)?;
-    problem(reason::CERTIFICATE_UNUSABLE, message)
-}
-
-/// `None` if etcd does not answer.
-async fn has_user(current: &ClusterState, name: &str) -> Option<bool> {
-    let (_, member) = current.etcd.list.as_ref()?;
-    Some(Box::pin(member.roles(name)).await.ok()?.is_some())
+    if is_other_user.is_none() && progress.modes.new != TlsMode::Both {
+        let message = "the TLS mode is not changed until etcd says whether the server certificate names one of its users";
+        return problem(reason::WAITING, message.into());
+    }
+    None
 }

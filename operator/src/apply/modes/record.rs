@@ -12,7 +12,7 @@ use api::condition::TLS_READY;
 use api::current::MemberModes;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Client, ResourceExt};
-use planner::internal::{PresentModes, TlsMode, TlsModes};
+use planner::internal::{PresentModes, TlsModes};
 use serde_json::json;
 
 use crate::apply::modes::obstacles::may_open;
@@ -34,6 +34,10 @@ pub fn due(cluster: &ValidatedCluster, current: &ClusterState) -> Option<MemberM
     let before = recorded(&current.cluster);
     let mut record = before.unwrap_or_default();
     modes::write(next_tls(cluster, current, before.map(modes::read))?, &mut record);
+
+    if let Some(tls) = &current.cluster.spec.tls {
+        record.has_static_certificates = tls.static_tls.is_some();
+    }
 
     let of_spec = cluster.storage.as_ref().map(|storage| RequestedVolume::of(&storage.spec));
     let claims = current.claims.values();
@@ -123,16 +127,16 @@ async fn annotate_volumes(
     Ok(())
 }
 
-/// Removes an approval that has been used, so that it does not open the cluster a second time. Returns whether there
-/// was one.
+/// Removes an approval that is no longer needed, so that it does not count for a later change. Returns whether there was
+/// one.
 pub async fn remove_approval(
     client: &Client,
     cluster: &ValidatedCluster,
     current: &ClusterState,
 ) -> Result<bool, Error> {
-    let is_open = recorded(&current.cluster).map(modes::read);
-    let is_open = is_open.is_some_and(|modes| modes.least_secure != TlsMode::Secure);
-    if !is_open || !may_open(current) || cluster.desired.paused {
+    let may_be_needed =
+        cluster.tls_progress.needs_approval() || recorded(&current.cluster).is_none();
+    if may_be_needed || !may_open(current) || cluster.desired.paused {
         return Ok(false);
     }
     let object = current.cluster.as_ref();

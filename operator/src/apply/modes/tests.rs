@@ -15,6 +15,7 @@ use super::{obstacles, record};
 use crate::certificates::issued;
 use crate::certificates::problem::CertificateProblem;
 use crate::k8s::fake_api_server::FakeApiServer;
+use crate::observe::known_user::KnownUser;
 use crate::observe::state::{ClusterState, fixture};
 use crate::observe::volumes::is_on_a_claim;
 use crate::resources::member_start::MemberStart;
@@ -158,13 +159,18 @@ fn a_pod_of_an_earlier_release_is_secure_if_it_has_certificates() {
 async fn only_the_own_uid_opens_a_secure_cluster() {
     let mut current = serving(&tls_spec(Both), Some([Secure; 3]), &[Secure]);
     approve(&mut current, "u-0");
-    let problem = obstacles::of_tls(&validated(&current), &current).await.unwrap();
+    let problem =
+        obstacles::of_tls(&validated(&current), &current, &mut KnownUser::default()).await.unwrap();
     assert_eq!((problem.reason, problem.blocks), (reason::APPROVAL_REQUIRED, false));
     assert!(problem.message.contains("allow-plain-clients=u-1"), "{}", problem.message);
     assert_eq!(due(&current), None);
 
     approve(&mut current, "u-1");
-    assert!(obstacles::of_tls(&validated(&current), &current).await.is_none());
+    assert!(
+        obstacles::of_tls(&validated(&current), &current, &mut KnownUser::default())
+            .await
+            .is_none()
+    );
     assert_eq!(due(&current), Some([Both, Secure, Both]));
 }
 
@@ -236,6 +242,28 @@ fn the_requested_class_decides_which_members_move() {
     stop_on_volume(&mut current, 2, &json!({REQUESTED_VOLUME: requested("fast")}));
     let modes = validated(&current).modes;
     assert_eq!([0, 1, 2].map(|number| modes.has_other_storage(number)), [true, true, false]);
+}
+
+#[test]
+fn volumes_that_were_taken_over_stay_if_the_spec_lacks_a_field() {
+    let mut without_class = storage_spec("", "1Gi");
+    without_class["storage"]["volumeClaimTemplate"]["spec"]["storageClassName"] = Value::Null;
+    for spec in [tls_spec(Plain), without_class] {
+        let mut current = serving(&spec, None, &[Plain; 2]);
+        stop_on_volume(&mut current, 0, &json!({HOLDS: "7", REQUESTED_VOLUME: requested("slow")}));
+        let first = record::due(&validated(&current), &current).unwrap();
+        let status = Arc::make_mut(&mut current.cluster).status.as_mut().unwrap();
+        status.records_mut().modes = Some(first);
+        assert!(!validated(&current).modes.has_other_storage(0), "{spec}");
+    }
+}
+
+#[test]
+fn an_outdated_annotation_does_not_open_a_secure_cluster() {
+    let mut current = serving(&tls_spec(Secure), Some([Secure; 3]), &[Secure]);
+    stop_on_volume(&mut current, 0, &json!({TLS_MODE: "Plain"}));
+    assert_eq!(due(&current), None);
+    assert_eq!(validated(&current).for_member(0).tls_mode(), Secure);
 }
 
 #[test]

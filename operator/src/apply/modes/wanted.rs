@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api::current::MemberModes;
 use planner::internal::{Mode, Modes, Storage, TlsMode};
 
 use crate::apply::modes::obstacles;
@@ -12,16 +13,10 @@ use crate::spec::modes::{RequestedVolume, recorded};
 /// Adds the members' modes. Without a record, admission has refused every change, and all pods follow the spec.
 #[must_use]
 pub fn with_modes(mut cluster: ValidatedCluster, current: &ClusterState) -> ValidatedCluster {
-    if recorded(&current.cluster).is_none() {
-        return cluster;
-    }
+    let Some(record) = recorded(&current.cluster) else { return cluster };
     let members = crate::observe::modes::read(&cluster, &current.pods, &current.claims);
     let has_data_in_pods = members.values().any(|mode| mode.storage == Storage::Pod);
-    let wanted_storage = match &cluster.storage {
-        Some(storage) => Some(Storage::Volume(RequestedVolume::of(&storage.spec).annotation())),
-        // Only a change that was reverted at its start takes a volume away.
-        None => has_data_in_pods.then_some(Storage::Pod),
-    };
+    let wanted_storage = wanted_storage(&cluster, record);
     let new = cluster.tls_progress.modes.new;
     let can_have_it = cluster.tls_mode() == new && current.certificates.are_usable();
     cluster.plain_peers = plain_peers(&members, current);
@@ -32,7 +27,19 @@ pub fn with_modes(mut cluster: ValidatedCluster, current: &ClusterState) -> Vali
         // A lost member must still be replaced.
         cluster.storage.take_if(|_| has_data_in_pods);
     }
+    // The new volumes are untried, and may be too small for the backup. The restored member moves afterwards.
+    cluster.storage.take_if(|_| !record.has_volumes && current.observed.record.restore.is_some());
     cluster
+}
+
+/// A missing field never takes a volume away. Admission cannot ensure that for a Cluster that takes volumes over.
+fn wanted_storage(cluster: &ValidatedCluster, record: MemberModes) -> Option<Storage> {
+    let Some(storage) = &cluster.storage else {
+        return (!record.has_volumes).then_some(Storage::Pod);
+    };
+    let requested = RequestedVolume::of(&storage.spec);
+    let lacks_class = record.has_storage_class && requested.storage_class_name.is_none();
+    (!lacks_class).then(|| Storage::Volume(requested.annotation()))
 }
 
 /// A joiner must name every member by the URL in etcd's list, including one that has lost its pod.

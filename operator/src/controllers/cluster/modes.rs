@@ -2,6 +2,7 @@
 
 use jiff::SignedDuration;
 use kube::runtime::reflector::ObjectRef;
+use planner::internal::TlsMode;
 
 use crate::apply::modes::record;
 use crate::clock::now;
@@ -14,6 +15,12 @@ use crate::spec::modes::recorded;
 
 /// No event says that the CRD was upgraded.
 const RETRY_AFTER_DROP: SignedDuration = SignedDuration::from_mins(2);
+
+/// Whether pods would serve plain clients only because the spec says so.
+pub fn would_open_unrecorded(decided: &Decision) -> bool {
+    decided.cluster.tls_progress.wanted == TlsMode::Both
+        && recorded(&decided.current.cluster).is_none()
+}
 
 /// Brings the record up to date, if a fresh read confirms the change. Returns whether the Cluster was changed, which
 /// outdates the decision.

@@ -1,6 +1,6 @@
 //! The configuration file of a sidecar.
 
-use api::cluster::Cluster;
+use api::cluster::{Cluster, ClusterSpec};
 use api::sidecar::{ClusterIdentity, SidecarConfig};
 use api::v1beta1::{BackupPolicy, RestoreCause};
 use api::{objects, ports};
@@ -12,6 +12,7 @@ use crate::resources::sidecar::mode::SidecarMode;
 use crate::spec::ValidatedCluster;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::certificate_names::of_any;
+use crate::spec::modes::recorded;
 use crate::spec::pod_template::hash;
 
 /// The `ConfigMap` of the cluster's own sidecar, and the hash by which a change restarts the sidecar.
@@ -45,17 +46,24 @@ pub fn config_map(
     let hash = hash(&text(&config));
     config.etcd_cluster_id = id;
     config.endpoints = endpoints(cluster, is_another);
-    let mut spec = object.spec.clone();
-    // A rebuilt cluster would allow plain clients without the approval.
-    if let Some(tls) = spec.tls.as_mut().filter(|_| cluster.tls_progress.needs_approval()) {
-        tls.plain_clients = None;
-    }
     // The spec names Secrets and contains none.
-    config.spec = serde_json::to_value(spec).unwrap_or_default();
+    config.spec = serde_json::to_value(saved_spec(object, cluster)).unwrap_or_default();
     (map(cluster, &SidecarMode::backup(cluster), &config), hash)
 }
 
-/// The same for the restore server, which reads the backups of the cluster `source`.
+/// The spec for a rebuild, without changes that have not taken effect. With untried certificates or volumes the rebuilt
+/// cluster might not start, and with an unapproved `Allow` it would be open.
+fn saved_spec(object: &Cluster, cluster: &ValidatedCluster) -> ClusterSpec {
+    let mut spec = object.spec.clone();
+    spec.storage.take_if(|_| recorded(object).is_some_and(|modes| !modes.has_volumes));
+    spec.tls.take_if(|_| cluster.tls_progress.is_starting());
+    if let Some(tls) = spec.tls.as_mut().filter(|_| cluster.tls_progress.needs_approval()) {
+        tls.plain_clients = None;
+    }
+    spec
+}
+
+/// The same as [`config_map`] for the restore server, which reads the backups of the cluster `source`.
 pub fn restore_config_map(
     cluster: &ValidatedCluster,
     mode: &SidecarMode,

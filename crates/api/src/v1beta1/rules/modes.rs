@@ -25,7 +25,7 @@ macro_rules! with_data {
     };
 }
 
-pub(super) const TLS_CHANGES: [Rule; 6] = [
+pub(super) const TLS_CHANGES: [Rule; 7] = [
     Rule {
         rule: "!has(self.spec.TLS) || !has(self.spec.TLS.plainClients) || !has(self.spec.TLS.static) || \
                has(self.spec.TLS.static.operatorSecret) && self.spec.TLS.static.?member.peerSecret.hasValue()",
@@ -60,9 +60,17 @@ pub(super) const TLS_CHANGES: [Rule; 6] = [
     },
     Rule {
         rule: "has(oldSelf.spec.TLS) || !has(self.spec.TLS) || \
-               oldSelf.?status.records.modes.mostSecure.orValue('Plain') == 'Plain'",
-        message: "TLS is still being turned off, and some members have the earlier certificates: add it again when \
-                  the cluster is Ready",
+               oldSelf.?status.records.modes.mostSecure.orValue('Plain') == 'Plain' || \
+               has(self.spec.TLS.static) == oldSelf.?status.records.modes.hasStaticCertificates.orValue(false)",
+        message: "TLS is still being turned off, and some members have the earlier certificates: add it as it was, \
+                  or wait until the cluster is Ready",
+    },
+    Rule {
+        rule: "!has(self.spec.TLS) || self.spec.TLS.?plainClients.orValue('') == 'Allow' || \
+               oldSelf.spec.?TLS.plainClients.orValue('') != 'Allow' || \
+               oldSelf.?status.records.modes.leastSecure.orValue('Both') != 'Plain'",
+        message: "plain clients cannot be refused before all members serve TLS: keep TLS.plainClients: Allow until the \
+                  cluster is Ready and the clients have moved",
     },
     Rule {
         rule: with_members!(
