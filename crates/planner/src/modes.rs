@@ -7,6 +7,7 @@ use crate::tls_modes::TlsMode;
 /// Where a member keeps its data.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Storage {
+    /// The data is lost with the pod.
     Pod,
     /// With the class and the access modes that were requested for the volume.
     Volume(String),
@@ -15,7 +16,9 @@ pub enum Storage {
 /// The mode of one member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Mode {
+    /// What it serves.
     pub tls: TlsMode,
+    /// Where it keeps its data.
     pub storage: Storage,
 }
 

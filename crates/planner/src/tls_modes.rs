@@ -41,6 +41,7 @@ pub struct TlsModes {
 /// The modes on the pods and volumes that belong to a member, or may still become one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PresentModes {
+    /// Each mode that at least one of them has.
     pub modes: BTreeSet<TlsMode>,
     /// Whether every member has a pod or a volume. Another one may still run in any recorded mode.
     pub is_complete: bool,
@@ -67,15 +68,15 @@ impl TlsModes {
     /// that has become secure stays so unless `may_open`.
     #[must_use]
     pub fn next(self, present: &PresentModes, wanted: TlsMode, may_open: bool) -> Self {
-        let mut possible = present.modes.clone();
-        if !present.is_complete {
-            possible.extend([self.least_secure, self.most_secure]);
+        // An incomplete list may also be out of date, and include a removed member whose pod is still terminating.
+        let range = present.modes.first().zip(present.modes.last()).filter(|_| present.is_complete);
+        let (&least_secure, &most_secure) =
+            range.unwrap_or((&self.least_secure, &self.most_secure));
+        let has_become_secure = least_secure.max(self.least_secure) == TlsMode::Secure;
+        if has_become_secure && self.new == TlsMode::Secure && !may_open {
+            return Self::all(TlsMode::Secure);
         }
-        let least_secure = possible.first().copied().unwrap_or(self.least_secure);
-        let most_secure = possible.last().copied().unwrap_or(self.most_secure);
-        let is_closed = least_secure == TlsMode::Secure && self.new == TlsMode::Secure;
         let new = match wanted {
-            _ if is_closed && !may_open => TlsMode::Secure,
             TlsMode::Secure if least_secure == TlsMode::Plain => TlsMode::Both,
             TlsMode::Plain if most_secure == TlsMode::Secure => TlsMode::Both,
             reachable => reachable,

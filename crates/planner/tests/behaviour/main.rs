@@ -26,6 +26,8 @@ mod image_rollout;
 mod in_place;
 #[cfg(test)]
 mod maintenance;
+#[cfg(test)]
+mod mode_rollout;
 mod no_quorum;
 mod recovery;
 mod replace;
@@ -36,6 +38,8 @@ mod scale_up;
 mod shutdown;
 #[cfg(test)]
 mod template_rollout;
+#[cfg(test)]
+mod tls_modes;
 mod unmanaged;
 mod unmanaged_quorum_loss;
 mod volumes;

@@ -75,7 +75,7 @@ impl Cluster {
     }
 
     /// Anti-affinity to members that stay keeps the pod off this many nodes.
-    fn blocked_by_anti_affinity(self, number: u32, nodes: usize, seconds: i64) -> Self {
+    pub(crate) fn blocked_by_anti_affinity(self, number: u32, nodes: usize, seconds: i64) -> Self {
         self.unschedulable(number, seconds)
             .edit_revision(number, |it| it.unschedulable.as_mut().unwrap().kept_apart_from = nodes)
     }
