@@ -15,6 +15,8 @@ pub(crate) enum Action {
         from: Option<u32>,
         unanswered: Option<Unanswered>,
     },
+    /// The operator goes on to its step without the update of the modes that is due.
+    SkipUpdate(usize),
     /// The operator makes one call.
     Act(usize),
     /// The operator is killed and starts again.
@@ -26,6 +28,8 @@ pub(crate) enum Action {
     Wipe(u32),
     /// A person deletes the PVC and the pod.
     LoseVolume(u32),
+    /// All pods and PVCs vanish.
+    LoseAll,
     /// Kubernetes removes a deleted PVC.
     Release(u32),
     /// A fault begins that lasts.
@@ -41,6 +45,10 @@ pub(crate) enum Action {
     /// A person marks the node as gone.
     Remove(u32),
     Resize,
+    /// A person edits the storage or TLS.
+    Edit,
+    /// A person approves plain clients.
+    AllowPlainClients,
     /// A person changes the pod template.
     ChangeTemplate,
     /// A person hibernates the cluster, or ends that.
@@ -77,6 +85,11 @@ pub(crate) enum Unanswered {
 
 impl World {
     pub(crate) fn actions(&self, actions: &mut Vec<Action>) {
+        if self.budget.deletes_at_once
+            && let Some(deletion) = self.next_deletion()
+        {
+            return actions.push(deletion);
+        }
         for index in 0..self.operators.len() {
             self.operator_actions(index, actions);
         }
@@ -100,6 +113,15 @@ impl World {
         if !self.budget.resizes.is_empty() {
             actions.push(Action::Resize);
         }
+        if self.budget.disasters > 0 {
+            actions.push(Action::LoseAll);
+        }
+        if self.budget.edits.first().is_some_and(|edit| self.admits(*edit)) {
+            actions.push(Action::Edit);
+        }
+        if self.asks_to_open() {
+            actions.push(Action::AllowPlainClients);
+        }
         if self.budget.template_changes > 0 {
             actions.push(Action::ChangeTemplate);
         }
@@ -118,6 +140,15 @@ impl World {
         if self.budget.approvals > 0 && self.approval() != self.approved {
             actions.push(Action::Approve);
         }
+    }
+
+    /// The removal of a deleted pod or PVC that Kubernetes can finish now.
+    fn next_deletion(&self) -> Option<Action> {
+        let pod = self.pods.iter().find(|(_, pod)| pod.terminating && pod.node == Node::Ready);
+        let mut unused = self.volumes.iter().filter(|(number, _)| !self.pods.contains_key(number));
+        let volume = unused.find(|(_, volume)| volume.terminating);
+        pod.map(|(&number, _)| Action::Progress(number))
+            .or(volume.map(|(&number, _)| Action::Release(number)))
     }
 
     fn pod_actions(&self, number: u32, pod: &Pod, actions: &mut Vec<Action>) {
@@ -201,6 +232,7 @@ impl World {
             Action::Decide { operator, from, unanswered } => {
                 self.decide(operator, from, unanswered);
             }
+            Action::SkipUpdate(index) => self.skip_update(index),
             Action::Act(index) => self.act(index),
             Action::Crash(index) => self.crash(index),
             Action::Progress(number) => self.progress(number),
@@ -210,6 +242,7 @@ impl World {
             }
             Action::Lose(number) => self.lose(number),
             Action::LoseVolume(number) => self.lose_volume(number),
+            Action::LoseAll => self.lose_all(),
             Action::Release(number) => self.release(number),
             Action::Trouble => self.trouble = self.budget.trouble.take(),
             Action::Wipe(number) => {
@@ -232,6 +265,11 @@ impl World {
                 self.set_node(number, Node::Gone);
             }
             Action::Resize => self.spec.size = self.budget.resizes.remove(0),
+            Action::Edit => self.spec.mode = self.budget.edits.remove(0),
+            Action::AllowPlainClients => {
+                self.spec.may_open = true;
+                self.history.must_stay_secure = false;
+            }
             Action::ChangeTemplate => {
                 self.budget.template_changes -= 1;
                 self.spec.template += 1;

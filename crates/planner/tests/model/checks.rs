@@ -3,7 +3,7 @@
 use planner::{Phase, Plan, PodRole, RecordChange, RestoreCause, Step};
 
 use crate::archive::Backup;
-use crate::etcd::Etcd;
+use crate::etcd::{Etcd, is_alive};
 use crate::history::{Breach, Event};
 use crate::view::View;
 use crate::world::{Source, World, is_unmanaged};
@@ -22,6 +22,19 @@ impl World {
         let is_recorded = self.status.members.contains_key(&number)
             || self.status.unmanaged.contains_key(&number);
         (is_seen || is_recorded) && self.is_left(number)
+    }
+
+    /// Checks that a healthy voter with a volume is removed only if there is one too many. The operator is not to blame
+    /// for a member that recovered after it read.
+    pub(crate) fn check_removal(&mut self, view: &View, plan: &Plan) {
+        let Some(Step::RemoveMember { number, .. }) = plan.step else { return };
+        let Some(home) = self.home() else { return };
+        let is_healthy = is_alive(&view.pods, number) && is_alive(&self.pods, number);
+        let is_needed = home.voters().count() <= view.spec.size
+            && home.voters().any(|voter| voter.number == number);
+        if is_healthy && is_needed && self.is_on_volume(number) {
+            self.history.breach(Breach::LeftTooEarly);
+        }
     }
 
     /// Checks that a recovery that needs an approval has one for exactly these lost members.

@@ -2,7 +2,7 @@
 //!
 //! From a given state, everything that can happen by itself happens, in one order, and no new fault is added. Nodes
 //! that are away come back only when nothing else can happen, and only then does a person repair a lasting fault. Apart
-//! from that, a person only approves recoveries.
+//! from that, a person only approves recoveries and plain clients.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -145,6 +145,9 @@ pub(crate) fn round(world: &mut World) -> bool {
     if world.spec.is_manual {
         world.approved = world.approval();
     }
+    if world.asks_to_open() {
+        world.take(&Action::AllowPlainClients);
+    }
     reconcile(world);
     let is_let_go = |pod: &crate::world::Pod| pod.shutting_down == Some(false);
     let pods = world.pods.iter().filter(|(_, pod)| is_let_go(pod));
@@ -203,8 +206,9 @@ fn is_as_wanted(world: &World) -> bool {
             .clone()
             .all(|(_, pod)| pod.marked && pod.has_service_labels && pod.shutting_down.is_none())
         && staying.into_iter().all(|(_, pod)| pod.template == world.spec.template)
-        && (!world.spec.has_volumes || world.volumes.keys().eq(&numbers))
+        && (!world.spec.has_volumes() || world.volumes.keys().eq(&numbers))
         && world.volumes.values().all(|volume| volume.holds == world.status.served)
+        && world.has_wanted_modes()
         && !etcd.is_frozen
         && world.status.hibernation.is_none()
         && world.status.in_place.is_none()

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use planner::internal::TlsMode;
 use planner::quorum;
 
 use crate::world::{Node, Pod, Stage};
@@ -29,6 +30,8 @@ pub(crate) struct Member {
     pub(crate) learner: bool,
     /// The revision of its data.
     pub(crate) revision: u8,
+    /// The mode of its last pod.
+    pub(crate) tls: Option<TlsMode>,
 }
 
 /// The flags of etcd.
@@ -54,7 +57,7 @@ pub(crate) fn is_alive(pods: &Pods, number: u32) -> bool {
 impl Etcd {
     /// A cluster of one member that started with data up to this revision.
     pub(crate) fn seeded(number: u32, revision: u8) -> Self {
-        let first = Member { id: 0, number, started: true, learner: false, revision };
+        let first = Member { id: 0, number, started: true, learner: false, revision, tls: None };
         Self {
             leader: Some(number),
             members: vec![first],
@@ -67,7 +70,14 @@ impl Etcd {
     /// A person adds a member by hand. It has all data.
     pub(crate) fn add_unmanaged(&mut self, number: u32) {
         let (id, revision) = (self.next_id, self.committed);
-        self.members.push(Member { id, number, started: true, learner: false, revision });
+        self.members.push(Member {
+            id,
+            number,
+            started: true,
+            learner: false,
+            revision,
+            tls: None,
+        });
         self.next_id += 1;
     }
 
@@ -134,7 +144,14 @@ impl Etcd {
             return Err(Refused);
         }
         let id = self.next_id;
-        self.members.push(Member { id, number, started: false, learner: true, revision: 0 });
+        self.members.push(Member {
+            id,
+            number,
+            started: false,
+            learner: true,
+            revision: 0,
+            tls: None,
+        });
         self.next_id += 1;
         Ok(())
     }

@@ -16,6 +16,8 @@ pub(crate) struct History {
     pub(crate) faults_when_let_go: u8,
     /// The etcd cluster of the survivors that the operator deleted, and their highest revision.
     pub(crate) deleted_data: Option<(u32, u8)>,
+    /// The status has said that all members are secure, and no person has approved plain clients since.
+    pub(crate) must_stay_secure: bool,
 }
 
 /// A rule that is broken by an action, not by a state.
@@ -35,6 +37,10 @@ pub(crate) enum Breach {
     Unapproved = 128,
     /// A recovery restored changes that a restore in place had undone.
     Resurrected = 256,
+    /// A healthy voter with a volume was removed, although the cluster had no voter to spare.
+    LeftTooEarly = 512,
+    /// A member returned with another scheme in its peer URL than etcd's membership has.
+    PeerUrlChanged = 1024,
 }
 
 /// Something that must happen somewhere in the model.

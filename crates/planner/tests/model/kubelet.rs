@@ -5,7 +5,7 @@ use planner::PodRole;
 use crate::etcd::{Etcd, is_alive};
 use crate::history::{Breach, Event};
 use crate::volumes::Content;
-use crate::world::{Node, Source, Stage, World};
+use crate::world::{Node, Source, Stage, Trouble, World};
 
 /// More revisions than a cluster of this model writes.
 const LEAP: u8 = 10;
@@ -29,11 +29,11 @@ impl World {
             return self.history.note(Event::LeftInTime);
         }
         match pod.stage {
-            Stage::Pending if self.spec.has_volumes && !self.volumes.contains_key(&number) => {
+            Stage::Pending if pod.mode.class.is_some() && !self.volumes.contains_key(&number) => {
                 self.set_stage(number, Stage::DataLost);
             }
             Stage::Pending => {
-                if self.bind(number) {
+                if self.has_free_node() && self.bind(number) {
                     self.set_stage(number, Stage::Gated);
                 }
             }
@@ -41,6 +41,12 @@ impl World {
             Stage::Running => self.catch_up(number),
             Stage::Wedged | Stage::DataLost | Stage::Refused => {}
         }
+    }
+
+    /// Whether a node would take one more pod.
+    pub(crate) fn has_free_node(&self) -> bool {
+        let scheduled = self.pods.values().filter(|pod| pod.stage != Stage::Pending);
+        self.trouble != Some(Trouble::NoSpareNode) || scheduled.count() < self.spec.size
     }
 
     /// The guard of a first member lets etcd start at once, that of a joiner when it is a member. etcd then compares

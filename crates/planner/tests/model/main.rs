@@ -27,6 +27,12 @@ mod in_place;
 #[cfg(test)]
 mod kubelet;
 #[cfg(test)]
+mod mixed_members;
+#[cfg(test)]
+mod mode_record;
+#[cfg(test)]
+mod modes;
+#[cfg(test)]
 mod on_volumes;
 #[cfg(test)]
 mod operator;
@@ -139,4 +145,9 @@ fn hibernated_clusters_lose_no_write_and_return_from_every_point() {
 #[test]
 fn members_return_on_their_volumes_and_a_restore_in_place_keeps_them_until_it_serves() {
     check(on_volumes::chosen(), rules::of_volumes, 2_000);
+}
+
+#[test]
+fn members_get_the_storage_and_tls_of_the_spec_from_every_point() {
+    check(mixed_members::chosen(), rules::of_mixed_members, 100_000);
 }

@@ -1,5 +1,6 @@
 //! Scenarios in which the members have volumes.
 
+use crate::modes::{Class, PLAIN};
 use crate::recoveries;
 use crate::scenario::{Scenario, is_thorough};
 use crate::world::{Budget, Spec, Trouble};
@@ -50,5 +51,5 @@ pub(crate) fn chosen() -> Vec<Scenario> {
 
 fn of(members: usize, wanted: usize, stored: &[(u8, bool)], budget: Budget) -> Scenario {
     let scenario = recoveries::of(members, wanted, stored, budget);
-    Scenario { spec: Spec { has_volumes: true, ..scenario.spec }, ..scenario }
+    Scenario { spec: Spec { mode: PLAIN.on(Class::Standard), ..scenario.spec }, ..scenario }
 }

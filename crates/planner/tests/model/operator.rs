@@ -4,13 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use planner::{Observed, Phase, PodRole, Step};
+use planner::{Observed, Phase, PodData, PodRole, Step};
 
 use crate::action::{Action, Unanswered};
 use crate::etcd::{Etcd, is_alive};
+use crate::mode_record::ModeUpdate;
+use crate::modes::Mode;
 use crate::view::{View, now};
 use crate::volumes::Volume;
-use crate::world::{Pod, Status, UNMANAGED, World, is_unmanaged};
+use crate::world::{Pod, Spec, Status, UNMANAGED, World, is_unmanaged};
 
 impl Report {
     /// The old members of an adopted etcd, as they were read.
@@ -26,12 +28,21 @@ pub(crate) enum Operator {
     Idle,
     /// It has read Kubernetes. The number is how many faults could still happen then.
     HasRead(Arc<View>, u8),
+    /// It is about to update the modes of the Cluster that had this spec and status.
+    Updating {
+        update: ModeUpdate,
+        spec: Spec,
+        status: Status,
+        /// The step that it takes if it misses the update.
+        step: Option<Arc<Intent>>,
+    },
     /// It has decided on a step.
     Decided(Arc<Intent>),
     /// It has recorded the number of a pod and is about to create it.
     Reserved {
         number: u32,
         role: PodRole,
+        mode: Mode,
         report: Report,
     },
     /// It has confirmed that the status is unchanged, and is about to end the freeze.
@@ -50,9 +61,37 @@ pub(crate) struct Intent {
     pub(crate) pod: Option<Pod>,
     /// The same for its PVC.
     pub(crate) volume: Option<Volume>,
+    /// The mode of the pod that is to be created.
+    pub(crate) mode: Option<Mode>,
     pub(crate) report: Report,
     /// How many faults could still happen when the operator read Kubernetes.
     pub(crate) faults: u8,
+}
+
+impl Intent {
+    fn new(step: Step, view: &View, from: Option<u32>, report: Report, faults: u8) -> Self {
+        let pod = match &step {
+            Step::DeletePod { number }
+            | Step::RecreatePod { number, .. }
+            | Step::MarkHasData { number }
+            | Step::PromoteLearner { number, .. } => view.pods.get(number).cloned(),
+            _ => None,
+        };
+        let volume = match &step {
+            Step::DeletePod { number } | Step::DeleteVolume { number } => {
+                view.volumes.get(number).copied()
+            }
+            _ => None,
+        };
+        let mode = match &step {
+            Step::CreatePod { number, data: PodData::Volume { .. } } => {
+                Some(view.returning_mode(*number))
+            }
+            Step::CreatePod { .. } => Some(view.new_mode()),
+            _ => None,
+        };
+        Self { step, from, pod, volume, mode, report, faults }
+    }
 }
 
 /// What is written into the status after the step, unless the status was changed since.
@@ -82,6 +121,12 @@ impl World {
             }
             Operator::Decided(_) | Operator::Confirmed(_) | Operator::Done(_) => {
                 actions.extend([Action::Act(index), Action::Crash(index)]);
+            }
+            Operator::Updating { step, .. } => {
+                actions.extend([Action::Act(index), Action::Crash(index)]);
+                if step.is_some() {
+                    actions.push(Action::SkipUpdate(index));
+                }
             }
             Operator::Reserved { .. } => {
                 actions.push(Action::Act(index));
@@ -157,6 +202,7 @@ impl World {
         let circumstances = view.circumstances();
         let plan = planner::plan_with(&desired, &observed, &circumstances, now());
         self.check_decision(&view, &plan);
+        self.check_removal(&view, &plan);
         self.keep_running(
             &view,
             &planner::must_keep_running(
@@ -173,22 +219,23 @@ impl World {
             reached_size: (plan.phase == Phase::Running).then_some(view.spec.size),
             seen: view.status.clone(),
         };
+        let intent = |step, report| Arc::new(Intent::new(step, &view, from, report, faults));
+        if let Some(update) = view.mode_update(&observed) {
+            let step =
+                plan.step.filter(|_| self.budget.late_records > 0).map(|step| intent(step, report));
+            self.operators[index] =
+                Operator::Updating { update, spec: view.spec, status: view.status.clone(), step };
+            return;
+        }
         let Some(step) = plan.step else { return self.report(report) };
-        let pod = match &step {
-            Step::DeletePod { number }
-            | Step::RecreatePod { number, .. }
-            | Step::MarkHasData { number }
-            | Step::PromoteLearner { number, .. } => view.pods.get(number).cloned(),
-            _ => None,
-        };
-        let volume = match &step {
-            Step::DeletePod { number } | Step::DeleteVolume { number } => {
-                view.volumes.get(number).copied()
-            }
-            _ => None,
-        };
-        let intent = Intent { step, from, pod, volume, report, faults };
-        self.operators[index] = Operator::Decided(Arc::new(intent));
+        self.operators[index] = Operator::Decided(intent(step, report));
+    }
+
+    pub(crate) fn skip_update(&mut self, index: usize) {
+        if let Operator::Updating { step: Some(intent), .. } = &self.operators[index] {
+            self.budget.late_records -= 1;
+            self.operators[index] = Operator::Decided(Arc::clone(intent));
+        }
     }
 
     /// Keeps these members running although their pods shut down, and no others.
@@ -218,9 +265,9 @@ impl World {
     /// Only a crash after a number was recorded changes the state, so only that is limited. It leaves a PVC without a
     /// pod.
     pub(crate) fn crash(&mut self, index: usize) {
-        if let Operator::Reserved { number, .. } = self.operators[index] {
+        if let Operator::Reserved { number, mode, .. } = self.operators[index] {
             self.budget.crashes -= 1;
-            self.create_volume(number);
+            self.create_volume(number, mode);
         }
         self.operators[index] = Operator::Idle;
     }
@@ -235,9 +282,12 @@ impl World {
             Operator::Decided(intent) | Operator::Confirmed(intent) => {
                 self.operators[index] = self.step(Arc::unwrap_or_clone(intent));
             }
-            Operator::Reserved { number, role, report } => {
-                self.create(number, role);
+            Operator::Reserved { number, role, mode, report } => {
+                self.create(number, role, mode);
                 self.operators[index] = Operator::Done(report);
+            }
+            Operator::Updating { update, spec, status, .. } => {
+                self.update_modes(update, spec, &status);
             }
             Operator::Done(report) => self.report(report),
             other => self.operators[index] = other,

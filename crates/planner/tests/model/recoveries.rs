@@ -1,6 +1,7 @@
 //! Scenarios in which the quorum is lost.
 
 use crate::etcd::Rules;
+use crate::modes::PLAIN;
 use crate::scenario::{Scenario, is_thorough};
 use crate::world::{Budget, Source, Spec};
 
@@ -74,7 +75,8 @@ pub(crate) fn of(members: usize, wanted: usize, stored: &[(u8, bool)], budget: B
     let spec = Spec {
         size: wanted,
         has_backups: true,
-        has_volumes: false,
+        mode: PLAIN,
+        may_open: false,
         is_manual: false,
         source: None,
         template: 0,

@@ -1,15 +1,43 @@
 //! What must hold in every state, and what must happen in some.
 
 use planner::PodRole;
+use planner::internal::TlsMode;
 use stateright::Property;
 
 use crate::Clusters;
 use crate::convergence::End;
 use crate::history::{Breach, Event};
+use crate::modes::Class;
 use crate::world::{Source, Stage, Trouble, World};
 
 /// What must hold in every state.
 pub(crate) fn safety() -> Vec<Property<Clusters>> {
+    [safety_of_modes(), safety_of_data()].concat()
+}
+
+fn safety_of_modes() -> Vec<Property<Clusters>> {
+    vec![
+        Property::always("plain and secure members never meet", |_, world: &World| {
+            !has_both(world, TlsMode::Plain, TlsMode::Secure)
+        }),
+        Property::always("a secure cluster never opens without approval", |_, world: &World| {
+            !world.history.must_stay_secure
+                || world.tls_modes().iter().all(|mode| *mode == TlsMode::Secure)
+        }),
+        Property::always("the spec keeps TLS while a member is secure", |_, world: &World| {
+            world.spec.mode.tls != TlsMode::Plain || !world.tls_modes().contains(&TlsMode::Secure)
+        }),
+        Property::always("a member keeps its peer URL", |_, world: &World| {
+            !world.history.has(Breach::PeerUrlChanged)
+        }),
+        Property::always(
+            "a healthy member with a volume never leaves before its successor votes",
+            |_, world: &World| !world.history.has(Breach::LeftTooEarly),
+        ),
+    ]
+}
+
+fn safety_of_data() -> Vec<Property<Clusters>> {
     vec![
         Property::always(
             "the operator never breaks a quorum that was there",
@@ -75,7 +103,7 @@ pub(crate) fn safety() -> Vec<Property<Clusters>> {
         Property::always(
             "a restore in place whose new PVC is not bound returns to the old volumes",
             |clusters: &Clusters, world: &World| {
-                !world.spec.has_volumes || !clusters.converged.restore_ends(world, End::Unbound)
+                !world.spec.has_volumes() || !clusters.converged.restore_ends(world, End::Unbound)
             },
         ),
         Property::always(
@@ -226,6 +254,56 @@ pub(crate) fn of_volumes() -> Vec<Property<Clusters>> {
             saw(Event::BackupRefused) && saw(Event::Returned) && saw(Event::Unfrozen)
         }),
     ]
+}
+
+/// What must happen in some state while the storage or TLS changes.
+pub(crate) fn of_mixed_members() -> Vec<Property<Clusters>> {
+    vec![
+        Property::sometimes("a plain member meets one that serves both", |_, world: &World| {
+            has_both(world, TlsMode::Plain, TlsMode::Both)
+        }),
+        Property::sometimes("a secure member meets one that serves both", |_, world: &World| {
+            has_both(world, TlsMode::Secure, TlsMode::Both)
+        }),
+        Property::sometimes("the spec is two modes ahead of a member", |_, world: &World| {
+            world.spec.mode.tls == TlsMode::Secure && world.tls_modes().contains(&TlsMode::Plain)
+        }),
+        Property::sometimes("plain clients wait for an approval", |_, world: &World| {
+            world.history.must_stay_secure && world.asks_to_open()
+        }),
+        Property::sometimes("admission refuses an edit", |_, world: &World| {
+            world.budget.edits.first().is_some_and(|edit| !world.admits(*edit))
+        }),
+        Property::sometimes("members with and without volumes vote", |_, world: &World| {
+            votes_on(world, None) && votes_on(world, Some(Class::Standard))
+        }),
+        Property::sometimes("members with two storage classes vote", |_, world: &World| {
+            votes_on(world, Some(Class::Standard)) && votes_on(world, Some(Class::Fast))
+        }),
+        Property::sometimes(
+            "storage is removed while a member has a volume",
+            |_, world: &World| {
+                !world.spec.has_volumes() && members(world).any(|it| world.is_on_volume(it.number))
+            },
+        ),
+        Property::sometimes("a successor finds no node", |_, world: &World| {
+            !world.has_free_node() && world.pods.values().any(|pod| pod.stage == Stage::Pending)
+        }),
+        Property::sometimes("all members are lost while they differ", |_, world: &World| {
+            world.pods.is_empty() && world.volumes.is_empty() && world.tls_modes().len() > 1
+        }),
+    ]
+}
+
+fn has_both(world: &World, one: TlsMode, other: TlsMode) -> bool {
+    let modes = world.tls_modes();
+    modes.contains(&one) && modes.contains(&other)
+}
+
+/// Whether a voter has this storage.
+fn votes_on(world: &World, class: Option<Class>) -> bool {
+    let voters = members(world).filter(|member| !member.learner);
+    voters.filter_map(|voter| world.pods.get(&voter.number)).any(|pod| pod.mode.class == class)
 }
 
 fn members(world: &World) -> impl Iterator<Item = &crate::etcd::Member> {

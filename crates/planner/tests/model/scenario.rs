@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use planner::PodRole;
+use planner::internal::TlsModes;
 
+use crate::action::Action;
 use crate::archive::Archive;
 use crate::convergence;
 use crate::etcd::{Etcd, Rules};
 use crate::history::History;
+use crate::modes::{ModeRecord, PLAIN};
 use crate::operator::Operator;
 use crate::world::{Budget, Node, Pod, Spec, Stage, Status, UNMANAGED, World};
 
@@ -150,7 +153,8 @@ fn spec(size: usize) -> Spec {
     Spec {
         size,
         has_backups: false,
-        has_volumes: false,
+        mode: PLAIN,
+        may_open: false,
         is_manual: false,
         source: None,
         old_members: 0,
@@ -178,6 +182,7 @@ fn process() -> Pod {
         has_service_labels: false,
         node: Node::Ready,
         template: 0,
+        mode: PLAIN,
     }
 }
 
@@ -216,7 +221,16 @@ impl Scenario {
         if self.has_unmanaged {
             add_unmanaged(&mut world);
         }
-        World { spec: self.spec, budget: self.budget.clone(), late: false, ..world }
+        let mut world =
+            World { spec: self.spec, budget: self.budget.clone(), late: false, ..world };
+        world.note_tls_modes();
+        if let Some(&edit) = self.budget.edits.first() {
+            let tls = TlsModes::all(self.spec.mode.tls);
+            world.record_modes(ModeRecord { tls, has_volumes: self.spec.has_volumes() });
+            assert!(world.admits(edit), "admission refuses the first edit: {edit:?}");
+            world.take(&Action::Edit);
+        }
+        world
     }
 
     /// All members hold the data of the stored backups.

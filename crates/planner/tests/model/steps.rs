@@ -7,16 +7,21 @@ use planner::{PodData, PodRole, RecordChange, RestoreCause, Step};
 
 use crate::etcd::{Etcd, Refused};
 use crate::history::{Breach, Event};
+use crate::modes::Mode;
 use crate::operator::{Intent, Operator, Report};
 use crate::world::{Node, Pod, Stage, Status, World};
 
 impl World {
     /// Makes the change, or the first of its two calls.
     pub(crate) fn step(&mut self, intent: Intent) -> Operator {
-        let Intent { step, from, pod, volume, report, faults } = intent;
+        if self.annotate_volume(&intent) {
+            return Operator::Decided(Arc::new(intent));
+        }
+        let Intent { step, from, pod, volume, mode, report, faults } = intent;
         let rules = self.rules;
         match step {
             Step::CreatePod { number, data } => {
+                let mode = mode.expect("the mode of a new pod");
                 let role = match data {
                     PodData::Empty => PodRole::Seed,
                     PodData::Backup(backup) => PodRole::Restored(backup.id),
@@ -24,12 +29,12 @@ impl World {
                         PodRole::Joiner(&initial | &report.old_members())
                     }
                     PodData::Volume { initial, marked } => {
-                        let pod = Pod { marked, ..self.new_pod(PodRole::Joiner(initial)) };
+                        let pod = Pod { marked, ..self.new_pod(PodRole::Joiner(initial), mode) };
                         self.pods.entry(number).or_insert(pod);
                         return Operator::Done(report);
                     }
                 };
-                return self.reserve(number, role, report);
+                return self.reserve(number, role, mode, report);
             }
             Step::MarkHasData { number } => self.mark(number, pod.as_ref(), from),
             #[expect(clippy::match_same_arms, reason = "all other records are kept")]
@@ -43,7 +48,7 @@ impl World {
                 self.delete(number, pod.as_ref(), &report.seen, faults);
                 if volume.is_some() && self.pods.get(&number).is_none_or(|pod| pod.terminating) {
                     let step = Step::DeleteVolume { number };
-                    let next = Intent { step, from, pod: None, volume, report, faults };
+                    let next = Intent { step, from, pod: None, volume, mode, report, faults };
                     return Operator::Decided(Arc::new(next));
                 }
             }
@@ -96,6 +101,17 @@ impl World {
             | Step::ClearAlarm(_) => self.history.note(Event::Refused),
         }
         Operator::Done(report)
+    }
+
+    /// The PVC gets the mode of a returning member before the pod is created. Returns whether that took a call.
+    fn annotate_volume(&mut self, intent: &Intent) -> bool {
+        let Step::CreatePod { number, data: PodData::Volume { .. } } = &intent.step else {
+            return false;
+        };
+        let Some((volume, mode)) = self.volumes.get_mut(number).zip(intent.mode) else {
+            return false;
+        };
+        std::mem::replace(&mut volume.mode.tls, mode.tls) != mode.tls
     }
 
     /// The sidecar may read the member that holds least.
@@ -179,7 +195,7 @@ impl World {
     }
 
     /// Records the number before the pod is created, unless the status was changed since it was read.
-    fn reserve(&mut self, number: u32, role: PodRole, mut report: Report) -> Operator {
+    fn reserve(&mut self, number: u32, role: PodRole, mode: Mode, mut report: Report) -> Operator {
         if self.status != report.seen {
             self.history.note(Event::Conflict);
             return Operator::Idle;
@@ -191,19 +207,19 @@ impl World {
         self.check_first_member(&role);
         self.status.next_number = self.status.next_number.max(number + 1);
         report.seen = self.status.clone();
-        Operator::Reserved { number, role, report }
+        Operator::Reserved { number, role, mode, report }
     }
 
-    pub(crate) fn create(&mut self, number: u32, role: PodRole) {
+    pub(crate) fn create(&mut self, number: u32, role: PodRole, mode: Mode) {
         if !self.history.use_number(number) {
             self.history.breach(Breach::NumberTwice);
         }
-        self.create_volume(number);
-        let new = self.new_pod(role);
+        self.create_volume(number, mode);
+        let new = self.new_pod(role, mode);
         self.pods.entry(number).or_insert(new);
     }
 
-    fn new_pod(&self, role: PodRole) -> Pod {
+    fn new_pod(&self, role: PodRole, mode: Mode) -> Pod {
         let is_restored = matches!(role, PodRole::Restored(_));
         Pod {
             role,
@@ -214,6 +230,7 @@ impl World {
             has_service_labels: !is_restored,
             node: Node::Ready,
             template: self.spec.template,
+            mode,
         }
     }
 

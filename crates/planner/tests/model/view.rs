@@ -8,7 +8,7 @@ use planner::{
     Archive, AutoCompaction, BackupRef, Circumstances, DataPosition, DatabaseState, Desired, Image,
     InPlace, InPlaceRestore, Member, MemberRevision, MemberVolume, Members, Membership, NodeState,
     Observed, OldMembers, OrderState, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember,
-    RestoreSource, RunningCluster, Sharing, UnusableCertificates, Way,
+    RestoreSource, RunningCluster, Sharing, Unschedulable, UnusableCertificates, Way,
 };
 
 use crate::action::Unanswered;
@@ -31,6 +31,7 @@ pub(crate) struct View {
     still_running: BTreeMap<u32, Node>,
     trouble: Option<Trouble>,
     is_quota_full: bool,
+    has_free_node: bool,
     late: bool,
 }
 
@@ -54,7 +55,19 @@ impl View {
         } = world.clone();
         pods.retain(|number, _| !is_unmanaged(*number));
         let is_quota_full = world.is_quota_full();
-        Self { spec, approved, status, pods, volumes, still_running, trouble, is_quota_full, late }
+        let has_free_node = world.has_free_node();
+        Self {
+            spec,
+            approved,
+            status,
+            pods,
+            volumes,
+            still_running,
+            trouble,
+            is_quota_full,
+            has_free_node,
+            late,
+        }
     }
 
     pub(crate) fn desired(&self) -> Desired {
@@ -84,6 +97,7 @@ impl View {
         let mut all = Circumstances::default();
         all.in_place = self.in_place();
         all.way = self.way();
+        all.modes = self.modes();
         if self.trouble == Some(Trouble::Certificates) {
             all.certificates = Some(UnusableCertificates::OfMembers("they have expired".into()));
         }
@@ -165,7 +179,7 @@ impl View {
         };
         Observed {
             record,
-            pods: self.pods.iter().map(|(&number, pod)| (number, self.pod(pod))).collect(),
+            pods: self.pods.iter().map(|(&number, pod)| (number, self.pod(number, pod))).collect(),
             membership: read.map_or(Membership::Unknown, |(seed, etcd)| {
                 Membership::Known(self.members(world, seed, etcd, unanswered))
             }),
@@ -227,12 +241,21 @@ impl View {
                 pull: None,
                 template: Some(pod.template.to_string()),
                 must_recreate: false,
-                unschedulable: None,
+                unschedulable: self.unschedulable(pod),
                 failure: None,
             };
             (number, runs)
         };
         self.pods.iter().map(one).collect()
+    }
+
+    /// A pod without a node has waited so long that a member might make room for it.
+    fn unschedulable(&self, pod: &Pod) -> Option<Unschedulable> {
+        (pod.stage == Stage::Pending && !self.has_free_node).then(|| Unschedulable {
+            why: "each node has a member".into(),
+            since: now() - SignedDuration::from_mins(1),
+            kept_apart_from: self.spec.size,
+        })
     }
 
     /// Another cluster's backup is the source until the cluster has a backup of its own.
@@ -294,7 +317,7 @@ impl View {
         is_asked && is_alive(&world.pods, number)
     }
 
-    fn pod(&self, pod: &Pod) -> planner::MemberPod {
+    fn pod(&self, number: u32, pod: &Pod) -> planner::MemberPod {
         let since = self.since();
         planner::MemberPod {
             role: match &pod.role {
@@ -310,6 +333,7 @@ impl View {
             published: pod.stage != Stage::Pending,
             node: of_node(pod.node),
             state: match pod.stage {
+                _ if self.has_outdated_mode(number, pod) => PodState::Outdated,
                 Stage::Pending => PodState::Pending("pulling".into()),
                 Stage::Gated if matches!(pod.role, PodRole::Restored(_)) => {
                     PodState::Pending("its backup is being restored".into())

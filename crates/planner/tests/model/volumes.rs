@@ -1,22 +1,23 @@
 //! The members' volumes, which outlive their pods.
 
 use crate::history::{Breach, Event};
+use crate::modes::Mode;
 use crate::world::{Trouble, World};
 
 /// The PVC of a member, with its volume.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Volume {
     /// It is deleted as soon as no pod uses it.
     pub(crate) terminating: bool,
     /// The etcd cluster that its annotation names, by the number of its first member.
     pub(crate) holds: Option<u32>,
     pub(crate) content: Content,
+    pub(crate) mode: Mode,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Content {
     /// The PVC has no volume yet.
-    #[default]
     Unbound,
     Empty,
     /// etcd has run on it.
@@ -34,10 +35,11 @@ impl World {
         self.trouble == Some(Trouble::Quota) && self.volumes.len() >= self.spec.size
     }
 
-    /// Creates the PVC of a new member, if members have volumes.
-    pub(crate) fn create_volume(&mut self, number: u32) {
-        if self.spec.has_volumes {
-            self.volumes.entry(number).or_default();
+    /// Creates the PVC of a new member, if it gets a volume.
+    pub(crate) fn create_volume(&mut self, number: u32, mode: Mode) {
+        if mode.class.is_some() {
+            let new = Volume { terminating: false, holds: None, content: Content::Unbound, mode };
+            self.volumes.entry(number).or_insert(new);
         }
     }
 
@@ -75,6 +77,12 @@ impl World {
         self.budget.volume_losses -= 1;
         self.volumes.remove(&number);
         self.pods.remove(&number);
+    }
+
+    pub(crate) fn lose_all(&mut self) {
+        self.budget.disasters -= 1;
+        self.volumes.clear();
+        self.pods.clear();
     }
 
     /// The end of a restore in place gives up the old volumes, so all of their data must be stored by then.

@@ -7,6 +7,7 @@ use planner::{BackupRef, Hibernation, InPlaceRestore, PodRole, Restore, Rollout}
 use crate::archive::{Archive, Backup};
 use crate::etcd::{Etcd, Rules};
 use crate::history::History;
+use crate::modes::{Mode, ModeRecord};
 use crate::operator::Operator;
 use crate::volumes::{Content, Volume};
 
@@ -57,6 +58,8 @@ pub(crate) enum Trouble {
     Provisioner,
     /// A quota allows only one PVC for each member.
     Quota,
+    /// The members have anti-affinity, and there are only as many nodes as the spec has members.
+    NoSpareNode,
 }
 
 /// The spec of the cluster.
@@ -66,7 +69,9 @@ pub(crate) struct Spec {
     pub(crate) size: usize,
     /// There is a backup policy.
     pub(crate) has_backups: bool,
-    pub(crate) has_volumes: bool,
+    pub(crate) mode: Mode,
+    /// The annotation by which a person approves plain clients for a secure cluster.
+    pub(crate) may_open: bool,
     /// A recovery needs an approval.
     pub(crate) is_manual: bool,
     /// The data of a new cluster comes from another one's backup.
@@ -82,6 +87,10 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
+    pub(crate) fn has_volumes(self) -> bool {
+        self.mode.class.is_some()
+    }
+
     pub(crate) fn adopts(self) -> bool {
         self.old_members > 0
     }
@@ -124,6 +133,8 @@ pub(crate) struct Status {
     pub(crate) is_request_done: bool,
     /// What a restore in place has restored, and the last revision that it has undone.
     pub(crate) undone: Option<(BackupRef, i64)>,
+    /// Only scenarios that edit the mode have this record.
+    pub(crate) modes: Option<ModeRecord>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -139,6 +150,7 @@ pub(crate) struct Pod {
     pub(crate) node: Node,
     /// The template of the pod.
     pub(crate) template: u8,
+    pub(crate) mode: Mode,
 }
 
 /// The progress of a pod.
@@ -177,6 +189,8 @@ pub(crate) struct Budget {
     pub(crate) losses: u8,
     /// A person deletes a PVC and its pod.
     pub(crate) volume_losses: u8,
+    /// All pods and PVCs vanish at once.
+    pub(crate) disasters: u8,
     /// This may begin at any moment.
     pub(crate) trouble: Option<Trouble>,
     /// The data of a pod is gone and the pod stays.
@@ -219,6 +233,12 @@ pub(crate) struct Budget {
     pub(crate) withdrawals: u8,
     /// The sizes that the spec will ask for.
     pub(crate) resizes: Vec<usize>,
+    /// The modes that the spec will ask for.
+    pub(crate) edits: Vec<Mode>,
+    /// The operator takes a step although the record of the modes is due, because its cache did not show that yet.
+    pub(crate) late_records: u8,
+    /// Deleted pods and PVCs are gone before anything else happens. Each one that may linger multiplies the states.
+    pub(crate) deletes_at_once: bool,
 }
 
 impl Budget {
@@ -230,12 +250,14 @@ impl Budget {
             + self.prunes
             + self.expiries
             + self.volume_losses
+            + self.disasters
     }
 }
 
 impl World {
     /// etcd elects leaders, and clusters without any data are dropped.
     pub(crate) fn settle(&mut self) {
+        self.note_tls_modes();
         let Self { pods, volumes, etcd, status, .. } = self;
         for cluster in etcd.values_mut() {
             cluster.elect(pods);
