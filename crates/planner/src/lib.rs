@@ -199,6 +199,6 @@ fn as_specified(desired: &Desired, observed: &Observed, modes: &Modes, now: Time
         (Ok(members), false) => create::serves(desired, observed, members),
         (Err(_), false) => create::plan(desired, observed, now),
         (Ok(members), true) => serving::plan(desired, observed, members, modes, now),
-        (Err(why), true) => no_quorum::plan(desired, observed, &why, now),
+        (Err(why), true) => no_quorum::plan(desired, observed, modes, &why, now),
     }
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use crate::desired::Desired;
+use crate::modes::Modes;
 use crate::node::UNUSUAL_WAIT;
 use crate::observed::{Observed, PodState};
 use crate::plan::{Phase, Plan, RecordChange, Step};
@@ -16,7 +17,13 @@ use crate::quorum_wait::wait_for_quorum;
 use crate::{recovery, return_on_volume, rollout};
 
 /// `why`: the reason for which there is no membership.
-pub(crate) fn plan(desired: &Desired, observed: &Observed, why: &str, now: Timestamp) -> Plan {
+pub(crate) fn plan(
+    desired: &Desired,
+    observed: &Observed,
+    modes: &Modes,
+    why: &str,
+    now: Timestamp,
+) -> Plan {
     if let Some(plan) = record_served(observed) {
         return plan;
     }
@@ -33,7 +40,7 @@ pub(crate) fn plan(desired: &Desired, observed: &Observed, why: &str, now: Times
     if loss.is_lost() {
         return recovery::begin(desired, observed, &loss, now);
     }
-    if let Some(plan) = rollout::roll_back_without_quorum(desired, observed, &loss, now) {
+    if let Some(plan) = rollout::roll_back_without_quorum(desired, observed, modes, &loss, now) {
         return plan;
     }
     let plan = wait_for_quorum(desired, observed, &loss, why);

@@ -15,6 +15,7 @@ use jiff::Timestamp;
 use crate::cluster_view::{ClusterView, has_volume, template_for_new_pods};
 use crate::desired::Desired;
 use crate::member_health::return_step;
+use crate::modes::Modes;
 use crate::observed::{Member, MemberPod, Observed, PodState};
 use crate::plan::{Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
 use crate::quorum_loss::QuorumLoss;
@@ -39,6 +40,7 @@ pub(crate) fn roll_back(view: &ClusterView<'_>) -> Option<PlannedStep> {
 pub(crate) fn roll_back_without_quorum(
     desired: &Desired,
     observed: &Observed,
+    modes: &Modes,
     loss: &QuorumLoss,
     now: Timestamp,
 ) -> Option<Plan> {
@@ -60,7 +62,7 @@ pub(crate) fn roll_back_without_quorum(
         let to = rollout.short(&rollout.to);
         format!("upgrading {} to {to}: it is starting", desired.cluster.member(changed.number))
     } else {
-        let name = desired.cluster.member(recreated(observed)?);
+        let name = desired.cluster.member(recreated(observed, modes)?);
         let recreating = || format!("recreating the pod of {name} from the new template");
         problem(desired, observed, now).unwrap_or_else(recreating)
     };
@@ -68,14 +70,18 @@ pub(crate) fn roll_back_without_quorum(
 }
 
 /// The member that does not run because its pod is recreated.
-fn recreated(observed: &Observed) -> Option<u32> {
+fn recreated(observed: &Observed, modes: &Modes) -> Option<u32> {
     let rollout = observed.record.rollout.as_ref();
     let number = rollout.filter(|it| it.rolling && it.stopped.is_none())?.recreating?;
     let runs = |pod: &MemberPod| {
         !pod.terminating && matches!(pod.state, PodState::Running { ready: true, .. })
     };
     let is_down = !observed.pods.get(&number).is_some_and(runs);
-    (has_volume(observed, number) && is_down).then_some(number)
+    // A member with a successor may have been removed already. Then its template is not why it crashes.
+    let crashes = |pod: &MemberPod| matches!(pod.state, PodState::CrashLooping(_));
+    let may_be_removed =
+        modes.needs_new_member(number) && observed.pods.get(&number).is_some_and(crashes);
+    (has_volume(observed, number) && is_down && !may_be_removed).then_some(number)
 }
 
 fn step(

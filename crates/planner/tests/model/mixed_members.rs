@@ -17,6 +17,7 @@ pub(crate) fn chosen() -> Vec<Scenario> {
         of(1, &[PLAIN, PLAIN.on(Standard), PLAIN], Budget { late_records: 1, ..quick() }),
         of(3, &[PLAIN, PLAIN.on(Standard), PLAIN], quick()),
         // Their class changes.
+        of(1, &[PLAIN.on(Standard), PLAIN.on(Fast)], Budget { volume_losses: 1, ..quick() }),
         of(1, &[PLAIN.on(Standard), PLAIN.on(Fast)], Budget { disasters: 1, ..none() }),
         of(1, &[PLAIN.on(Standard), PLAIN.on(Fast)], Budget { template_changes: 1, ..quick() }),
         of(
