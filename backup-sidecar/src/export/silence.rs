@@ -4,16 +4,12 @@
 use std::fmt;
 
 use anyhow::{Context, bail};
+use api::internal::survey::{SHUTDOWN, STOPPED_AFTER};
 use archive::{catalogue, layout::ArchivePath, manifest::Reason};
 use jiff::{SignedDuration, Timestamp};
 
 use super::choice::Chosen;
 use crate::clock;
-
-/// An idle change log stores a piece every minute.
-const STOPPED_AFTER: SignedDuration = SignedDuration::from_mins(3);
-/// The change log goes on while the members stop after their last backup.
-const SHUTDOWN: SignedDuration = SignedDuration::from_mins(1);
 
 /// The ages are by the clock of the store.
 pub(super) struct Silence {

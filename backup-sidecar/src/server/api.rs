@@ -17,6 +17,7 @@ mod requests;
 mod selection;
 mod state;
 mod stream;
+mod survey;
 mod suspects;
 
 use axum::Router;
@@ -92,6 +93,9 @@ impl Api {
             // The cluster and backup that `spec.restore` (`?for=new-cluster`) or an `EtcdRestore` (`?for=in-place`)
             // means, or why there is none (`api::selection`).
             .route("/v1/selection/{moment}", get(selection::get))
+            // For `spec.restore.ifNoBackup`: that selection, whether each store has any object under the cluster's name,
+            // and when each cluster of the name last wrote. 503: a store fails or does not exist.
+            .route("/v1/survey/{moment}", get(survey::get))
             // Deletes all backups of this cluster (204). No more are taken afterwards (410). 423: some are locked.
             .route("/v1/archive", axum::routing::delete(backups::delete_all))
             // PUT requests a backup, and retries a failed one for ten minutes. You choose the ID: 1 to 128 letters,

@@ -6,5 +6,6 @@ mod health;
 mod legacy;
 mod limits;
 mod orders;
+mod survey;
 mod tls;
 mod unreadable;

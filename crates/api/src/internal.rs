@@ -5,6 +5,7 @@ pub(crate) mod checks;
 mod judge;
 mod limits;
 mod progress;
+pub mod survey;
 
 pub use crate::proof::rules::in_evidence as gaps_in_evidence;
 pub use case::{Case, Members, Writer};

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use api::corruption::{NamedMember, SuspectBackup};
 use api::drill::Verdict;
+use api::internal::survey::Survey;
 use api::later::{Comparison, Origin};
 use api::selection::{Purpose, Selection};
 use api::sidecar::{
@@ -201,6 +202,13 @@ impl SidecarClient {
     ) -> Result<Selection, SidecarError> {
         let uid = uid.unwrap_or_default();
         let path = format!("/v1/selection/{moment}?for={}&uid={uid}", purpose.name());
+        self.read(Method::GET, &path, None, LOG).await
+    }
+
+    /// What each store holds under the cluster's name, and the selection for a new cluster.
+    #[doc(hidden)]
+    pub async fn survey(&self, moment: &str, uid: Option<&str>) -> Result<Survey, SidecarError> {
+        let path = format!("/v1/survey/{moment}?uid={}", uid.unwrap_or_default());
         self.read(Method::GET, &path, None, LOG).await
     }
 

@@ -1,0 +1,108 @@
+//! Asks each store what it holds under the cluster's name.
+//!
+//! A list of backups cannot prove that a store is empty: it passes over a missing bucket, a failing copy, and data without
+//! a manifest.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use api::internal::survey::{Holding, Namesake, SHUTDOWN, Survey};
+use api::selection::{Purpose, Selection};
+use archive::{Result, hidden, inventory, layout::ArchivePath};
+use archive_reader::{Catalog, Target};
+use futures::TryStreamExt;
+use jiff::Timestamp;
+
+use super::{ClusterArchive, both::Stores, with_timeout};
+use crate::clock;
+
+/// The operator waits 90 seconds for the answer, and should learn which store hangs.
+const TIMEOUT: Duration = Duration::from_secs(75);
+
+/// The objects under the name in one store.
+pub(crate) struct Listed {
+    holding: Holding,
+    listing: inventory::Listing,
+    /// By the clock of the store.
+    now: Timestamp,
+}
+
+impl Listed {
+    pub(crate) async fn read(archive: &ClusterArchive) -> Result<Self> {
+        with_timeout(TIMEOUT, "listing the store", Box::pin(Self::list(archive))).await
+    }
+
+    async fn list(archive: &ClusterArchive) -> Result<Self> {
+        let (store, path) = (&*archive.store, &archive.path);
+        let folder = ArchivePath::folder_of_name(path.namespace(), path.cluster())?;
+        // Before the listing, so that a slow one does not count as silence.
+        let now = store.now(&path.folder()?.join("clock")?).await;
+        let now = now.map(|now| now.unwrap_or_else(clock::now));
+        let listing = inventory::list_names(store, &folder, &|_| true).await?;
+        let has_objects =
+            !listing.archives.is_empty() || store.list_stored(&folder).try_next().await?.is_some();
+        let holding = if has_objects {
+            Holding::Objects
+        } else if hidden::hint(store, &folder).await.is_some() {
+            Holding::Hidden
+        } else {
+            Holding::Nothing
+        };
+        // The error of a listing says more than that of the clock, so it comes first.
+        Ok(Self { holding, listing, now: now? })
+    }
+}
+
+/// `listed` has one entry for each of the stores.
+pub(crate) async fn survey(
+    stores: Stores<'_>,
+    listed: &[Listed],
+    target: Target,
+    uid: Option<&str>,
+) -> Result<Survey> {
+    if let Some(copy) = stores.copy {
+        // After a recent failure, the catalog would leave out the copy.
+        copy.refresh(TIMEOUT).await?;
+    }
+    let catalog = stores.catalog().await?;
+    let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
+    let selection = Box::pin(catalog.select(target, uid, Purpose::NewCluster, plan)).await?;
+    let selected = match &selection {
+        Selection::Found(found) => catalog.backups.iter().find(|one| one.stored == found.backup),
+        _ => None,
+    };
+    let attached = selected.and_then(|one| one.attachments.as_ref());
+    let archives: BTreeSet<_> = listed.iter().flat_map(|it| it.listing.archives.keys()).collect();
+    Ok(Survey {
+        stores: listed.iter().map(|store| store.holding).collect(),
+        clusters: archives.into_iter().map(|it| namesake(it, listed, &catalog)).collect(),
+        selection,
+        is_encrypted: selected.is_some_and(|one| one.encryption.is_some()),
+        attachments: attached.map(|it| it.names().map(str::to_owned).collect()).unwrap_or_default(),
+    })
+}
+
+fn namesake(archive: &ArchivePath, listed: &[Listed], catalog: &Catalog) -> Namesake {
+    let (mut ages, mut last_piece, mut last_data) = (Vec::new(), None, None);
+    for store in listed {
+        let Some(contents) = store.listing.archives.get(archive) else { continue };
+        let pieces = || contents.runs.iter().flat_map(|stored| &stored.run.pieces);
+        let written = pieces().map(|piece| piece.modified).max();
+        ages.extend(written.map(|time| store.now.duration_since(time).as_secs().max(0)));
+        last_piece = last_piece.max(pieces().map(|piece| piece.name.time).max());
+        let changes = pieces().filter(|piece| !piece.name.is_empty()).map(|piece| piece.name.time);
+        last_data = last_data.max(changes.chain(contents.incomplete.iter().copied()).max());
+    }
+    let newest = catalog.backups.iter().find(|one| one.archive == *archive).map(|one| &one.stored);
+    let closing = newest.filter(|backup| {
+        last_piece.is_none_or(|time| time.duration_since(backup.finish_time) <= SHUTDOWN)
+    });
+    let reason = closing.map(|backup| backup.reason.as_str());
+    let has_ended = matches!(reason, Some("final" | "before-hibernation"));
+    Namesake {
+        uid: archive.uid().to_owned(),
+        silent_seconds: ages.into_iter().min().filter(|_| !has_ended),
+        is_deleted: reason == Some("final"),
+        remains: last_data.filter(|_| newest.is_none()),
+    }
+}

@@ -1,0 +1,63 @@
+//! What a restore server says about the objects under its cluster's name.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use api::internal::survey::{Holding, Survey};
+use api::selection::Selection;
+use archive::{layout::ArchivePath, manifest::Reason, store::Store};
+
+use super::fixture::Site;
+use crate::scheduler::tests::world::{GZIPPED, World, manifest, put};
+use crate::server::listener::Limits;
+
+const PATH: &str = "/v1/survey/latest";
+
+async fn restore_server(mut world: World) -> Site {
+    world.is_read_only = true;
+    let site = Site::with(world, Limits::default()).await;
+    site.until(async || site.world.shared.archive.get().is_some()).await;
+    site
+}
+
+#[tokio::test]
+async fn any_object_under_the_name_counts_and_none_under_another() {
+    let site = restore_server(World::new()).await;
+    for (key, holding) in
+        [("v1/shop/kv-2/u/notes", Holding::Nothing), ("v1/shop/kv/notes", Holding::Objects)]
+    {
+        site.world.store.put_if_absent(&key.parse().unwrap(), "x".into(), None).await.unwrap();
+        let survey: Survey = site.get(PATH).await.json();
+        assert_eq!((survey.stores, survey.selection), (vec![holding], Selection::Nothing));
+    }
+}
+
+#[tokio::test]
+async fn a_final_backup_ends_a_cluster_and_its_data_remains_without_the_manifest() {
+    let site = restore_server(World::new()).await;
+    let (store, time) = (&*site.world.store, "2026-11-23T03:00:00Z".parse().unwrap());
+    let old = ArchivePath::new("shop", "kv", "old").unwrap();
+    let mut last = manifest(&old, 7, time, time);
+    last.reason = Reason::Final;
+    put(store, &old, &last, GZIPPED.into()).await;
+    let survey: Survey = site.get(PATH).await.json();
+    assert!(matches!(survey.selection, Selection::Found(_)), "{survey:?}");
+    assert_eq!((survey.clusters[0].is_deleted, survey.clusters[0].remains), (true, None));
+
+    store.delete(&old.manifest(last.id).unwrap()).await.unwrap();
+    let survey: Survey = site.get(PATH).await.json();
+    assert_eq!((survey.clusters[0].is_deleted, survey.clusters[0].remains), (false, Some(time)));
+    assert_eq!((survey.stores, survey.selection), (vec![Holding::Objects], Selection::Nothing));
+}
+
+#[tokio::test]
+async fn there_is_no_answer_while_either_store_fails() {
+    let site = restore_server(World::new()).await;
+    site.world.faults.no_lists.store(true, Ordering::SeqCst);
+    assert_eq!(site.get(PATH).await.error().0, 503);
+
+    let mut with_unopened_copy = World::new();
+    with_unopened_copy.copy = Some(Arc::default());
+    let site = restore_server(with_unopened_copy).await;
+    assert_eq!(site.get(PATH).await.error().0, 503);
+}
