@@ -166,6 +166,16 @@
     export after the loss of a namespace: rebuild::the_noted_command_brings_back_the_data_and_the_credentials_of_clients
     helm upgrade after a rebuild: rebuild::the_noted_command_brings_back_the_data_and_the_credentials_of_clients
 
+- area: rebuilding from Git
+  code:
+    - backup-sidecar
+    - operator/src/apply/restore_server
+    - operator/src/apply/restore_source
+    - operator/src/certificates
+  features:
+    one manifest through three losses: from_git::one_manifest_starts_empty_and_then_survives_three_losses
+    no empty start beside a doubtful store: from_git::nothing_starts_or_is_generated_unless_every_store_is_known_to_be_empty
+
 - area: restores
   code:
     - backup-sidecar

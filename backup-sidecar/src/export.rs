@@ -62,7 +62,8 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
         notes.push(passed(&chosen, &manifests.names()));
     } else if args.wants_cluster() {
         notes.extend(silence.caveat());
-        notes.push(removal_of_restore(&args));
+        let lasting = saved.as_ref().and_then(Saved::lasting_restore);
+        notes.push(lasting.map_or_else(|| removal_of_restore(&args), |it| return_to(it, &args)));
         notes.push(NEXT_STEPS.to_owned());
     }
     sink.write(&manifests.to_yaml()?, || print(&notes))
@@ -136,6 +137,11 @@ fn build(
         if args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
             manifests.mark_as_latest(plan.revision);
         }
+    } else if saved.and_then(Saved::lasting_restore).is_some() {
+        notes.push(format!(
+            "a Cluster with spec.restore.ifNoBackup restores the latest data once it has its Secrets; without that \
+             field, {by_hand}"
+        ));
     } else {
         notes.push(format!("to restore this data, {by_hand}"));
     }
@@ -162,6 +168,18 @@ fn removal_of_restore(args: &ExportArgs) -> String {
         "once the new cluster has its own backup, remove spec.restore: kubectl -n {} patch etcd {} --type merge -p \
          '{{\"spec\":{{\"restore\":null}}}}'",
         args.namespace, args.cluster
+    )
+}
+
+/// The printed Cluster names a UID and a revision, and admission refuses those together with `ifNoBackup`.
+fn return_to(restore: &Value, args: &ExportArgs) -> String {
+    let patch = json!([{"op": "replace", "path": "/spec/restore", "value": restore}]);
+    format!(
+        "once the new cluster has its own backup, set spec.restore.ifNoBackup again: kubectl -n {} patch etcd {} \
+         --type json -p '{}'",
+        args.namespace,
+        args.cluster,
+        patch.to_string().replace('\'', r"'\''")
     )
 }
 

@@ -56,6 +56,11 @@ impl Saved {
         Ok(Some(Self { spec, typed, restored, newest, substitute: args.files_from }))
     }
 
+    /// The saved `spec.restore`, if it is meant to stay in the manifest.
+    pub(super) fn lasting_restore(&self) -> Option<&Value> {
+        self.spec.get("restore").filter(|restore| restore.get("ifNoBackup").is_some())
+    }
+
     pub(super) fn secrets(&self, cluster: &str) -> serde_json::Result<Vec<Value>> {
         let rebuild = |secret: SavedSecret| {
             // The entries of a CA belong together, so they all come from one backup.

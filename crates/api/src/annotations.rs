@@ -131,6 +131,22 @@ pub const DRILL_STORE: &str = "etcd.coreos.com/drill-store";
 /// avoids the backups that were taken from them.
 pub const CORRUPT_MEMBERS: &str = "etcd.coreos.com/corrupt-members";
 
+/// On a new `Cluster` with `ifNoBackup`, set by users: `UID/SOURCE-UID` or `UID/SOURCE-UID/BACKUP-ID`, where `UID` is its
+/// own. Chooses the data to restore, even if other data may be newer.
+pub const RESTORE_FROM: &str = "etcd.coreos.com/restore-from";
+
+/// On a new `Cluster` with `ifNoBackup`, set by users to its UID: no earlier cluster of this name is running.
+pub const SOURCE_STOPPED: &str = "etcd.coreos.com/source-stopped";
+
+/// On a new `Cluster` with `ifNoBackup`, set by users to its UID: it starts empty, whatever its stores hold.
+pub const START_EMPTY: &str = "etcd.coreos.com/start-empty";
+
+/// On a `Cluster`, set by its chart: the name of a `StatefulSet` with an etcd whose clients will use this cluster.
+pub const REPLACES_STATEFULSET: &str = "etcd.coreos.com/replaces-statefulset";
+
+/// On a `Cluster`, set by its chart: with `Wait`, it does not start empty beside pods or volumes of that `StatefulSet`.
+pub const IF_STATEFULSET_EXISTS: &str = "etcd.coreos.com/if-statefulset-exists";
+
 /// On a `Cluster`, set by `export`: the revision that it found as the latest. While `spec.restore` names that revision,
 /// the user has not asked for the past.
 pub const LATEST_REVISION: &str = "etcd.coreos.com/latest-revision";

@@ -117,6 +117,17 @@ fn what_the_operator_starts_etcd_with_cannot_be_said_again_by_a_variable() {
     }
 }
 
+/// `export` and `kubectl etcd restore --into` build their manifests in this way.
+#[test]
+fn a_pinned_restore_of_a_cluster_with_if_no_backup_is_admitted() {
+    let mut entry = cases().into_iter().find(|it| it.case == "one manifest for Git").unwrap();
+    let location = json!({"clusterName": "kv", "uid": "0e1f-77", "s3": {"bucket": "far"}});
+    let pinned: api::v1beta1::RestorePolicy =
+        serde_json::from_value(json!({"location": location, "target": {"revision": 8}})).unwrap();
+    entry.spec = api::restored::spec(entry.spec, None, &pinned).unwrap();
+    assert_eq!(entry.refusals(), Vec::<String>::new());
+}
+
 #[test]
 fn what_is_admitted_can_be_read() {
     for case in cases().into_iter().filter(|case| case.refused.is_none()) {

@@ -341,6 +341,69 @@
     backup: {storageType: S3}
     restore: {backupClusterName: kv, storageType: PersistentVolume}
   refused: restore.storageType and backup.storageType must be the same
+- case: one manifest for Git
+  spec:
+    size: 3
+    backup: {storageType: S3}
+    restore: {backupClusterName: kv, storageType: S3, ifNoBackup: StartEmpty}
+- case: ifNoBackup is added to a running cluster
+  old: {size: 3}
+  spec:
+    size: 3
+    backup: {storageType: S3}
+    restore: {backupClusterName: kv, storageType: S3, ifNoBackup: Wait}
+- case: an empty start with a volume and a copy
+  spec:
+    size: 3
+    backup: {pv: {volumeSizeInMB: 512}, copy: {s3: {bucket: far}}}
+    restore: {backupClusterName: kv, ifNoBackup: StartEmpty}
+- case: waiting for backups on a volume
+  spec:
+    size: 3
+    backup: {pv: {volumeSizeInMB: 512}}
+    restore: {backupClusterName: kv, ifNoBackup: Wait}
+- case: an empty start with only a volume
+  spec:
+    size: 3
+    backup: {pv: {volumeSizeInMB: 512}}
+    restore: {backupClusterName: kv, ifNoBackup: StartEmpty}
+  refused: StartEmpty needs a bucket
+- case: ifNoBackup with another name
+  spec:
+    size: 3
+    backup: {storageType: S3}
+    restore: {backupClusterName: other, storageType: S3, ifNoBackup: Wait}
+  refused: set restore.backupClusterName to metadata.name
+- case: ifNoBackup with one backup
+  spec:
+    size: 3
+    backup: {storageType: S3}
+    restore: {backup: monday, ifNoBackup: Wait}
+  refused: set restore.backupClusterName to metadata.name
+- case: ifNoBackup with a UID
+  spec:
+    size: 3
+    backup: {storageType: S3}
+    restore: {location: {clusterName: kv, uid: 0e1f-77, s3: {bucket: far}}, ifNoBackup: Wait}
+  refused: set restore.backupClusterName to metadata.name
+- case: ifNoBackup with a target
+  spec:
+    size: 3
+    backup: {storageType: S3}
+    restore: {backupClusterName: kv, storageType: S3, ifNoBackup: Wait, target: {revision: 8}}
+  refused: cannot be combined with target or keepRevisions
+- case: ifNoBackup with kept revisions
+  spec:
+    size: 3
+    backup: {storageType: S3}
+    restore: {backupClusterName: kv, storageType: S3, ifNoBackup: Wait, keepRevisions: true}
+  refused: cannot be combined with target or keepRevisions
+- case: ifNoBackup with backups that are deleted
+  spec:
+    size: 3
+    backup: {storageType: S3, cleanupBackupsOnClusterDelete: true}
+    restore: {backupClusterName: kv, storageType: S3, ifNoBackup: Wait}
+  refused: needs backups that outlive the Cluster
 - case: restore from nowhere
   spec:
     size: 3

@@ -85,7 +85,8 @@ fn nothing_that_the_examples_ask_for_is_lost() {
     for (file, manifest) in examples {
         let read = match manifest["kind"].as_str() {
             Some("Cluster") => {
-                let cluster: Cluster = serde_json::from_value(manifest.clone()).unwrap();
+                let cluster: api::cluster::Cluster =
+                    serde_json::from_value(manifest.clone()).unwrap();
                 serde_json::to_value(&cluster.spec).unwrap()
             }
             Some("Backup") => {

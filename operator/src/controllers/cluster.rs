@@ -6,6 +6,7 @@ mod drills;
 mod leftover;
 mod modes;
 mod postponed;
+mod start;
 mod step;
 mod surroundings;
 
@@ -132,6 +133,10 @@ async fn one_step(
     {
         return Ok(Action::requeue(CAUGHT_UP));
     }
+    if postponed.keep(Box::pin(start::record(&decided, ctx, history)).await) == Some(true) {
+        return Ok(Action::requeue(CAUGHT_UP));
+    }
+    Box::pin(start::warn(&decided, ctx)).await?;
     let desired = in_place::read(&decided.current, now()).desired(&decided.cluster.desired);
     let stay = planner::must_keep_running(&desired, &decided.current.observed, now());
     ctx.waiting.decide(&decided.current, &stay);
@@ -180,6 +185,7 @@ async fn one_step(
     let is_near = evidence::is_about_to_change(&decided.current, history);
     let requeue = if is_near { Requeue::Soon } else { decided.plan.requeue };
     let pause = memory.requeue.next(requeue, has_changed);
+    let pause = history.start.due_in.map_or(pause, |due_in| pause.min(due_in));
     let is_at_rest = requeue == Requeue::AtRest && !has_changed;
     memory.routine_at = is_at_rest.then(|| Instant::now() + pause);
     Ok(Action::requeue(if stay.is_empty() { pause } else { pause.min(pod_shutdown::AGAIN) }))

@@ -23,7 +23,9 @@ use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::observe::backups::archive;
 use crate::observe::history::History;
 use crate::observe::state::ClusterState;
-use crate::observe::{adoption, divergence, earlier_cluster, in_place, name_clash};
+use crate::observe::{
+    adoption, divergence, earlier_cluster, in_place, name_clash, replaced_stateful_set,
+};
 use crate::spec::pod_template::PodTemplate;
 use crate::spec::{SpecProblem, ValidatedCluster, pitfalls, validate};
 use crate::status::root_user;
@@ -76,7 +78,8 @@ pub async fn decide(
     let mut cluster = validated(&current, ctx, history);
     let of_tls = Box::pin(obstacles::of_tls(&cluster, &current, &mut history.known_user)).await;
     cluster.modes.wanted_tls.take_if(|_| of_tls.is_some());
-    cluster.problems.extend(old_etcd.into_iter().chain(shared).chain(of_tls));
+    let replaced = Box::pin(replaced_stateful_set::problem(client, &current, &cluster)).await?;
+    cluster.problems.extend([old_etcd, shared, of_tls, replaced].into_iter().flatten());
     let backups = backup_context(&cluster, ctx);
     cluster.held_encryption = Box::pin(needed_backup::held_encryption(&current, &backups)).await;
 
@@ -102,7 +105,7 @@ pub async fn decide(
     current.observed.running = Box::pin(adoption::find(client, &current, &cluster, caches)).await;
     let backups = backup_context(&cluster, ctx);
     (current.observed.source, current.chosen) =
-        Box::pin(restore_source::find(&current, &backups, &mut history.pinned_backup)).await;
+        Box::pin(restore_source::find(&current, &backups, history)).await;
     let check =
         WayCheck { client, cluster: &cluster, current: &current, init_image: &ctx.init_image };
     current.way = Box::pin(check.run(&report, &mut history.no_room, now())).await;

@@ -22,6 +22,7 @@ use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::refused_writes::RefusedWrites;
 use crate::observe::shared_nodes::VolumeNodes;
 use crate::observe::short_reads::ShortReads;
+use crate::observe::start::StartCheck;
 use crate::sidecar::comparison::Comparisons;
 use crate::sidecar::pins::BackupPin;
 
@@ -48,6 +49,8 @@ pub struct History {
     pub pinned_backup: BackupPin,
     /// The same for a backup that the cluster's own sidecar will serve.
     pub needed_backup: BackupPin,
+    /// What the last check for `spec.restore.ifNoBackup` has left to do.
+    pub start: StartCheck,
     /// What the sidecar has said about later data.
     pub comparisons: Comparisons,
     /// Before this time, the backups of the cluster whose volumes were taken over are not listed again.

@@ -48,12 +48,14 @@ pub mod record;
 pub mod refused_pods;
 pub mod refused_sizes;
 pub mod refused_writes;
+pub mod replaced_stateful_set;
 pub mod restore_kind;
 pub mod revisions;
 pub mod scheduling;
 pub mod shared_nodes;
 pub mod short_names;
 pub mod short_reads;
+pub mod start;
 pub mod state;
 pub mod suspects;
 pub mod unlabelled_pods;
@@ -109,6 +111,7 @@ pub async fn read(
     // A cluster that is not started gets no Secret, since another cluster may need the name.
     let is_held = cluster.spec.paused
         || name_clash::is_held(caches, &cluster)
+        || start::is_held(caches, &cluster, &name)
         || earlier_cluster::is_held(caches, &cluster);
     let certificates = certificates.ensure(client, caches, &cluster, is_held, from);
     let certificates = Box::pin(certificates).await?;

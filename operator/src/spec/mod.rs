@@ -8,6 +8,7 @@ pub mod backup_defaults;
 pub mod certificate_names;
 pub mod drill;
 pub mod held_encryption;
+pub mod if_no_backup;
 pub mod in_place;
 pub mod modes;
 pub mod origin;
@@ -136,7 +137,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
             paused: spec.paused,
             hibernated: spec.hibernated,
             replace_after: spec.recovery.replace_after.get(),
-            from_backup: spec.restore.is_some()
+            from_backup: spec.restore.is_some() && !if_no_backup::starts_empty(cluster)
                 || spec.copied().is_some()
                 || in_place::last_succeeded(cluster).is_some(),
             adopts: spec.adoption().filter(|it| it.mode == AdoptMode::Join).map(|policy| {

@@ -10,7 +10,7 @@ use api::{annotations, quantity};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use crate::spec::{SpecProblem, origin, restore};
+use crate::spec::{SpecProblem, if_no_backup, origin, restore};
 
 /// Below this size the unit is missing or mistyped, as in `8` or `512m`.
 const SMALLEST_VOLUME: u128 = 1 << 20;
@@ -76,7 +76,7 @@ fn missing_policy(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
     Some(warning(condition::DEGRADED, reason::NO_BACKUP_POLICY, message))
 }
 
-/// `spec.restore` and a copy act only on a new cluster.
+/// `spec.restore` and a copy act only on a new cluster. With `ifNoBackup`, the field is there for the next one.
 fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProblem> {
     let (spec, last) = (&cluster.spec, status.last_restore.as_ref());
     let is_carried_out = match last.map(|last| (&last.asked, last.cause)) {
@@ -86,7 +86,7 @@ fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
         Some((asked, cause)) => asked.is_some() || cause == RestoreCause::Manual,
     };
     let field = spec.restore.as_ref().map(|_| "restore").or(spec.copied().map(|_| "adopt"));
-    let field = field.filter(|_| !is_carried_out)?;
+    let field = field.filter(|_| !is_carried_out && if_no_backup::policy(cluster).is_none())?;
     let message = format!(
         "spec.{field} is ignored, because it only applies to a new cluster and this one already has data: remove \
          spec.{field}. To get that data, create a Cluster with another name, or replace the present data with \

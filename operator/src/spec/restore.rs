@@ -10,6 +10,7 @@ use kube::ResourceExt;
 use crate::spec::backup;
 use crate::spec::backup::{Credentials, KeySecret, ValidatedBackup, place as place_of};
 use crate::spec::backup_defaults::BackupDefaults;
+use crate::spec::if_no_backup;
 use crate::spec::pod_template::hash;
 use crate::spec::store_access::StoreAccess;
 use crate::spec::store_url::volume as volume_store;
@@ -177,7 +178,8 @@ pub fn asked(cluster: &Cluster, defaults: &BackupDefaults) -> Option<String> {
     }
     let restore = cluster.spec.restore.as_ref()?;
     let own = own_place(cluster, defaults).ok().filter(|_| restore.location.is_none());
-    let text = serde_json::to_string(restore).ok()?;
+    let choice = if_no_backup::choice(cluster).unwrap_or_default();
+    let text = serde_json::to_string(restore).ok()? + choice;
     Some(hash(&format!("{text} {}", own.map(|own| own.store).unwrap_or_default())))
 }
 

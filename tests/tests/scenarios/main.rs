@@ -21,6 +21,7 @@ mod connection;
 mod corruption;
 mod demo;
 mod first_member;
+mod from_git;
 mod healing;
 mod hibernation;
 mod idle;

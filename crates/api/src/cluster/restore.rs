@@ -24,8 +24,8 @@ pub struct RestorePolicy {
     )]
     pub backup_cluster_name: Option<String>,
 
-    /// The store of that backup: PersistentVolume or S3, the same as backup.storageType. The field is ignored if backup
-    /// or location is set.
+    /// The store of that backup: PersistentVolume, S3, GCS or Azure, the same as backup.storageType. The field is
+    /// ignored if backup or location is set.
     #[serde(default)]
     pub storage_type: StorageType,
 
@@ -60,7 +60,14 @@ pub struct RestorePolicy {
     #[serde(default)]
     pub keep_revisions: bool,
 
-    /// What happens if no store holds anything under this cluster's name: StartEmpty or Wait.
+    /// What a new cluster does if no store holds anything under its name: StartEmpty or Wait. With either value,
+    /// spec.restore can stay in Git, and restores the latest data whenever the Cluster is recreated.
+    ///
+    /// The cluster waits while a store fails, a key is missing, kept volumes may be newer, or the original may still be
+    /// running. A wrong prefix looks like a first installation, so change the value to Wait after the first backup.
+    ///
+    /// backupClusterName must be the cluster's own name. Cannot be combined with target, keepRevisions or
+    /// backup.cleanupBackupsOnClusterDelete. StartEmpty needs a bucket, as the store or as its copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_no_backup: Option<IfNoBackup>,
 }

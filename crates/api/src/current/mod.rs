@@ -17,5 +17,6 @@ pub use cluster::Cluster;
 pub use modes::{MemberModes, TlsMode};
 pub use records::{
     BackupFailure, CredentialsRecord, DroppedChanges, LaterRecord, Records, RestoredInPlace,
+    StartRecord,
 };
 pub use status::ClusterStatus;

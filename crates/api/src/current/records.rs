@@ -1,4 +1,4 @@
-//! `status.records`. An earlier CRD drops it, so only what that CRD refuses may depend on it.
+//! `status.records`. An earlier CRD drops it, so only what that CRD refuses or drops too may depend on it.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
@@ -36,6 +36,9 @@ pub struct Records {
     /// The metadata.generation whose spec.restore.target.time was refused because it was in the future.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub future_target: Option<i64>,
+    /// What the checks of spec.restore.ifNoBackup have found.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start: Option<StartRecord>,
     /// Set if the last restore was a restore in place.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_in_place: Option<RestoredInPlace>,
@@ -90,6 +93,23 @@ pub struct DroppedChanges {
     /// The highest revision that had been stored, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored: Option<i64>,
+}
+
+/// What the checks of spec.restore.ifNoBackup have found.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct StartRecord {
+    /// When a listing first showed recent writes of another cluster with this name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_listed: Option<Time>,
+    /// The UID of a cluster that was still writing two minutes later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub running_source: Option<String>,
+    /// The metadata.generation that may start empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub empty_generation: Option<i64>,
 }
 
 /// Later data of an earlier cluster.

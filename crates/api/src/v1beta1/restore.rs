@@ -22,7 +22,7 @@ pub struct RestorePolicy {
     )]
     pub backup_cluster_name: Option<String>,
 
-    /// The store of that backup: PersistentVolume or S3, the same as backup.storageType.
+    /// The store of that backup: PersistentVolume, S3, GCS or Azure, the same as backup.storageType.
     #[serde(default)]
     pub storage_type: StorageType,
 

@@ -31,7 +31,7 @@ pub(crate) use self::tls::*;
 /// The rules at the root of today's CRD. Only these may name fields that the exhaustive types lack.
 pub(crate) fn cluster() -> impl Iterator<Item = Rule> {
     let general = [NAME, VERSION_STAYS_UP, ONE_TOKEN_SETTING, JWT_STAYS, TOKEN_VARIABLE_STAYS];
-    general.into_iter().chain(modes::TLS_CHANGES).chain(modes::STORAGE_CHANGES)
+    general.into_iter().chain(modes::TLS_CHANGES).chain(modes::STORAGE_CHANGES).chain(IF_NO_BACKUP)
 }
 
 /// `metadata.name`, checked at the root: CEL sees it nowhere else. A DNS label, because members'
@@ -76,8 +76,8 @@ pub(crate) const SPEC: [Rule; 5] = [
                self.restore.storageType == self.backup.storageType || \
                self.restore.storageType in ['', 'PersistentVolume'] && \
                self.backup.storageType in ['', 'PersistentVolume']",
-        message: "restore.storageType and backup.storageType must be the same: set both to PersistentVolume or both \
-                  to S3",
+        message: "restore.storageType and backup.storageType must be the same: set both to PersistentVolume, S3, GCS \
+                  or Azure",
     },
 ];
 

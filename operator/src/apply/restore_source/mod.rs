@@ -12,8 +12,10 @@
 pub mod check;
 mod copy;
 pub mod in_place;
+mod no_data;
 mod repeat;
 mod selection;
+mod start;
 
 use std::sync::Arc;
 
@@ -27,38 +29,42 @@ use kube::{Api, ResourceExt};
 use planner::{BackupRef, RestoreSource};
 
 use crate::apply::restore_server::RestoreServer;
+use crate::apply::restore_source::no_data::NoData;
 use crate::apply::restore_source::selection::Unselected;
 use crate::apply::sidecar::BackupContext;
 use crate::clock;
 use crate::error::{Error, SidecarError};
 use crate::k8s::with_timeout;
 use crate::observe::backups::reference;
+use crate::observe::history::History;
 use crate::observe::restore_kind::{Origin, RestoreKind, Server};
+use crate::observe::start::StartCheck;
 use crate::observe::state::{ClusterState, SelectedBackup};
 use crate::sidecar::client::SidecarClient;
 use crate::sidecar::pins;
 use crate::sidecar::pins::BackupPin;
 use crate::spec::backup_defaults::BackupDefaults;
-use crate::spec::restore;
 use crate::spec::restore::BackupQuery;
+use crate::spec::{if_no_backup, restore};
 
 /// The backup to restore, and how it was selected. Once a backup is recorded, this only keeps it from being pruned, unless
 /// the spec asks for another one.
 pub async fn find(
     current: &ClusterState,
     backups: &BackupContext<'_>,
-    pinned: &mut BackupPin,
+    history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
+    history.start = StartCheck::default();
     let is_recorded = current.observed.record.restore.is_some();
     match RestoreKind::of(current) {
         RestoreKind::Requested | RestoreKind::Copy => {
-            Box::pin(for_new_cluster(current, backups, pinned)).await
+            Box::pin(for_new_cluster(current, backups, history)).await
         }
         RestoreKind::Repeat(Origin::Requested(_)) if is_recorded => {
-            (keep_recorded(current, backups, pinned).await, None)
+            (keep_recorded(current, backups, &mut history.pinned_backup).await, None)
         }
         RestoreKind::Repeat(Origin::Requested(origin)) => {
-            Box::pin(from_spec(current, Some(origin), backups, pinned)).await
+            Box::pin(from_spec(current, Some(origin), backups, history)).await
         }
         RestoreKind::InPlace(row) => (RestoreSource::None, Some(in_place::selected(row))),
         RestoreKind::Repeat(Origin::InPlace(row)) if !is_recorded => in_place::again(current, row),
@@ -72,23 +78,25 @@ pub async fn find(
 async fn for_new_cluster(
     current: &ClusterState,
     backups: &BackupContext<'_>,
-    pinned: &mut BackupPin,
+    history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
     let asks_for_another = !current.observed.has_served()
         && (asks_for_another(&current.cluster, &backups.memory.defaults)
             || copy::to_freeze(current) == Some(true)
             || has_lost_copy(current, backups).await);
     if current.observed.record.restore.is_some() && !asks_for_another {
-        return (keep_recorded(current, backups, pinned).await, None);
+        return (keep_recorded(current, backups, &mut history.pinned_backup).await, None);
     }
     if let Some(is_frozen) = copy::to_freeze(current) {
         return (RestoreSource::ToFreeze(is_frozen), None);
     }
     let spec = &current.cluster.spec;
-    if spec.restore.is_none() && spec.copied().is_none() {
+    if spec.restore.is_none() && spec.copied().is_none()
+        || if_no_backup::starts_empty(&current.cluster)
+    {
         return (RestoreSource::None, None);
     }
-    from_spec(current, None, backups, pinned).await
+    from_spec(current, None, backups, history).await
 }
 
 /// What the spec names, or else the data of `origin` in the same place.
@@ -96,9 +104,9 @@ async fn from_spec(
     current: &ClusterState,
     origin: Option<&LastRestoreStatus>,
     at: &BackupContext<'_>,
-    pinned: &mut BackupPin,
+    history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
-    match (Box::pin(select(current, origin, at, pinned)).await, origin) {
+    match (Box::pin(select(current, origin, at, history)).await, origin) {
         (Ok((backup, selected)), _) => (RestoreSource::Found { backup }, Some(selected)),
         (Err(NoData::Yet(why)), _) => (RestoreSource::Unresolved(why), None),
         (Err(NoData::Missing(why)), None) => (RestoreSource::Missing(why), None),
@@ -106,14 +114,6 @@ async fn from_spec(
             (RestoreSource::Missing(origin_problem(origin, &why)), None)
         }
     }
-}
-
-/// Why there is nothing to restore.
-enum NoData {
-    /// The restore waits for this.
-    Yet(String),
-    /// The user must act.
-    Missing(String),
 }
 
 /// Whether the copy of a running etcd that is recorded is gone with the pod that had it.
@@ -143,9 +143,11 @@ async fn select(
     current: &ClusterState,
     origin: Option<&LastRestoreStatus>,
     at: &BackupContext<'_>,
-    pinned: &mut BackupPin,
+    history: &mut History,
 ) -> Result<(BackupRef, SelectedBackup), NoData> {
     let query = query(current, at).map_err(NoData::Missing)?;
+    let query = Box::pin(with_what_is_left(query, current, at)).await;
+    let query = query.map_err(|error| NoData::Yet(error.message()))?;
     if let Some(problem) = missing_volume(&query, at).await {
         return Err(NoData::Missing(problem));
     }
@@ -162,15 +164,20 @@ async fn select(
         let (selected, revision, message) = repeated.map_err(no_data)?;
         (selected, Some(revision), message)
     } else {
-        let selected = selection::select(&server, &query, Purpose::NewCluster).await;
-        let selected = selected.map_err(no_data)?;
+        let selected = if if_no_backup::policy(&current.cluster).is_some() {
+            let survey = start::survey(&server, &query).await.map_err(no_data)?;
+            Box::pin(start::select(&current.cluster, &query, &survey, at, &mut history.start))
+                .await?
+        } else {
+            selection::select(&server, &query, Purpose::NewCluster).await.map_err(no_data)?
+        };
         let revision = selection::last_revision(&query, &selected);
         let message = selection::message(&query, &selected);
         (selected, revision, message)
     };
     let backup = reference(&selected.backup);
     pins::pin(&server, &backup).await.map_err(NoData::Yet)?;
-    pinned.pinned(&backup.id, selected.previous, clock::now());
+    history.pinned_backup.pinned(&backup.id, selected.previous, clock::now());
     let message = copy::message(current, &backup).unwrap_or(message);
     let asked = restore::asked(&current.cluster, &at.memory.defaults);
     Ok((backup, SelectedBackup { message, highest: selected.highest_revision, asked, revision }))
@@ -224,7 +231,7 @@ pub async fn apply(current: &ClusterState, backups: &BackupContext<'_>) -> Resul
     let query = match in_place::served(current, kind, backups) {
         Some(query) => query,
         None if is_named_in_spec(current, kind) => match query(current, backups) {
-            Ok(query) => query,
+            Ok(query) => Box::pin(with_what_is_left(query, current, backups)).await?,
             // The status says what is wrong with the spec.
             Err(_) => return Ok(()),
         },
@@ -245,7 +252,7 @@ fn is_named_in_spec(current: &ClusterState, kind: RestoreKind<'_>) -> bool {
     match kind {
         RestoreKind::Copy => !current.observed.has_served(),
         RestoreKind::Requested | RestoreKind::Repeat(Origin::Requested(_)) => {
-            current.cluster.spec.restore.is_some()
+            current.cluster.spec.restore.is_some() && !if_no_backup::starts_empty(&current.cluster)
         }
         RestoreKind::InPlace(_)
         | RestoreKind::GivenUp(_)
@@ -264,6 +271,24 @@ fn query(current: &ClusterState, at: &BackupContext<'_>) -> Result<BackupQuery, 
     let backup = |_: &str| found.as_ref();
     let query = restore::read(&current.cluster, &at.memory.defaults, backup)?;
     restore::refuse_future(&current.cluster, query.target, clock::now())?;
+    Ok(start::with_choice(query, &current.cluster))
+}
+
+/// With `ifNoBackup`, the stores must be listed even if the key or the backup volume is lost, or never existed.
+async fn with_what_is_left(
+    mut query: BackupQuery,
+    current: &ClusterState,
+    at: &BackupContext<'_>,
+) -> Result<BackupQuery, Error> {
+    if if_no_backup::policy(&current.cluster).is_none() {
+        return Ok(query);
+    }
+    if missing_volume(&query, at).await.is_some()
+        && let Some(copy) = query.place.copy_alone()
+    {
+        (query.place, query.claim) = (copy, None);
+    }
+    query.place.key = start::existing_key(query.place.key.take(), at).await?;
     Ok(query)
 }
 

@@ -20,6 +20,36 @@ pub(crate) const RESTORE: [Rule; 2] = [
     },
 ];
 
+/// At the root. A manifest with `ifNoBackup` stays in Git, so it must not have anything that suits only one loss.
+pub(crate) const IF_NO_BACKUP: [Rule; 4] = [
+    Rule {
+        rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || \
+               has(self.spec.restore.backupClusterName) && \
+               self.spec.restore.backupClusterName == self.metadata.name",
+        message: "restore.ifNoBackup restores the cluster's own backups: set restore.backupClusterName to \
+                  metadata.name and omit restore.backup and restore.location, or remove ifNoBackup",
+    },
+    Rule {
+        rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || \
+               !has(self.spec.restore.target) && !self.spec.restore.keepRevisions",
+        message: "restore.ifNoBackup cannot be combined with target or keepRevisions, because they would apply to \
+                  every later loss: remove them, or remove ifNoBackup for this restore",
+    },
+    Rule {
+        rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || !has(self.spec.backup) || \
+               !self.spec.backup.cleanupBackupsOnClusterDelete",
+        message: "restore.ifNoBackup needs backups that outlive the Cluster: remove \
+                  backup.cleanupBackupsOnClusterDelete, or remove spec.restore",
+    },
+    Rule {
+        rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || !has(self.spec.backup) || \
+               self.spec.restore.ifNoBackup != 'StartEmpty' || has(self.spec.backup.copy) || \
+               !(self.spec.backup.storageType in ['', 'PersistentVolume'])",
+        message: "restore.ifNoBackup: StartEmpty needs a bucket, because a lost backup volume looks like a first \
+                  installation: store the backups in S3, GCS or Azure, or add backup.copy",
+    },
+];
+
 pub(crate) const IN_PLACE: [Rule; 3] = [
     Rule {
         rule: "has(self.target) || has(self.backup) || has(self.location)",

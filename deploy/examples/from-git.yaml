@@ -1,0 +1,33 @@
+# One manifest for Git. It creates an empty cluster the first time, and restores the latest data whenever the Cluster, its
+# namespace or all of Kubernetes was lost. Create the bucket, and let your secret manager supply three Secrets:
+#   bucket-credentials   AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+#   kv-key               key.txt, from `age-keygen -o key.txt`
+#   kv-password          of type kubernetes.io/basic-auth, with the username root
+# docs/rebuild.md has the steps.
+apiVersion: etcd.coreos.com/v1beta1
+kind: Cluster
+metadata:
+  name: kv
+  annotations:
+    # Argo CD prunes in the foreground, which prevents the final backup.
+    argocd.argoproj.io/sync-options: Prune=false
+spec:
+  size: 3
+  TLS:
+    auto: {}
+  auth: {enabled: true, rootSecret: kv-password}
+  storage:
+    volumeClaimTemplate:
+      spec:
+        resources: {requests: {storage: 8Gi}}
+  backup:
+    storageType: S3
+    s3: {bucket: etcd-backups, credentialsSecret: bucket-credentials}
+    maxBackups: 10
+    changeLog: {}
+    encryption: {keySecret: kv-key}
+  restore:
+    backupClusterName: kv
+    storageType: S3
+    # Change this to Wait after the first backup, because a wrong prefix or namespace looks like a first installation.
+    ifNoBackup: StartEmpty

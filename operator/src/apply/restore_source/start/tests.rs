@@ -1,0 +1,252 @@
+//! Each rule of `spec.restore.ifNoBackup`, and their order.
+
+use api::annotations::{RESTORE_FROM, SOURCE_STOPPED, START_EMPTY};
+use api::cluster::{Cluster, IfNoBackup};
+use api::current::StartRecord;
+use api::internal::survey::{Holding, Namesake, Survey};
+use api::selection::{Selected, Selection};
+use api::sidecar::StoredBackup;
+use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt;
+use serde_json::{Value, from_value, json};
+
+use super::verdict::{Facts, Verdict, Volumes, with_writers};
+use super::{secrets, unanswered};
+use crate::apply::restore_source::selection::Unselected;
+use crate::error::SidecarError;
+
+fn at(seconds: i64) -> Timestamp {
+    "2026-11-24T03:00:00Z".parse::<Timestamp>().unwrap() + SignedDuration::from_secs(seconds)
+}
+
+fn backup() -> StoredBackup {
+    from_value(json!({
+        "id": "b2", "clusterUid": "old", "reason": "scheduled", "etcdVersion": "3.6.16", "revision": 9,
+        "compactRevision": 0, "authEnabled": true, "rawSize": 1, "storedSize": 1, "manifestDigest": "ab",
+        "startTime": at(0), "finishTime": at(1), "location": "s3://near",
+    }))
+    .unwrap()
+}
+
+/// The cluster `new` beside what `old` has left.
+struct Case {
+    cluster: Cluster,
+    survey: Survey,
+    record: StartRecord,
+    has_volumes: bool,
+    secrets: Vec<&'static str>,
+}
+
+/// `old` has a good backup, and no change log.
+fn lost() -> Case {
+    let cluster = json!({
+        "metadata": {"name": "kv", "namespace": "shop", "uid": "new"},
+        "spec": {"size": 1, "backup": {}, "restore": {"backupClusterName": "kv", "ifNoBackup": "StartEmpty"}},
+    });
+    let survey = Survey {
+        stores: vec![Holding::Objects; 2],
+        clusters: vec![Namesake { uid: "old".into(), ..Namesake::default() }],
+        selection: Selection::Found(Box::new(Selected::new(backup()))),
+        is_encrypted: false,
+        attachments: Vec::new(),
+    };
+    let (cluster, record) = (from_value(cluster).unwrap(), StartRecord::default());
+    Case { cluster, survey, record, has_volumes: false, secrets: Vec::new() }
+}
+
+fn selecting(selection: Selection) -> Case {
+    lost().with(|it| it.survey.selection = selection)
+}
+
+fn holding(stores: &[Holding]) -> Case {
+    selecting(Selection::Nothing).with(|it| it.survey.stores = stores.to_vec())
+}
+
+fn empty() -> Case {
+    holding(&[Holding::Nothing; 2])
+}
+
+impl Case {
+    fn with(mut self, change: impl FnOnce(&mut Self)) -> Self {
+        change(&mut self);
+        self
+    }
+
+    fn annotated(mut self, key: &str, value: &str) -> Self {
+        self.cluster.annotations_mut().insert(key.into(), value.into());
+        self
+    }
+
+    fn spec(mut self, field: &str, value: Value) -> Self {
+        let mut spec = json!(self.cluster.spec);
+        spec[field] = value;
+        self.cluster.spec = from_value(spec).unwrap();
+        self
+    }
+
+    fn status(self, status: Value) -> Self {
+        self.with(|it| it.cluster.status = from_value(status).unwrap())
+    }
+
+    fn waiting(self) -> Self {
+        self.with(|it| {
+            it.cluster.spec.restore.as_mut().unwrap().if_no_backup = Some(IfNoBackup::Wait)
+        })
+    }
+
+    fn volumes(self) -> Self {
+        Self { has_volumes: true, ..self }
+    }
+
+    fn secret(self, name: &'static str) -> Self {
+        self.with(|it| it.secrets.push(name))
+    }
+
+    fn beside(self, mut other: Namesake) -> Self {
+        other.uid = "other".into();
+        self.with(|it| it.survey.clusters.push(other))
+    }
+
+    /// A listing at this second shows that much silence.
+    fn listed(mut self, second: i64, silence: i64) -> Self {
+        self.survey.clusters[0].silent_seconds = Some(silence);
+        self.record = with_writers(self.record, &self.survey, at(second));
+        self
+    }
+
+    fn deleted(mut self) -> Self {
+        self.survey.clusters[0].silent_seconds = None;
+        self.survey.clusters[0].is_deleted = true;
+        self.record = with_writers(self.record, &self.survey, at(900));
+        self
+    }
+
+    fn verdict(&self) -> String {
+        let needed = secrets::needed(&self.cluster, &self.survey).into_iter();
+        let volumes =
+            Volumes { uid: "old".into(), names: "data-kv-0000".into(), can_be_taken_over: true };
+        let facts = Facts {
+            cluster: &self.cluster,
+            stores: vec!["s3://near".into(), "s3://far".into()],
+            survey: &self.survey,
+            volumes: self.has_volumes.then_some(volumes),
+            has_key: self.secrets.contains(&"kv-backup-key"),
+            missing_secrets: needed.filter(|name| !self.secrets.contains(&name.as_str())).collect(),
+            running_source: self.record.running_source.clone(),
+        };
+        match facts.verdict() {
+            Verdict::Restore(selected) => format!("restore {}", selected.backup.id),
+            Verdict::StartEmpty(note) => format!("empty: {note}"),
+            Verdict::AwaitSilence { left, why } => format!("wait {left:?}: {why}"),
+            Verdict::Blocked(why) => format!("blocked: {why}"),
+        }
+    }
+}
+
+/// Each row has a case, the kind of its verdict, and words of the message.
+fn check(rows: Vec<(Case, &str, &str)>) {
+    for (row, (case, kind, words)) in rows.into_iter().enumerate() {
+        let verdict = case.verdict();
+        assert!(verdict.starts_with(kind) && verdict.contains(words), "row {row}: {verdict}");
+    }
+}
+
+#[test]
+fn nothing_starts_empty_unless_every_store_holds_nothing_or_the_user_says_so() {
+    let restoring = json!({"restore": {"cause": "Manual", "firstMember": 0, "stage": "Restoring"}});
+    check(vec![
+        (empty(), "empty", "shop/kv in s3://near or s3://far"),
+        (empty().waiting(), "blocked", "start-empty=new"),
+        (empty().waiting().annotated(START_EMPTY, "new"), "empty", "annotation"),
+        (empty().waiting().annotated(START_EMPTY, "old"), "blocked", "is Wait"),
+        (empty().status(json!({"served": true})), "blocked", "already"),
+        (empty().status(restoring), "blocked", "already"),
+        (empty().volumes().annotated(RESTORE_FROM, "new/old"), "blocked", "correct or remove"),
+        (holding(&[Holding::Nothing]), "blocked", "every store"),
+        (holding(&[Holding::Objects, Holding::Nothing]), "blocked", "manifest"),
+        (holding(&[Holding::Nothing, Holding::Objects]), "blocked", "manifest"),
+        (holding(&[Holding::Nothing, Holding::Hidden]), "blocked", "undelete"),
+        (lost().waiting(), "restore", "b2"),
+        (lost().annotated(START_EMPTY, "new"), "empty", "annotation"),
+    ]);
+}
+
+#[test]
+fn the_user_chooses_if_other_data_may_be_newer() {
+    let unusable = |is_unread| {
+        let backup = Box::new(StoredBackup { is_unread, damaged: Some("why".into()), ..backup() });
+        selecting(Selection::Unusable { backup, previous: Some("b1".into()) })
+    };
+    let remains =
+        |second| lost().beside(Namesake { remains: Some(at(second)), ..Namesake::default() });
+    check(vec![
+        (empty().volumes(), "blocked", "take-over=old"),
+        (lost().volumes(), "blocked", "restore-from=new/old`"),
+        (lost().volumes().annotated(SOURCE_STOPPED, "new"), "blocked", "take-over=old"),
+        (lost().volumes().annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
+        (lost().volumes().deleted(), "restore", "b2"),
+        (selecting(Selection::Ambiguous { why: "two".into() }), "blocked", "new/SOURCE-UID"),
+        (unusable(false).deleted(), "blocked", "restore-from=new/old/b1"),
+        (unusable(true), "blocked", "--secrets-only"),
+        (remains(60), "blocked", "a later cluster"),
+        (remains(60).annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
+        (remains(-60), "restore", "b2"),
+    ]);
+}
+
+#[test]
+fn a_restore_waits_for_the_secrets_of_its_backup() {
+    let keyed = || lost().spec("backup", json!({"encryption": {}}));
+    let encrypted = || keyed().with(|it| it.survey.is_encrypted = true);
+    let with_ca = || {
+        let case = encrypted().spec("TLS", json!({"auto": {}}));
+        case.with(|it| it.survey.attachments.push("secrets/client-ca/tls.key".into()))
+    };
+    let with_auth = || lost().spec("auth", json!({"enabled": true}));
+    check(vec![
+        (encrypted().deleted(), "blocked", "(kv-backup-key)"),
+        (encrypted().listed(0, 0), "blocked", "--secrets-only"),
+        (encrypted().secret("kv-backup-key"), "restore", "b2"),
+        (encrypted().spec("backup", json!({})), "blocked", "names no key"),
+        (keyed(), "blocked", "is not encrypted"),
+        (with_ca(), "blocked", "(kv-backup-key, kv-client-ca)"),
+        (with_ca().secret("kv-backup-key").secret("kv-client-ca"), "restore", "b2"),
+        (with_auth(), "blocked", "(kv-root)"),
+        (with_auth().spec("TLS", json!({"auto": {}})), "restore", "b2"),
+        (lost().spec("auth", json!({"rootSecret": "own"})), "blocked", "(own)"),
+    ]);
+}
+
+#[test]
+fn a_restore_waits_while_the_source_may_be_running() {
+    let running = || lost().listed(0, 5).listed(130, 9);
+    let writing = Namesake { silent_seconds: Some(80), ..Namesake::default() };
+    check(vec![
+        (lost().listed(0, 180), "restore", "b2"),
+        (lost().listed(0, 179), "wait 1s", "source-stopped=new"),
+        (lost().listed(0, 5).listed(130, 10), "wait 170s", "three minutes"),
+        (lost().listed(0, 5).listed(300, 180), "restore", "b2"),
+        (lost().listed(0, 5).annotated(SOURCE_STOPPED, "new"), "restore", "b2"),
+        (lost().listed(0, 5).listed(900, 600), "blocked", "kept writing"),
+        (lost().deleted().beside(writing), "wait 100s", "UID other"),
+        (running(), "blocked", "source-stopped=new"),
+        (running().listed(9000, 8879), "blocked", "kept writing"),
+        (running().annotated(SOURCE_STOPPED, "old"), "blocked", "kept writing"),
+        (running().annotated(SOURCE_STOPPED, "new"), "restore", "b2"),
+        (running().deleted(), "restore", "b2"),
+    ]);
+}
+
+#[test]
+fn an_earlier_sidecar_image_is_named_and_a_failing_store_is_asked_again() {
+    let refused = |reason: &str| {
+        let (status, message) = (hyper::StatusCode::NOT_FOUND, String::new());
+        unanswered(SidecarError::Refused { status, reason: reason.into(), message })
+    };
+    assert!(
+        matches!(refused("NoRoute"), Unselected::Refused(why) if why.contains("SIDECAR_IMAGE"))
+    );
+    for reason in ["NoBucket", "Credentials", "Unavailable"] {
+        assert!(matches!(refused(reason), Unselected::Failed(_)), "{reason}");
+    }
+}

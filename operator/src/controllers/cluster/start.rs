@@ -1,0 +1,38 @@
+//! What is recorded and reported before a new cluster gets its first member.
+
+use planner::{PodData, Step};
+
+use crate::controllers::context::Context;
+use crate::controllers::decision::Decision;
+use crate::error::Error;
+use crate::k8s::cluster_status;
+use crate::observe::history::History;
+use crate::observe::replaced_stateful_set;
+
+/// Records what the check for `spec.restore.ifNoBackup` has found. Returns whether the status was written. The write fails
+/// if the Cluster has changed since the check.
+pub async fn record(
+    decided: &Decision,
+    ctx: &Context,
+    history: &mut History,
+) -> Result<bool, Error> {
+    let record = history.start.record.take();
+    if record.is_none() || decided.cluster.desired.paused {
+        return Ok(false);
+    }
+    let cluster = &decided.current.cluster;
+    let mut status = cluster.status.clone().unwrap_or_default();
+    status.records_mut().start = record;
+    let written = Box::pin(cluster_status::write(&ctx.client, cluster, status)).await?;
+    ctx.event_recorder.publish(written.as_ref(), history.start.event.as_slice()).await;
+    Ok(true)
+}
+
+/// Warns of an empty start beside a replaced `StatefulSet`. This precedes the step, so that a crash cannot lose the Event.
+pub async fn warn(decided: &Decision, ctx: &Context) -> Result<(), Error> {
+    if matches!(decided.plan.step, Some(Step::CreatePod { data: PodData::Empty, .. })) {
+        let event = replaced_stateful_set::warning(&ctx.client, &decided.current).await?;
+        ctx.event_recorder.publish(decided.current.cluster.as_ref(), event.as_slice()).await;
+    }
+    Ok(())
+}
