@@ -3,6 +3,7 @@
 
 mod export;
 mod first_write;
+mod from_git;
 
 use ::tests::progress::Progress;
 use anyhow::Result;
@@ -41,7 +42,7 @@ pub(crate) struct Options {
 enum Part {
     /// `export` beside `list`, without Kubernetes
     Export,
-    /// From the command to the first write, on the local Kubernetes
+    /// From the command, and from Git, to the first write, on the local Kubernetes
     FirstWrite,
 }
 
