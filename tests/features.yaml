@@ -27,6 +27,8 @@
     the values of the chart etcd-backup: installation::backup_chart::kubernetes_accepts_each_form_and_that_without_a_preset_is_restricted
     the alerts of the chart etcd-backup: installation::backup_chart::alerts::each_alert_fires_for_its_fault_alone_and_is_in_the_manual
     helm upgrade --wait: installation::cluster_chart::an_upgrade_that_waits_hibernates_the_cluster
+    the charts under Argo CD: installation::argo_cd::a_swapped_subchart_waits_beside_the_old_data_and_is_not_pruned
+    the health check for Argo CD: installation::argo_health::a_cluster_is_healthy_only_when_it_is_ready_for_its_current_spec
     a subchart of APISIX: installation::parents::a_chart_like_apisix_writes_through_the_address_and_password_that_it_computes
     a subchart of Milvus: installation::parents::a_chart_like_milvus_writes_to_its_subchart_as_to_an_external_etcd
 
@@ -166,6 +168,12 @@
     export after the loss of a namespace: rebuild::the_noted_command_brings_back_the_data_and_the_credentials_of_clients
     helm upgrade after a rebuild: rebuild::the_noted_command_brings_back_the_data_and_the_credentials_of_clients
 
+- area: changes of volumes and TLS
+  code: [backup-sidecar/src/server/changed_spec.rs, operator/src/status/plain_clients.rs]
+  features:
+    volumes, another class and TLS while clients write: changes::journey::a_bare_cluster_gets_volumes_tls_and_backups_and_returns_from_the_same_files
+    turning TLS on and off with one member: changes::one_member::a_restored_member_gets_a_volume_and_tls_and_reopens_only_with_approval
+
 - area: rebuilding from Git
   code:
     - backup-sidecar
@@ -256,6 +264,7 @@
     - operator/src/observe/short_names.rs
     - restore-init/src/guard
   features:
+    moving from a subchart: adoption::manual::a_subchart_moves_by_the_commands_of_the_manual_and_keeps_its_quorum
     joining a running etcd: adoption::a_running_etcd_becomes_a_cluster_while_clients_write
     joining with a password: adoption::passwords::an_etcd_with_a_password_is_joined
     joining with JWT: adoption::passwords::an_etcd_with_jwt_is_joined_only_with_its_key_and_its_empty_return_is_reported

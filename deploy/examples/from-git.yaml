@@ -10,7 +10,7 @@ metadata:
   name: kv
   annotations:
     # Argo CD prunes in the foreground, which prevents the final backup.
-    argocd.argoproj.io/sync-options: Prune=false
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   size: 3
   TLS:

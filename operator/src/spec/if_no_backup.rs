@@ -30,12 +30,6 @@ pub fn is_undecided(cluster: &Cluster) -> bool {
     policy(cluster).is_some() && !has_begun && !starts_empty(cluster)
 }
 
-/// Whether this annotation is set to the Cluster's UID.
-pub fn is_confirmed(cluster: &Cluster, annotation: &str) -> bool {
-    let value = cluster.annotations().get(annotation);
-    value.is_some() && value == cluster.metadata.uid.as_ref()
-}
-
 /// The data that the user has chosen: `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`.
 pub fn choice(cluster: &Cluster) -> Option<&str> {
     policy(cluster)?;

@@ -6,6 +6,7 @@
 pub mod backup;
 pub mod backup_defaults;
 pub mod certificate_names;
+pub mod confirmation;
 pub mod drill;
 pub mod held_encryption;
 pub mod if_no_backup;

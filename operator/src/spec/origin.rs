@@ -7,6 +7,8 @@ use api::{annotations, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
+use crate::spec::confirmation::is_confirmed;
+
 /// The condition `LaterData`, unless the user has acknowledged it.
 pub fn open_condition(cluster: &Cluster) -> Option<&Condition> {
     let mut conditions = cluster.status.as_ref()?.conditions.iter();
@@ -16,8 +18,7 @@ pub fn open_condition(cluster: &Cluster) -> Option<&Condition> {
 
 /// Whether the user has decided to do without later data.
 pub fn is_acknowledged(cluster: &Cluster) -> bool {
-    let value = cluster.annotations().get(annotations::IGNORE_LATER_DATA);
-    value.is_some() && value == cluster.metadata.uid.as_ref()
+    is_confirmed(cluster, annotations::IGNORE_LATER_DATA)
 }
 
 /// The UID in the annotation `take-over`, unless it is this cluster's own.

@@ -27,6 +27,8 @@ pub(crate) fn chosen() -> Vec<Scenario> {
         ),
         of(3, &[PLAIN.on(Standard), PLAIN.on(Fast)], troubled(Trouble::NoSpareNode)),
         // TLS is turned on.
+        of(1, &[PLAIN, PLAIN.on(Standard), PLAIN], Budget { disasters: 1, ..quick() }),
+        of(1, &[BOTH, PLAIN, BOTH], quick()),
         of(1, &[PLAIN, BOTH, SECURE], Budget { disasters: 1, ..none() }),
         of(
             1,

@@ -40,7 +40,8 @@ impl View {
     /// What is due before the next step.
     pub(crate) fn mode_update(&self, observed: &Observed) -> Option<ModeUpdate> {
         let before = self.status.modes?;
-        if self.spec.may_open && before.tls.least_secure != TlsMode::Secure {
+        let needs_approval = self.spec.mode.tls == TlsMode::Both && before.is_secure();
+        if self.spec.may_open && !needs_approval {
             return Some(ModeUpdate::RemoveApproval);
         }
         let holds_data = self.volumes.values().any(|volume| volume.holds.is_some());
@@ -77,18 +78,20 @@ impl View {
     pub(crate) fn modes(&self) -> Modes {
         let Some(record) = self.status.modes else { return Modes::default() };
         let (members, new) = (self.member_modes(), self.new_mode());
-        let has_data_in_pods = members.values().any(|mode| mode.class.is_none());
+        let class = self.spec.mode.class;
         let told = |mode: Mode| internal::Mode { tls: mode.tls, storage: storage(mode.class) };
         Modes {
             members: members.into_iter().map(|(number, mode)| (number, told(mode))).collect(),
             wanted_tls: (new.tls == record.tls.new).then_some(new.tls),
-            wanted_storage: (new.class.is_some() || has_data_in_pods).then(|| storage(new.class)),
+            wanted_storage: (class.is_some() || !record.has_volumes).then(|| storage(class)),
         }
     }
 
     /// The mode of a new member. Without `spec.TLS` there are no certificates, whatever the record says.
     pub(crate) fn new_mode(&self) -> Mode {
-        let wanted = self.spec.mode;
+        let mut wanted = self.spec.mode;
+        let is_untried = self.status.modes.is_some_and(|record| !record.has_volumes);
+        wanted.class.take_if(|_| is_untried && self.status.restore.is_some());
         let record = self.status.modes.filter(|_| wanted.tls != TlsMode::Plain);
         record.map_or(wanted, |record| Mode { tls: record.tls.new, ..wanted })
     }

@@ -50,7 +50,7 @@ impl World {
         let Some(record) = self.status.modes else { return false };
         let admits_tls = match (self.spec.mode.tls, edit.tls) {
             (TlsMode::Plain, TlsMode::Secure) | (TlsMode::Secure, TlsMode::Plain) => false,
-            (TlsMode::Plain, TlsMode::Both) => record.tls.most_secure == TlsMode::Plain,
+            (TlsMode::Both, TlsMode::Secure) => record.tls.least_secure != TlsMode::Plain,
             (TlsMode::Both, TlsMode::Plain) => record.tls.most_secure != TlsMode::Secure,
             _ => true,
         };

@@ -2,13 +2,13 @@
 
 use api::condition::{STORAGE_READY, TLS_READY, reason};
 use api::{annotations, objects};
-use kube::ResourceExt;
 use planner::internal::TlsMode;
 
 use crate::clock::now;
 use crate::observe::known_user::KnownUser;
 use crate::observe::state::ClusterState;
 use crate::resources::pod_settings::etcd_settings;
+use crate::spec::confirmation::is_confirmed;
 use crate::spec::{SpecProblem, ValidatedCluster};
 
 const MIB: u64 = 1024 * 1024;
@@ -35,8 +35,7 @@ pub fn too_small(cluster: &ValidatedCluster, current: &ClusterState) -> Option<S
 
 /// Whether the user has approved that a secure cluster serves plain clients again.
 pub fn may_open(current: &ClusterState) -> bool {
-    let approved = current.cluster.annotations().get(annotations::ALLOW_PLAIN_CLIENTS);
-    approved.is_some() && approved == current.cluster.metadata.uid.as_ref()
+    is_confirmed(&current.cluster, annotations::ALLOW_PLAIN_CLIENTS)
 }
 
 /// Why members must not serve both schemes. A cluster that has served is healed and backed up meanwhile.

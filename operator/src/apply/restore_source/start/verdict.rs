@@ -13,6 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
 use crate::record::restore::whole_seconds;
+use crate::spec::confirmation::is_confirmed;
 use crate::spec::{if_no_backup, restore};
 
 /// The sidecar of a lost cluster may write for this long while its pod terminates.
@@ -92,7 +93,7 @@ impl<'a> Facts<'a> {
             let why = "the restore server has not listed every store: check that its image is of the operator's release";
             return Verdict::Blocked(why.into());
         }
-        if if_no_backup::is_confirmed(self.cluster, START_EMPTY) {
+        if is_confirmed(self.cluster, START_EMPTY) {
             let place = self.place();
             return self
                 .start_empty(&format!("the annotation {START_EMPTY} declines any data {place}"));
@@ -242,7 +243,7 @@ impl<'a> Facts<'a> {
     }
 
     fn running(&self) -> Option<Verdict<'a>> {
-        if if_no_backup::is_confirmed(self.cluster, SOURCE_STOPPED) {
+        if is_confirmed(self.cluster, SOURCE_STOPPED) {
             return None;
         }
         let confirm = self.annotate(SOURCE_STOPPED, &self.uid());
