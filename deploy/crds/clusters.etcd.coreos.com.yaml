@@ -61,7 +61,7 @@ spec:
             description: The desired state of the cluster.
             properties:
               TLS:
-                description: "TLS for members and clients. Default: plain HTTP. The condition TLSReady reports the state of the certificates. The field cannot be added or removed once the cluster has members."
+                description: "TLS for members and clients. Default: plain HTTP. The condition TLSReady reports the state of the certificates. Once the cluster has members, the field can be added or removed only with plainClients: Allow, and nothing else in it can change."
                 properties:
                   auto:
                     description: |-
@@ -69,6 +69,12 @@ spec:
 
                       The other Secrets are CLUSTER-peer-ca and CLUSTER-client-ca (the CAs, each with its successor), CLUSTER-peer-tls and CLUSTER-server-tls (the members), and CLUSTER-operator-tls (etcd's user root). The server certificate names the Service, the members, service.names, localhost, 127.0.0.1 and ::1. Certificates last a year, and CAs ten years. Both are replaced after two thirds of that time. Members that do not trust a new CA yet get new pods first.
                     type: object
+                  plainClients:
+                    description: Whether the client port also serves plain HTTP.
+                    enum:
+                    - Allow
+                    - Refuse
+                    type: string
                   static:
                     description: |-
                       Certificates that you issue and renew, in Secrets.
@@ -2579,6 +2585,12 @@ spec:
                         backupClusterName must be the name of the cluster whose backup you want to
                         restore, such as kv-store
                       rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+                  ifNoBackup:
+                    description: What a new cluster does if its stores hold nothing under its name.
+                    enum:
+                    - StartEmpty
+                    - Wait
+                    type: string
                   keepRevisions:
                     default: false
                     description: |-
@@ -2811,7 +2823,7 @@ spec:
                       rule: "(has(self.pv) ? 1 : 0) + (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1"
                   storageType:
                     default: PersistentVolume
-                    description: "The store of that backup: PersistentVolume or S3, the same as backup.storageType. The field is ignored if backup or location is set."
+                    description: "The store of that backup: PersistentVolume, S3, GCS or Azure, the same as backup.storageType. The field is ignored if backup or location is set."
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
@@ -2915,7 +2927,7 @@ spec:
                   rule: self >= 1 && self <= 7
               storage:
                 description: |-
-                  Gives each member its own volume, so that its data outlives its pod. If unset, the data is deleted with the pod. The field cannot be added or removed once the cluster has members, but the size can grow.
+                  Gives each member its own volume, so that its data outlives its pod. If unset, the data is deleted with the pod. The size can grow in place. If you add the field, or change storageClassName or accessModes, the members are replaced one at a time. Neither the field nor storageClassName can be removed once such a volume holds data.
 
                   etcd is not started on a volume that has lost its data, and that member is replaced while the others have a quorum. A deleted claim has no effect until its pod is gone too; the member is then replaced.
                 properties:
@@ -2964,7 +2976,7 @@ spec:
                         description: Size, storage class and access modes.
                         properties:
                           accessModes:
-                            description: "Access modes of the volumes. Default: ReadWriteOnce. Once the cluster has served, the field can change only during a restore."
+                            description: "Access modes of the volumes. Default: ReadWriteOnce. A change replaces the members one at a time."
                             items:
                               maxLength: 32
                               type: string
@@ -3001,7 +3013,7 @@ spec:
                                 type: object
                             type: object
                           storageClassName:
-                            description: "The StorageClass. Default: the default class. Once the cluster has served, the field can change only during a restore."
+                            description: "The StorageClass. Default: the default class. A change replaces the members one at a time."
                             maxLength: 253
                             type: string
                         type: object
@@ -3042,7 +3054,7 @@ spec:
               rule: "!has(self.etcd) || !has(self.etcd.quotaBackendBytes) || !isQuantity(string(self.etcd.quotaBackendBytes)) || !has(self.storage) || !has(self.storage.volumeClaimTemplate) || !has(self.storage.volumeClaimTemplate.spec.resources) || !has(self.storage.volumeClaimTemplate.spec.resources.requests) || !('storage' in self.storage.volumeClaimTemplate.spec.resources.requests) || quantity(string(self.etcd.quotaBackendBytes)).isLessThan(quantity(string(self.storage.volumeClaimTemplate.spec.resources.requests['storage'])))"
             - message: "backup policy must be set if restore policy is set: add spec.backup with the storage that holds the backups"
               rule: "!has(self.restore) || has(self.backup)"
-            - message: "restore.storageType and backup.storageType must be the same: set both to PersistentVolume or both to S3"
+            - message: "restore.storageType and backup.storageType must be the same: set both to PersistentVolume, S3, GCS or Azure"
               rule: "!has(self.restore) || !has(self.backup) || !has(self.restore.backupClusterName) || self.restore.storageType == self.backup.storageType || self.restore.storageType in ['', 'PersistentVolume'] && self.backup.storageType in ['', 'PersistentVolume']"
           status:
             default:
@@ -4033,6 +4045,49 @@ spec:
                         format: int64
                         type: integer
                     type: object
+                  modes:
+                    description: >-
+                      The TLS modes and the volumes that members may have. spec.TLS and spec.storage
+                      of a running cluster can be changed only while this is set.
+                    properties:
+                      hasStaticCertificates:
+                        default: false
+                        description: True if the members' certificates are those of spec.TLS.static.
+                        type: boolean
+                      hasStorageClass:
+                        description: True if such a volume was requested with a storageClassName.
+                        type: boolean
+                      hasVolumes:
+                        description: True if a volume holds data.
+                        type: boolean
+                      leastSecure:
+                        description: "The least secure mode that a member may have: Plain, Both or Secure."
+                        enum:
+                        - Plain
+                        - Both
+                        - Secure
+                        type: string
+                      mostSecure:
+                        description: The most secure mode that a member may have.
+                        enum:
+                        - Plain
+                        - Both
+                        - Secure
+                        type: string
+                      newMembers:
+                        description: The mode that new members get.
+                        enum:
+                        - Plain
+                        - Both
+                        - Secure
+                        type: string
+                    required:
+                    - hasStorageClass
+                    - hasVolumes
+                    - leastSecure
+                    - mostSecure
+                    - newMembers
+                    type: object
                   restoredInPlace:
                     description: Set if the last restore was a restore in place.
                     properties:
@@ -4043,6 +4098,21 @@ spec:
                       name:
                         default: ""
                         description: The name of the EtcdRestore.
+                        type: string
+                    type: object
+                  start:
+                    description: What the checks of spec.restore.ifNoBackup have found.
+                    properties:
+                      emptyGeneration:
+                        description: The metadata.generation that may start empty.
+                        format: int64
+                        type: integer
+                      firstListed:
+                        description: When a listing first showed recent writes of another cluster with this name.
+                        format: date-time
+                        type: string
+                      runningSource:
+                        description: The UID of a cluster that was still writing two minutes later.
                         type: string
                     type: object
                   storedRevision:
@@ -4304,18 +4374,60 @@ spec:
             self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - message: "version cannot go down to a lower minor version, because etcd has migrated its data: set it to status.currentVersion or later, or restore an earlier backup into a new cluster"
           rule: "!has(self.spec.version) || !has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || (has(oldSelf.spec.version) && oldSelf.spec.version == self.spec.version) || int(self.spec.version.replace('v', '').split('.')[1]) >= int((has(oldSelf.status.currentVersion) ? oldSelf.status.currentVersion : has(oldSelf.spec.version) ? oldSelf.spec.version : self.spec.version).replace('v', '').split('.')[1])"
-        - message: "TLS cannot be turned on or off, or be changed, once the cluster has members: revert the change; to replace certificates, update the same Secrets; for other TLS settings, restore a backup into a new cluster with spec.restore"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0 || (has(self.spec.TLS) == has(oldSelf.spec.TLS) && (!has(self.spec.TLS) || self.spec.TLS == oldSelf.spec.TLS))"
-        - message: "storage cannot be added or removed once the cluster has members: revert the change, or restore a backup into a new cluster with spec.restore"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0 || has(self.spec.storage) == has(oldSelf.spec.storage)"
-        - message: "storageClassName and accessModes cannot be changed once the cluster holds data, only the size, labels and annotations: revert the change, or restore a backup into a new cluster"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || has(oldSelf.status.restore) && has(oldSelf.status.restore.backup) || !has(self.spec.storage) || !has(self.spec.storage.volumeClaimTemplate) || !has(oldSelf.spec.storage) || !has(oldSelf.spec.storage.volumeClaimTemplate) || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && (!has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || self.spec.storage.volumeClaimTemplate.spec.storageClassName == oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && has(self.spec.storage.volumeClaimTemplate.spec.accessModes) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes) && (!has(self.spec.storage.volumeClaimTemplate.spec.accessModes) || self.spec.storage.volumeClaimTemplate.spec.accessModes == oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)"
         - message: "etcd.jwt and the variable ETCD_AUTH_TOKEN configure the same thing: remove ETCD_AUTH_TOKEN from pod.etcdEnv"
           rule: "!has(self.spec.etcd) || !has(self.spec.etcd.jwt) || !has(self.spec.pod) || !has(self.spec.pod.etcdEnv) || self.spec.pod.etcdEnv.all(v, v.name != 'ETCD_AUTH_TOKEN')"
         - message: "etcd.jwt cannot be added or removed once the cluster has members, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster"
           rule: "!has(oldSelf.status) || (!has(oldSelf.status.served) || !oldSelf.status.served) && (!has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0) || (has(self.spec.etcd) && has(self.spec.etcd.jwt)) == (has(oldSelf.spec.etcd) && has(oldSelf.spec.etcd.jwt))"
         - message: "ETCD_AUTH_TOKEN cannot switch between simple tokens and JWT once the cluster has data, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || (has(self.spec.pod) && has(self.spec.pod.etcdEnv) && self.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt')))) == (has(oldSelf.spec.pod) && has(oldSelf.spec.pod.etcdEnv) && oldSelf.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt'))))"
+        - message: "TLS.plainClients needs certificates for both clients and peers: set static.operatorSecret, static.member.clientSecret and static.member.peerSecret, or use auto: {}"
+          rule: "!has(self.spec.TLS) || !has(self.spec.TLS.plainClients) || !has(self.spec.TLS.static) || has(self.spec.TLS.static.operatorSecret) && self.spec.TLS.static.?member.peerSecret.hasValue()"
+        - message: "TLS cannot be changed once the cluster has members, except for plainClients: revert the change; to replace certificates, update the same Secrets; for other TLS settings, turn TLS off and on again, as in docs/tls.md"
+          rule: >-
+            oldSelf.?status.nextMember.orValue(0) == 0 || !has(self.spec.TLS) ||
+            !has(oldSelf.spec.TLS) || has(self.spec.TLS.static) == has(oldSelf.spec.TLS.static) &&
+            (!has(self.spec.TLS.static) || self.spec.TLS.static == oldSelf.spec.TLS.static)
+        - message: "TLS cannot be turned on in one step, because that would lock out the present clients: add it with TLS.plainClients: Allow, move the clients to TLS, and then set Refuse"
+          rule: >-
+            oldSelf.?status.nextMember.orValue(0) == 0 || has(oldSelf.spec.TLS) ||
+            !has(self.spec.TLS) || self.spec.TLS.?plainClients.orValue('') == 'Allow'
+        - message: "TLS cannot be turned off until every member serves plain clients: revert the change, or set TLS.plainClients: Allow first and follow the status message"
+          rule: >-
+            oldSelf.?status.nextMember.orValue(0) == 0 || has(self.spec.TLS) ||
+            !has(oldSelf.spec.TLS) || oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' &&
+            oldSelf.?status.records.modes.mostSecure.orValue('Secure') != 'Secure'
+        - message: "TLS is still being turned off, and some members have the earlier certificates: add it as it was, or wait until the cluster is Ready"
+          rule: >-
+            has(oldSelf.spec.TLS) || !has(self.spec.TLS) ||
+            oldSelf.?status.records.modes.mostSecure.orValue('Plain') == 'Plain' || has(self.spec.TLS.static) ==
+            oldSelf.?status.records.modes.hasStaticCertificates.orValue(false)
+        - message: "plain clients cannot be refused before all members serve TLS: keep TLS.plainClients: Allow until the cluster is Ready and the clients have moved"
+          rule: "!has(self.spec.TLS) || self.spec.TLS.?plainClients.orValue('') == 'Allow' || oldSelf.spec.?TLS.plainClients.orValue('') != 'Allow' || oldSelf.?status.records.modes.leastSecure.orValue('Both') != 'Plain'"
+        - message: "TLS.plainClients cannot be changed until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption"
+          rule: >-
+            oldSelf.?status.nextMember.orValue(0) == 0 ||
+            oldSelf.?status.records.modes.hasValue() || (self.spec.?TLS.plainClients.orValue('') == 'Allow') ==
+            (oldSelf.spec.?TLS.plainClients.orValue('') == 'Allow')
+        - message: "storage cannot be added until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption"
+          rule: >-
+            oldSelf.?status.nextMember.orValue(0) == 0 || has(oldSelf.spec.storage) ||
+            !has(self.spec.storage) || oldSelf.?status.records.modes.hasValue()
+        - message: "storage cannot be removed once a volume may hold data, because all volumes would be deleted: revert the change, or restore a backup into a new cluster with spec.restore"
+          rule: >-
+            oldSelf.?status.nextMember.orValue(0) == 0 || has(self.spec.storage) ||
+            !has(oldSelf.spec.storage) || !oldSelf.?status.records.modes.hasVolumes.orValue(true)
+        - message: "storageClassName and accessModes cannot be changed until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption"
+          rule: "!oldSelf.?status.served.orValue(false) || oldSelf.?status.restore.backup.hasValue() || !self.spec.?storage.volumeClaimTemplate.hasValue() || !oldSelf.spec.?storage.volumeClaimTemplate.hasValue() || oldSelf.?status.records.modes.hasValue() || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && (!has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || self.spec.storage.volumeClaimTemplate.spec.storageClassName == oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && has(self.spec.storage.volumeClaimTemplate.spec.accessModes) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes) && (!has(self.spec.storage.volumeClaimTemplate.spec.accessModes) || self.spec.storage.volumeClaimTemplate.spec.accessModes == oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)"
+        - message: "storageClassName cannot be removed once a volume of that class holds data, because all volumes would be replaced: revert the change, or name the class that you want"
+          rule: "!oldSelf.?status.served.orValue(false) || oldSelf.?status.restore.backup.hasValue() || !self.spec.?storage.volumeClaimTemplate.hasValue() || !oldSelf.spec.?storage.volumeClaimTemplate.hasValue() || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || !has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) || !oldSelf.?status.records.modes.hasStorageClass.orValue(false)"
+        - message: "restore.ifNoBackup restores the cluster's own backups: set restore.backupClusterName to metadata.name and omit restore.backup and restore.location, or remove ifNoBackup"
+          rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || has(self.spec.restore.backupClusterName) && self.spec.restore.backupClusterName == self.metadata.name"
+        - message: "restore.ifNoBackup cannot be combined with target or keepRevisions, because they would apply to every later loss: remove them, or remove ifNoBackup for this restore"
+          rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || !has(self.spec.restore.target) && !self.spec.restore.keepRevisions"
+        - message: "restore.ifNoBackup needs backups that outlive the Cluster: remove backup.cleanupBackupsOnClusterDelete, or remove spec.restore"
+          rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || !has(self.spec.backup) || !self.spec.backup.cleanupBackupsOnClusterDelete"
+        - message: "restore.ifNoBackup: StartEmpty needs a bucket, because a lost backup volume looks like a first installation: store the backups in S3, GCS or Azure, or add backup.copy"
+          rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || !has(self.spec.backup) || self.spec.restore.ifNoBackup != 'StartEmpty' || has(self.spec.backup.copy) || !(self.spec.backup.storageType in ['', 'PersistentVolume'])"
     served: true
     storage: true
     subresources:

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use api::internal::survey::{Holding, Namesake, SHUTDOWN, Survey};
 use api::selection::{Purpose, Selection};
-use archive::{Result, hidden, inventory, layout::ArchivePath};
+use archive::{Error, Result, inventory, key::Key, layout::ArchivePath, store::Store};
 use archive_reader::{Catalog, Target};
 use futures::TryStreamExt;
 use jiff::Timestamp;
@@ -43,13 +43,22 @@ impl Listed {
             !listing.archives.is_empty() || store.list_stored(&folder).try_next().await?.is_some();
         let holding = if has_objects {
             Holding::Objects
-        } else if hidden::hint(store, &folder).await.is_some() {
+        } else if has_hidden_objects(store, &folder).await? {
             Holding::Hidden
         } else {
             Holding::Nothing
         };
         // The error of a listing says more than that of the clock, so it comes first.
         Ok(Self { holding, listing, now: now? })
+    }
+}
+
+/// A store that cannot list versions, or credentials that may not, must still allow a first installation.
+async fn has_hidden_objects(store: &dyn Store, folder: &Key) -> Result<bool> {
+    match store.hidden(folder, None).try_next().await {
+        Ok(first) => Ok(first.is_some()),
+        Err(Error::Unsupported(_) | Error::Denied { .. }) => Ok(false),
+        Err(error) => Err(error),
     }
 }
 
@@ -99,10 +108,11 @@ fn namesake(archive: &ArchivePath, listed: &[Listed], catalog: &Catalog) -> Name
     });
     let reason = closing.map(|backup| backup.reason.as_str());
     let has_ended = matches!(reason, Some("final" | "before-hibernation"));
+    let restorable = newest.and_then(|backup| last_piece.max(Some(backup.start_time)));
     Namesake {
         uid: archive.uid().to_owned(),
         silent_seconds: ages.into_iter().min().filter(|_| !has_ended),
         is_deleted: reason == Some("final"),
-        remains: last_data.filter(|_| newest.is_none()),
+        remains: last_data.filter(|_| last_data > restorable),
     }
 }

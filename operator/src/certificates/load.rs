@@ -24,9 +24,9 @@ use crate::error::Error;
 use crate::k8s::is_refused;
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
-use crate::spec::ValidatedCluster;
 use crate::spec::store_access::Data;
 use crate::spec::tls::TlsSettings;
+use crate::spec::{ValidatedCluster, if_no_backup};
 
 /// What the operator's flags say of certificates.
 pub struct CertificateSettings {
@@ -153,8 +153,11 @@ impl SecretLoader<'_> {
         let name = root_secret.or(default);
         let (mut root, mut fingerprint) = (None, None);
         if let Some(name) = &name {
+            // A secret manager may be late, and would then supply another password after a loss.
+            let is_supplied = is_named && if_no_backup::policy(self.cluster).is_some();
             // With another password the operator could not log in any more.
-            let may_create = is_needed && (has_root_certificate || before.is_none());
+            let may_create =
+                is_needed && !is_supplied && (has_root_certificate || before.is_none());
             let secret = RootSecret { name, is_named, is_needed, may_create };
             match secret.read(&store, cluster).await? {
                 Ok(found) => (root, fingerprint) = found.unzip(),

@@ -48,6 +48,11 @@ async fn a_final_backup_ends_a_cluster_and_its_data_remains_without_the_manifest
     let survey: Survey = site.get(PATH).await.json();
     assert_eq!((survey.clusters[0].is_deleted, survey.clusters[0].remains), (false, Some(time)));
     assert_eq!((survey.stores, survey.selection), (vec![Holding::Objects], Selection::Nothing));
+
+    let before = "2026-11-22T03:00:00Z".parse().unwrap();
+    put(store, &old, &manifest(&old, 5, before, before), GZIPPED.into()).await;
+    let survey: Survey = site.get(PATH).await.json();
+    assert_eq!(survey.clusters[0].remains, Some(time), "an earlier backup does not hide it");
 }
 
 #[tokio::test]

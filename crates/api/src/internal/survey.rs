@@ -32,7 +32,7 @@ pub struct Survey {
 pub enum Holding {
     /// No object at all.
     Nothing,
-    /// Only backups that delete markers hide.
+    /// Only objects that delete markers hide.
     Hidden,
     /// Objects of any kind.
     Objects,
@@ -49,6 +49,6 @@ pub struct Namesake {
     pub silent_seconds: Option<i64>,
     /// Whether it has ended with the backup of its deletion.
     pub is_deleted: bool,
-    /// The time of its latest data, if none of its backups has a manifest.
+    /// The time of its latest data, if no backup with a manifest leads there.
     pub remains: Option<Timestamp>,
 }

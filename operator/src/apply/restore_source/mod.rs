@@ -148,7 +148,13 @@ async fn select(
     let query = query(current, at).map_err(NoData::Missing)?;
     let query = Box::pin(with_what_is_left(query, current, at)).await;
     let query = query.map_err(|error| NoData::Yet(error.message()))?;
-    if let Some(problem) = missing_volume(&query, at).await {
+    let is_from_git = if_no_backup::policy(&current.cluster).is_some();
+    if let Some(mut problem) = missing_volume(&query, at).await {
+        if is_from_git {
+            problem.push_str(
+                "; bring it back, or remove spec.restore until the cluster has started empty",
+            );
+        }
         return Err(NoData::Missing(problem));
     }
     let server = server_for(&query, at).await.map_err(NoData::Yet)?;
@@ -164,7 +170,7 @@ async fn select(
         let (selected, revision, message) = repeated.map_err(no_data)?;
         (selected, Some(revision), message)
     } else {
-        let selected = if if_no_backup::policy(&current.cluster).is_some() {
+        let selected = if is_from_git {
             let survey = start::survey(&server, &query).await.map_err(no_data)?;
             Box::pin(start::select(&current.cluster, &query, &survey, at, &mut history.start))
                 .await?
@@ -172,7 +178,11 @@ async fn select(
             selection::select(&server, &query, Purpose::NewCluster).await.map_err(no_data)?
         };
         let revision = selection::last_revision(&query, &selected);
-        let message = selection::message(&query, &selected);
+        let message = if is_from_git {
+            selection::message_with_source(&query, &selected)
+        } else {
+            selection::message(&query, &selected)
+        };
         (selected, revision, message)
     };
     let backup = reference(&selected.backup);
@@ -274,6 +284,19 @@ fn query(current: &ClusterState, at: &BackupContext<'_>) -> Result<BackupQuery, 
     Ok(start::with_choice(query, &current.cluster))
 }
 
+/// Whether the backups are on a volume whose PVC does not exist.
+async fn lacks_volume(query: &BackupQuery, at: &BackupContext<'_>) -> Result<bool, Error> {
+    let Some(claim) = &query.claim else { return Ok(false) };
+    let namespace = &at.cluster.name.namespace;
+    if at.caches.claims.get(&ObjectRef::new(claim).within(namespace)).is_some() {
+        return Ok(false);
+    }
+    // The caches hold only objects with the operator's labels.
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(at.client.clone(), namespace);
+    let read = with_timeout("reading the PersistentVolumeClaim of the backups", api.get_opt(claim));
+    Ok(read.await?.is_none())
+}
+
 /// With `ifNoBackup`, the stores must be listed even if the key or the backup volume is lost, or never existed.
 async fn with_what_is_left(
     mut query: BackupQuery,
@@ -283,7 +306,7 @@ async fn with_what_is_left(
     if if_no_backup::policy(&current.cluster).is_none() {
         return Ok(query);
     }
-    if missing_volume(&query, at).await.is_some()
+    if lacks_volume(&query, at).await?
         && let Some(copy) = query.place.copy_alone()
     {
         (query.place, query.claim) = (copy, None);
@@ -295,11 +318,7 @@ async fn with_what_is_left(
 /// The problem if the `PersistentVolumeClaim` of the backups does not exist: a pod with it would wait for ever.
 async fn missing_volume(query: &BackupQuery, at: &BackupContext<'_>) -> Option<String> {
     let (claim, namespace) = (query.claim.as_ref()?, &at.cluster.name.namespace);
-    let is_cached = at.caches.claims.get(&ObjectRef::new(claim).within(namespace)).is_some();
-    // The caches hold only objects with the operator's labels.
-    let api: Api<PersistentVolumeClaim> = Api::namespaced(at.client.clone(), namespace);
-    let read = with_timeout("reading the PersistentVolumeClaim of the backups", api.get_opt(claim));
-    if is_cached || !matches!(read.await, Ok(None)) {
+    if !matches!(lacks_volume(query, at).await, Ok(true)) {
         return None;
     }
     let others = at

@@ -131,19 +131,27 @@ pub fn last_revision(query: &BackupQuery, selected: &Selected) -> Option<i64> {
 
 /// Which data was selected, and how far it is from the target.
 pub fn message(query: &BackupQuery, selected: &Selected) -> String {
-    let what = match &selected.point {
-        Some(point) => at_point(query, point),
-        None => at_backup(query, &selected.backup),
-    };
     if selected.other_uids.is_empty() || query.uid.is_some() || query.id.is_some() {
-        return what;
+        return restored_data(query, selected);
     }
     format!(
-        "{what}; from the cluster with UID {}: for another cluster of this name, set its uid in spec.restore.location \
-         ({})",
-        selected.backup.cluster_uid,
+        "{}: for another cluster of this name, set its uid in spec.restore.location ({})",
+        message_with_source(query, selected),
         selected.other_uids.join(", ")
     )
+}
+
+/// The same for a spec that cannot name a UID.
+pub fn message_with_source(query: &BackupQuery, selected: &Selected) -> String {
+    let uid = &selected.backup.cluster_uid;
+    format!("{}; from the cluster with UID {uid}", restored_data(query, selected))
+}
+
+fn restored_data(query: &BackupQuery, selected: &Selected) -> String {
+    match &selected.point {
+        Some(point) => at_point(query, point),
+        None => at_backup(query, &selected.backup),
+    }
 }
 
 fn at_point(query: &BackupQuery, point: &RestorePoint) -> String {

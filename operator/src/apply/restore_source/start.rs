@@ -85,6 +85,7 @@ pub(super) async fn select(
     let volumes = EarlierCluster::find(at.caches, cluster).map(|earlier| Volumes {
         names: earlier.names(),
         can_be_taken_over: earlier.home(cluster).is_none(),
+        has_pods: !earlier.pods.is_empty(),
         uid: earlier.uid,
     });
     let facts = Facts {

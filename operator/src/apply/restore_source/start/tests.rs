@@ -34,6 +34,7 @@ struct Case {
     survey: Survey,
     record: StartRecord,
     has_volumes: bool,
+    has_pods: bool,
     secrets: Vec<&'static str>,
 }
 
@@ -51,7 +52,7 @@ fn lost() -> Case {
         attachments: Vec::new(),
     };
     let (cluster, record) = (from_value(cluster).unwrap(), StartRecord::default());
-    Case { cluster, survey, record, has_volumes: false, secrets: Vec::new() }
+    Case { cluster, survey, record, has_volumes: false, has_pods: false, secrets: Vec::new() }
 }
 
 fn selecting(selection: Selection) -> Case {
@@ -90,7 +91,7 @@ impl Case {
 
     fn waiting(self) -> Self {
         self.with(|it| {
-            it.cluster.spec.restore.as_mut().unwrap().if_no_backup = Some(IfNoBackup::Wait)
+            it.cluster.spec.restore.as_mut().unwrap().if_no_backup = Some(IfNoBackup::Wait);
         })
     }
 
@@ -123,8 +124,12 @@ impl Case {
 
     fn verdict(&self) -> String {
         let needed = secrets::needed(&self.cluster, &self.survey).into_iter();
-        let volumes =
-            Volumes { uid: "old".into(), names: "data-kv-0000".into(), can_be_taken_over: true };
+        let volumes = Volumes {
+            uid: "old".into(),
+            names: "data-kv-0000".into(),
+            can_be_taken_over: true,
+            has_pods: self.has_pods,
+        };
         let facts = Facts {
             cluster: &self.cluster,
             stores: vec!["s3://near".into(), "s3://far".into()],
@@ -188,7 +193,10 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         (selecting(Selection::Ambiguous { why: "two".into() }), "blocked", "new/SOURCE-UID"),
         (unusable(false).deleted(), "blocked", "restore-from=new/old/b1"),
         (unusable(true), "blocked", "--secrets-only"),
-        (remains(60), "blocked", "a later cluster"),
+        (remains(60), "blocked", "later data without a manifest"),
+        (remains(60).volumes(), "blocked", "later data without a manifest"),
+        (selecting(Selection::Ambiguous { why: "two".into() }).volumes(), "blocked", "SOURCE-UID"),
+        (lost().volumes().deleted().with(|it| it.has_pods = true), "blocked", "take-over=old"),
         (remains(60).annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (remains(-60), "restore", "b2"),
     ]);

@@ -22,6 +22,9 @@ const LAST_WRITES: SignedDuration = SignedDuration::from_mins(2);
 const RECOVER_SECRETS: &str =
     "run your saved recovery command with --secrets-only (docs/rebuild.md#rebuild-from-git)";
 
+const UNTIL_OWN_BACKUP: &str =
+    "in Git, and remove that once the new cluster has a backup of its own";
+
 /// All that the verdict depends on.
 pub(super) struct Facts<'a> {
     pub cluster: &'a Cluster,
@@ -41,6 +44,8 @@ pub(super) struct Volumes {
     pub uid: String,
     pub names: String,
     pub can_be_taken_over: bool,
+    /// Members that were orphaned may take writes after the final backup.
+    pub has_pods: bool,
 }
 
 pub(super) enum Verdict<'a> {
@@ -101,8 +106,7 @@ impl<'a> Facts<'a> {
         if let Some(why) = self.kept_volumes() {
             return Verdict::Blocked(why);
         }
-        let is_empty = self.survey.stores.iter().all(|store| *store == Holding::Nothing);
-        if is_empty && self.survey.selection == Selection::Nothing && !self.has_choice() {
+        if self.are_stores_empty() && !self.has_choice() {
             return self.without_data();
         }
         let selected = match self.selected() {
@@ -140,8 +144,8 @@ impl<'a> Facts<'a> {
     }
 
     fn kept_volumes(&self) -> Option<String> {
-        let Volumes { uid, names, can_be_taken_over } = self.volumes.as_ref()?;
-        if is_deleted(self.survey, uid) || self.has_choice() {
+        let Volumes { uid, names, can_be_taken_over, has_pods } = self.volumes.as_ref()?;
+        if is_deleted(self.survey, uid) && !has_pods || self.has_choice() {
             return None;
         }
         let mut parts = vec![format!(
@@ -150,15 +154,14 @@ impl<'a> Facts<'a> {
         if *can_be_taken_over {
             parts.push(format!("to continue with that data: {}", self.annotate(TAKE_OVER, uid)));
         }
-        let source = match &self.survey.selection {
-            Selection::Nothing => None,
-            Selection::Found(selected) => Some(&selected.backup.cluster_uid),
-            _ => Some(uid),
-        };
-        parts.push(source.map_or_else(
-            || self.how_to_start_empty(),
-            |source| format!("to restore the backups instead: {}", self.choose(source)),
-        ));
+        // A choice ends every other doubt too, so those must be named here.
+        parts.push(match self.selected() {
+            Ok(Selected { backup, .. }) => self.later_remains(backup).unwrap_or_else(|| {
+                format!("to restore the backups instead: {}", self.choose(&backup.cluster_uid))
+            }),
+            Err(_) if self.are_stores_empty() => self.how_to_start_empty(),
+            Err(why) => why,
+        });
         Some(parts.join("; "))
     }
 
@@ -192,7 +195,7 @@ impl<'a> Facts<'a> {
         if backup.is_unread {
             return format!(
                 "backup {id} may be intact, but cannot be read: {why}; if its key is missing, {RECOVER_SECRETS}; if it \
-                 is not encrypted, set spec.restore.keySecret to \"\" for this restore"
+                 is not encrypted, set spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}"
             );
         }
         let advice = previous.map_or_else(
@@ -202,13 +205,13 @@ impl<'a> Facts<'a> {
         format!("backup {id} is damaged: {why}; {advice}")
     }
 
-    /// The selection knows only clusters that have a manifest, so it would silently go back to an earlier one.
+    /// The selection knows only backups that have a manifest, so it would silently go back to earlier data.
     fn later_remains(&self, backup: &StoredBackup) -> Option<String> {
         let later = self.survey.clusters.iter().find(|it| it.remains > Some(backup.start_time))?;
         (!self.has_choice()).then(|| {
             format!(
-                "a later cluster of this name ({}) has left data, but no backup with a manifest: copy the missing \
-                 files back into the store; to restore the cluster before it: {}",
+                "the cluster with UID {} has left later data without a manifest: copy the missing files back into the \
+                 store; to restore the data before it: {}",
                 later.uid,
                 self.choose(&backup.cluster_uid)
             )
@@ -227,7 +230,7 @@ impl<'a> Facts<'a> {
             (Some(_), false) => {
                 return Some(format!(
                     "backup {id} is not encrypted, although the spec names a key: if you trust it, set \
-                     spec.restore.keySecret to \"\" for this restore"
+                     spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}"
                 ));
             }
             (key, _) => key.filter(|_| !self.has_key).map(|key| key.name),
@@ -261,6 +264,11 @@ impl<'a> Facts<'a> {
         );
         let left = STOPPED_AFTER.saturating_sub(silence).unsigned_abs();
         Some(Verdict::AwaitSilence { left, why })
+    }
+
+    fn are_stores_empty(&self) -> bool {
+        self.survey.stores.iter().all(|store| *store == Holding::Nothing)
+            && self.survey.selection == Selection::Nothing
     }
 
     fn has_choice(&self) -> bool {
