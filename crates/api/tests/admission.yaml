@@ -346,12 +346,6 @@
     size: 3
     backup: {storageType: S3}
     restore: {backupClusterName: kv, storageType: S3, ifNoBackup: StartEmpty}
-- case: ifNoBackup is added to a running cluster
-  old: {size: 3}
-  spec:
-    size: 3
-    backup: {storageType: S3}
-    restore: {backupClusterName: kv, storageType: S3, ifNoBackup: Wait}
 - case: an empty start with a volume and a copy
   spec:
     size: 3

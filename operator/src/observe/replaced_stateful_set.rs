@@ -32,7 +32,7 @@ pub async fn problem(
     }
     Ok(find(client, current).await?.map(|found| SpecProblem {
         condition: condition::DEGRADED,
-        reason: reason::WAITING,
+        reason: reason::NAME_CLASH,
         message: format!(
             "{found}, so this cluster does not start empty; to move that data, set spec.adopt (docs/move.md); to start \
              without it, delete the StatefulSet and its PersistentVolumeClaims, or remove the annotation {key}"

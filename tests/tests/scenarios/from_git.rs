@@ -13,11 +13,14 @@ use self::site::{Site, has};
 use crate::data::lose;
 use crate::name_clash::wait_for_event;
 
+/// With an escrow recipient, the operator generates the backup key.
+const ESCROW: &str = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+
 #[tokio::test]
 async fn one_manifest_starts_empty_and_then_survives_three_losses() -> Result<()> {
     Sandbox::run("from-git", async |sandbox| {
         let site = Site::new(sandbox).await?;
-        let encrypted = [("backup.encryption", json!({}))];
+        let encrypted = [("backup.encryption", json!({"escrow": [ESCROW]}))];
         let first = site.apply("kv", &encrypted).await?;
         wait_for_event(sandbox, "StartingEmpty", site.bucket.name()).await?;
         let keys = site.write(&first).await?;
@@ -69,7 +72,7 @@ async fn nothing_starts_or_is_generated_unless_every_store_is_known_to_be_empty(
                 (field, value),
                 ("TLS", json!({"auto": {}})),
                 ("auth", json!({"enabled": true})),
-                ("backup.encryption", json!({})),
+                ("backup.encryption", json!({"escrow": [ESCROW]})),
             ];
             waiting.push((site.apply(name, &changes).await?, words));
         }
