@@ -52,10 +52,11 @@ pub async fn ask(
 
     let mut old = ask_all(&named, &name.namespace, access).await;
     old.retain(has_data);
-    // Before the adoption, a list of own members is that of another etcd cluster.
-    let list = match etcd.list.filter(|(list, _)| Some(list.cluster_id) == known) {
-        Some(list) => Some(list),
-        None => read_list(&old, newest).await,
+    let is_recovering = cluster.status.as_ref().is_some_and(|status| status.restore.is_some());
+    let list = match etcd.list {
+        Some(own) if Some(own.0.cluster_id) == known => Some(own),
+        // Only the first member of a recovery rightly has another cluster ID.
+        other => read_list(&old, newest).await.or(other.filter(|_| is_recovering)),
     };
     if let Some((list, _)) = &list {
         let answering: BTreeSet<MemberId> = old.iter().filter_map(OldMemberAnswer::id).collect();
