@@ -48,6 +48,7 @@ mod edits;
 mod faults;
 mod from_git;
 pub mod generate;
+mod known_modes;
 mod modes;
 mod objects;
 mod plan;

@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use tests::localkube::layout::STORAGE_CLASS;
 
 use super::{
-    modes::{PlainAccess, Tls, class_of},
+    known_modes::PlainAccess,
+    modes::{Tls, class_of},
     objects::{CLUSTER, NAME, set},
     settle::{POLL, STUCK},
     setup::storage,

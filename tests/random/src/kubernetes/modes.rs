@@ -20,6 +20,7 @@ use serde_json::Value;
 
 use super::{
     client,
+    known_modes::{Modes, PlainAccess},
     objects::{CLAIM, items},
     view::View,
     world::World,
@@ -58,25 +59,6 @@ impl Tls {
             _ => None,
         }
     }
-}
-
-/// Whether members may serve plain clients.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub enum PlainAccess {
-    #[default]
-    Open,
-    Closed,
-    /// The tester has set the annotation, and no member has followed yet.
-    Approved,
-}
-
-/// What the tester remembers about one Cluster.
-#[derive(Default)]
-pub struct Modes {
-    uid: String,
-    pub plain_access: PlainAccess,
-    /// The field of the last accepted edit, and its value before that.
-    pub last_edit: Option<(&'static str, Value)>,
 }
 
 /// The name of a member's PVC.

@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::{
-    modes::PlainAccess,
+    known_modes::PlainAccess,
     objects::{BACKUP, RESTORE, text},
     world::{Checkpoint, Work, World},
 };

@@ -14,7 +14,7 @@ use tests::scenario::Sandbox;
 
 use super::{
     client,
-    modes::Modes,
+    known_modes::Modes,
     objects::{CLUSTER, NAME, Objects, text},
     plan::Store,
     site::Site,
