@@ -9,7 +9,7 @@ kind: Cluster
 metadata:
   name: kv
   annotations:
-    # Argo CD prunes in the foreground, which prevents the final backup.
+    # Argo CD prunes in the foreground, which can prevent the final backup.
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   size: 3
