@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::from_git::Manifests;
 use crate::bench::backup::data;
 use crate::bench::baseline;
-use crate::bench::figure::{Figure, kib, median};
+use crate::bench::figure::{Figure, kib};
 use crate::bench::kubernetes::deploy_operator;
 use crate::cluster::escrow::{Escrow, Rebuild};
 use crate::cluster::{
@@ -72,8 +72,8 @@ async fn lose(
             .push(progress.step("rebuild it from Git", Duration::from_secs(20), rebuilding).await?);
     }
     Ok(vec![
-        Figure::new("from Git to the first put", "s", Some(1.25 * median(&took)), from_git)
-            .beside("the rebuild command", took.clone()),
+        Figure::ratio("from Git / the rebuild command", 1.25, &from_git, &took),
+        Figure::new("from Git to the first put", "s", None, from_git),
         Figure::new("from the command to the first put", "s", Some(45.0), took)
             .beside(baseline::STATIC_PODS, vec![empty_etcd]),
         Figure::new("the spec and the Secrets in a backup", "KiB", Some(32.0), vec![kib(attached)]),
