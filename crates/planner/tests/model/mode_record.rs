@@ -74,14 +74,14 @@ impl View {
         volumes.chain(self.pods.iter().map(|(&number, pod)| (number, pod.mode))).collect()
     }
 
-    /// What the planner is told.
+    /// The planner's input.
     pub(crate) fn modes(&self) -> Modes {
         let Some(record) = self.status.modes else { return Modes::default() };
         let (members, new) = (self.member_modes(), self.new_mode());
         let class = self.spec.mode.class;
-        let told = |mode: Mode| internal::Mode { tls: mode.tls, storage: storage(mode.class) };
+        let input = |mode: Mode| internal::Mode { tls: mode.tls, storage: storage(mode.class) };
         Modes {
-            members: members.into_iter().map(|(number, mode)| (number, told(mode))).collect(),
+            members: members.into_iter().map(|(number, mode)| (number, input(mode))).collect(),
             wanted_tls: (new.tls == record.tls.new).then_some(new.tls),
             wanted_storage: (class.is_some() || !record.has_volumes).then(|| storage(class)),
         }

@@ -67,14 +67,14 @@ async fn missing_certificates_are_reported_and_do_not_stop_plain_members() {
 /// The problem with such a server certificate, if etcd's only user is root.
 fn gateway_problem(common_name: &str, purpose: Purpose) -> Option<String> {
     let now = clock::now();
-    let authority = new_authority("a user", now);
+    let ca = new_authority("a user", now);
     let names = ["*.orders.shop.svc"];
     let request = CertificateRequest { common_name: common_name.into(), ..leaf(&names, purpose) };
-    let pair = request.sign(&authority, now).unwrap();
+    let pair = request.sign(&ca, now).unwrap();
     let server = SecretContent {
         secret: "servers".into(),
         keys: CUSTOMARY,
-        authorities: authority.certificate,
+        authorities: ca.certificate,
         certificate: pair.certificate,
         key: pair.key,
     };
