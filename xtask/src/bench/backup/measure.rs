@@ -35,7 +35,7 @@ pub(super) struct Filling<'a> {
 const BUCKET: &str = "bench";
 /// The folder of the measured backup in the bucket.
 const WHOLE: &str = "whole";
-const LIST_LIMIT: Duration = Duration::from_mins(1);
+const LIMIT: Duration = Duration::from_mins(5);
 
 struct Bench<'a> {
     programs: &'a Programs,
@@ -71,14 +71,15 @@ pub(super) async fn all(
         let latencies = Box::pin(bench.latencies(options, progress)).await?;
         return Ok(of_puts(&latencies));
     }
-    let theirs = Box::pin(bench.theirs(progress)).await?;
-    let stages = Box::pin(bench.stages(progress)).await?;
-    let mut whole = Vec::new();
+    let (mut theirs, mut whole) = (Vec::new(), Vec::new());
+    // They take turns, so that a change of the machine's speed affects both.
     for _ in 0..options.runs {
+        theirs.push(Box::pin(bench.theirs(progress)).await?);
         let ours = progress.step("the whole backup", Duration::from_secs(15), bench.ours());
         whole.push(ours.await?);
     }
     let stored = bench.stored().await?;
+    let stages = Box::pin(bench.stages(progress)).await?;
     let mut latencies = None;
     if options.only.is_none() {
         latencies = Some(Box::pin(bench.latencies(options, progress)).await?);
@@ -135,11 +136,12 @@ impl Bench<'_> {
         let step = async |name: &str, seconds, mut what: Command| {
             progress.step(name, Duration::from_secs(seconds), cost::measure(&mut what)).await
         };
+        self.reset().await?;
         let mut save = command(Version::V3_6.program("etcdctl"));
         save.args(["--endpoints", self.url(), "snapshot", "save"]).arg(self.raw());
         let save = step("etcdctl snapshot save", 12, save).await?;
         let mut gzip = command("gzip");
-        gzip.args(["-6", "--keep"]).arg(self.raw());
+        gzip.args(["-6", "--keep", "--force"]).arg(self.raw());
         let gzip = step("gzip -6", 50, gzip).await?;
         let mut rclone = command("rclone");
         rclone.args(["copyto"]).arg(self.packed()).arg(format!(":s3:{BUCKET}/theirs.db.gz"));
@@ -172,10 +174,16 @@ impl Bench<'_> {
         format!("s3://{BUCKET}/{folder}?endpoint={}", self.s3.endpoint())
     }
 
-    async fn ours(&self) -> Result<Cost> {
-        // The server keeps backups in memory, so earlier ones would change the measurement.
+    /// Earlier backups would change a measurement: the server keeps them in memory, and the disk may still be writing.
+    async fn reset(&self) -> Result<()> {
         self.s3.remove_bucket(BUCKET).await;
         self.s3.create_bucket(BUCKET).await;
+        run(&mut command("sync"), LIMIT).await?;
+        Ok(())
+    }
+
+    async fn ours(&self) -> Result<Cost> {
+        self.reset().await?;
         cost::measure(&mut self.once(command(&self.programs.sidecar), WHOLE)).await
     }
 
@@ -183,7 +191,7 @@ impl Bench<'_> {
     async fn stored(&self) -> Result<f64> {
         let mut list = command(&self.programs.sidecar);
         list.args(["list", "--json", "--store", &self.store(WHOLE)]).envs(self.s3.environment());
-        let listed: serde_json::Value = serde_json::from_str(&run(&mut list, LIST_LIMIT).await?)?;
+        let listed: serde_json::Value = serde_json::from_str(&run(&mut list, LIMIT).await?)?;
         let size = listed.pointer("/0/storedSize").and_then(serde_json::Value::as_f64);
         size.with_context(|| format!("the list names no size: {listed}"))
     }
@@ -207,24 +215,26 @@ impl Bench<'_> {
 
 fn figures(
     bench: &Bench<'_>,
-    theirs: &Theirs,
+    theirs: &[Theirs],
     stages: &Stages,
     ours: &Ours,
 ) -> Result<Vec<Figure>> {
     let one = |name, unit, goal, value| Figure::new(name, unit, goal, vec![value]);
-    let by_hand = theirs.save.seconds + theirs.gzip.seconds + theirs.upload.seconds;
+    let of_theirs = |value: &dyn Fn(&Theirs) -> f64| theirs.iter().map(value).collect::<Vec<_>>();
+    let by_hand = of_theirs(&|run| run.save.seconds + run.gzip.seconds + run.upload.seconds);
     let Ours { whole, stored, latencies, idle } = ours;
     let (packed, raw) = (bytes(&bench.packed())?, bytes(&bench.raw())?);
     let of_each = |value: &dyn Fn(&Cost) -> f64| whole.iter().map(value).collect::<Vec<_>>();
     let by_gigabyte = |cost: &Cost| cost.processor * 1e9 / raw;
     let mut figures = vec![
+        one("the database", "GB", None, raw / 1e9),
         Figure::new("the whole backup", "s", None, of_each(&|cost| cost.seconds))
-            .beside("etcdctl snapshot save + gzip -6 + rclone", vec![by_hand]),
-        Figure::new(
+            .beside("etcdctl snapshot save + gzip -6 + rclone", by_hand.clone()),
+        Figure::ratio(
             "by the same, one after the other",
-            "×",
-            Some(0.2),
-            of_each(&|cost| cost.seconds / by_hand),
+            0.2,
+            &of_each(&|cost| cost.seconds),
+            &by_hand,
         ),
         Figure::new(
             "by its slowest stage alone",
@@ -233,10 +243,10 @@ fn figures(
             of_each(&|cost| cost.seconds / stages.slowest()),
         ),
         Figure::new("processor, for each GB", "s", Some(12.5), of_each(&by_gigabyte))
-            .beside("gzip -6", vec![by_gigabyte(&theirs.gzip)]),
-        one("etcdctl snapshot save", "s", None, theirs.save.seconds),
-        one("gzip -6", "s", None, theirs.gzip.seconds),
-        one("rclone copyto", "s", None, theirs.upload.seconds),
+            .beside("gzip -6", of_theirs(&|run| by_gigabyte(&run.gzip))),
+        Figure::new("etcdctl snapshot save", "s", None, of_theirs(&|run| run.save.seconds)),
+        Figure::new("gzip -6", "s", None, of_theirs(&|run| run.gzip.seconds)),
+        Figure::new("rclone copyto", "s", None, of_theirs(&|run| run.upload.seconds)),
         one("our stage: stream", "s", None, stages.stream.seconds),
         one("our stage: check", "s", None, stages.check.seconds),
         one("our stage: gzip", "s", None, stages.gzip.seconds),

@@ -151,19 +151,20 @@ fn figures(rounds: &[Round], size: u64, backup_mib: f64) -> Vec<Figure> {
     let memory = if gigabytes < 2.0 { 64.0 } else { 128.0 };
     vec![
         Figure::new("the database", "GB", None, vec![gigabytes]),
-        each("a restore from a folder", "s", None, &|it| it.folder.seconds),
+        each("a restore from a folder", "s", None, &|it| it.folder.seconds).beside(
+            "etcdutl snapshot restore",
+            rounds.iter().map(|it| it.etcdutl.seconds).collect(),
+        ),
         each("  for each GB", "s", None, &|it| it.folder.seconds / gigabytes),
         each("  CPU time for each GB", "s", None, &|it| it.folder.processor / gigabytes),
-        each("  relative to etcdutl snapshot restore of the file", "×", Some(0.9), &|it| {
+        each("  relative to etcdutl (goal 0.45 with SHA instructions)", "×", Some(0.65), &|it| {
             it.folder.seconds / it.etcdutl.seconds
         }),
         each("  relative to verify", "×", Some(1.25), &|it| it.folder.seconds / it.verify.seconds),
-        each("from a bucket, relative to etcdutl", "×", None, &|it| {
-            it.bucket.seconds / it.etcdutl.seconds
-        }),
-        each("with a change log of a tenth, relative to none", "×", Some(1.6), &|it| {
-            it.with_log.seconds / it.folder.seconds
-        }),
+        each("from a bucket", "s", None, &|it| it.bucket.seconds),
+        each("  relative to etcdutl", "×", None, &|it| it.bucket.seconds / it.etcdutl.seconds),
+        each("from a folder, with a change log of a tenth", "s", None, &|it| it.with_log.seconds),
+        each("  relative to none", "×", Some(1.6), &|it| it.with_log.seconds / it.folder.seconds),
         each("disk space beyond the database", "MiB", Some(128.0), &|it| mib(it.disk) - mib(size)),
         each("peak memory, with child processes", "MiB", Some(memory), &peak),
         each("  with the change log", "MiB", None, &|it| it.with_log.peak_mib),
