@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use tests::localkube::workspace;
 
+use crate::manifests::fields::anchor;
+
 /// Its tests name pages that do not exist.
 const MADE_UP: &str = "xtask/src/test/sources.rs";
 
@@ -37,12 +39,6 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 /// The lines outside blocks of code.
 fn prose(page: &str) -> impl Iterator<Item = &str> {
     page.split("```").step_by(2).flat_map(str::lines)
-}
-
-/// As GitHub makes it.
-fn anchor(heading: &str) -> String {
-    let heading = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
-    heading.chars().filter(|it| it.is_alphanumeric() || "-_".contains(*it)).collect()
 }
 
 fn leads_somewhere(folder: &Path, from: &Path, link: &str) -> bool {

@@ -6,6 +6,7 @@
 //! registry there.
 
 mod chart;
+pub(crate) mod fields;
 mod files;
 mod kustomize;
 mod metrics;
@@ -55,7 +56,7 @@ pub(crate) fn run(check: bool) -> Result<()> {
     write_or_compare(&deploy, chart::files(&deploy)?, check)?;
     write_or_compare(
         &docs(),
-        vec![(reference::FIELDS, reference::fields()?), (routes::PAGE, routes::page()?)],
+        vec![(fields::PAGE, fields::page()?), (routes::PAGE, routes::page()?)],
         check,
     )
 }
