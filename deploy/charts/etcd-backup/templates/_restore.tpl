@@ -1,7 +1,8 @@
 {{- /*
 The steps of a restore, for the notes, for the manual (`cargo xtask manifests`), and for `kubectl etcd restore`, which
 replaces `--at latest` by a revision. The text is Markdown. Each command is one line that begins with five spaces, and
-tests run those lines.
+tests run those lines. The manual replaces the first two paragraphs by a link to docs/kubeadm.md#before-you-start, so
+change that section together with them.
 */}}
 {{- define "etcd-backup.restoreSteps" -}}
 {{- $s := include "etcd-backup.settings" . | fromJson }}
@@ -17,8 +18,10 @@ Mount the store's volume at the same path as in the pod.
 {{- with $s.copy.store }}
 If that store is lost, use the second one, with its own credentials: {{ include "etcd-backup.shellWord" . }}
 {{- end }}
-Use one shell on each machine, and do not go on after a command has failed. If etcd still runs, what it accepts after the
-download is not restored.
+
+Use one shell on each machine, and stop if a command fails. If etcd still runs, the writes that it accepts after you
+download the backup are not restored.
+
 {{ if eq $s.preset "kubeadm" }}{{ include "etcd-backup.restoreKubeadm" $s }}
 {{- else if eq $s.preset "talos" }}{{ include "etcd-backup.restoreTalos" $s }}
 {{- else if eq $s.preset "none" }}{{ include "etcd-backup.restoreFile" $s }}
