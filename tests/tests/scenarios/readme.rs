@@ -8,9 +8,44 @@ use crate::shell::{Shell, commands};
 const README: &str = include_str!("../../../README.md");
 const QUICKSTART: &str = include_str!("../../../docs/quickstart.md");
 const INSTALL: &str = include_str!("../../../deploy/install.yaml");
+const EXAMPLE: &str = include_str!("../../../deploy/examples/cluster.yaml");
+
+const RECOVERED_KEYS: &str = "farewell\ngoodbye\ngreeting\nhello\n";
+
+/// The language and the text of each code block.
+fn blocks(page: &str) -> impl Iterator<Item = (&str, &str)> {
+    let blocks = page.split("```").skip(1).step_by(2);
+    blocks.map(|block| block.split_once('\n').unwrap_or(("", block)))
+}
+
+/// The README's Cluster, and the commands and output that follow it in the same section.
+fn first_cluster() -> Result<(&'static str, String)> {
+    let section = README.split("\n## ").find(|it| it.starts_with("A first cluster\n"));
+    let section = section.context("the README has no first cluster")?;
+    let mut shown = blocks(section).skip_while(|(language, _)| *language != "yaml");
+    let (_, manifest) = shown.next().context("the README shows no Cluster")?;
+    Ok((manifest, shown.map(|(_, text)| text).collect()))
+}
+
+/// Checks that the README shows the manifest that it applies, and that running the quickstart also runs the README.
+fn check_first_cluster() -> Result<()> {
+    let (manifest, session) = first_cluster()?;
+    let applied = EXAMPLE.lines().skip_while(|line| line.starts_with('#'));
+    ensure!(manifest.lines().eq(applied), "the README's Cluster differs from cluster.yaml");
+    let apply = "$ kubectl apply -f deploy/examples/cluster.yaml\n";
+    ensure!(session.starts_with(apply), "the README does not apply cluster.yaml");
+    ensure!(session.ends_with(RECOVERED_KEYS), "the README does not show the recovered keys");
+
+    let quickstart: String = blocks(QUICKSTART).map(|(_, text)| text).collect();
+    let mut tested = quickstart.lines();
+    for line in session.lines() {
+        ensure!(tested.next() == Some(line), "the quickstart differs from the README at: {line}");
+    }
+    Ok(())
+}
 
 /// Lines that build images are left out. The shared operator is deployed already, so its manifests are only checked.
-/// The quickstart begins with the same session, so its scenario creates the cluster for both pages.
+/// The quickstart begins with the same session, so its scenario loses and recovers one cluster for both pages.
 #[tokio::test]
 async fn the_readme_installs_the_operator_and_begins_the_quickstart() -> Result<()> {
     Sandbox::run("readme", async |sandbox| {
@@ -25,24 +60,25 @@ async fn the_readme_installs_the_operator_and_begins_the_quickstart() -> Result<
                 ensure!(INSTALL.contains(&named), "install.yaml has another image than {line}");
             }
         }
-        let session = README.split("```console\n").nth(1).and_then(|it| it.split("```").next());
-        let session = session.context("the README shows no output")?;
-        ensure!(QUICKSTART.contains(session), "the quickstart does not run the README's session");
-        Ok(())
+        check_first_cluster()
     })
     .await
 }
 
+/// With `--nocapture`, it prints each command and its output, which you can paste into both pages.
 #[tokio::test]
 async fn a_cluster_is_lost_and_comes_back_as_the_quickstart_shows() -> Result<()> {
     Sandbox::run("quickstart", async |sandbox| {
         let shell = Shell::new(sandbox).await?;
-        ensure!(QUICKSTART.contains("farewell\ngoodbye\ngreeting\nhello\n"), "nothing is read");
-        for block in QUICKSTART.split("```").skip(1).step_by(2) {
-            match block.split_once('\n') {
-                Some(("console", session)) => shell.replay(sandbox, session).await?,
-                Some(("sh", script)) => drop(shell.run(script).await?),
-                _ => bail!("the quickstart has a block that cannot be run: {block}"),
+        ensure!(QUICKSTART.contains(RECOVERED_KEYS), "nothing is read");
+        for (language, text) in blocks(QUICKSTART) {
+            match language {
+                "console" => shell.replay(sandbox, text).await?,
+                "sh" => {
+                    let output = shell.run(text).await?;
+                    sandbox.say(&format!("$ {text}{output}"));
+                }
+                _ => bail!("the quickstart has a block that cannot be run: {text}"),
             }
         }
         Ok(())
