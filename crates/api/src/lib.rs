@@ -3,8 +3,10 @@
 //! The types need only serde. The feature `crd` adds the root types with their schemas and validation rules, which
 //! need the derive macros of the Kubernetes client; only the operator and xtask use it.
 //!
-//! Labels, ports, condition types and object names are defined here once for all programs. This crate makes no
-//! decisions and no calls.
+//! Labels, ports, condition types and object names are defined here once for all programs. So are the decisions on
+//! which they must agree: which backup a restore means ([`selection`]), whether a recovery would work ([`proof`] and
+//! the judge in `internal`), and whether etcd has gone back. These are pure functions: the crate does no I/O and reads
+//! no clock.
 
 mod compat;
 
