@@ -7,15 +7,10 @@ pub mod backup_age;
 pub(crate) mod facts;
 pub(crate) mod gap;
 pub(crate) mod rules;
+pub(crate) mod timing;
 
-use jiff::SignedDuration;
-
-pub use crate::compat::{Proof, prove};
+pub use crate::compat::proof::{Proof, prove};
 pub use facts::{Facts, Reported};
 pub use gap::{Gap, Rule};
 pub use rules::{unsaved_users, v2_keys_message};
-
-/// How long to wait after this many repairs in a row. Each extra backup pushes an older one out of `maxBackups`.
-pub fn pause_after(repairs: u32) -> SignedDuration {
-    SignedDuration::from_mins(5 << (repairs.clamp(1, 7) - 1))
-}
+pub use timing::pause_after;

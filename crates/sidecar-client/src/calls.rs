@@ -253,17 +253,8 @@ impl SidecarClient {
         self.live_with(from, revision, &format!("leader={of_leader}")).await
     }
 
-    /// Like [`Self::live`], from one of [`Self::live_members`].
-    pub async fn live_of<T: DeserializeOwned>(
-        &self,
-        from: &[u8],
-        revision: u64,
-        member: &NamedMember,
-    ) -> Result<T, SidecarError> {
-        self.live_of_before(from, None, revision, member).await
-    }
-
-    /// Like [`Self::live_of`], but only keys before `until`. A sidecar of an earlier release ignores that bound.
+    /// Like [`Self::live`], from one of [`Self::live_members`], and only keys before `until`. A sidecar of an earlier
+    /// release ignores that bound.
     pub async fn live_of_before<T: DeserializeOwned>(
         &self,
         from: &[u8],

@@ -5,15 +5,13 @@
 
 #![allow(clippy::doc_markdown, reason = "kubectl explain prints the documentation as it is")]
 
-#[cfg(feature = "crd")]
-mod cluster;
 pub mod legacy;
 mod modes;
 mod records;
-mod status;
+pub(crate) mod status;
 
 #[cfg(feature = "crd")]
-pub use cluster::Cluster;
+pub use crate::compat::cluster::Cluster;
 pub use modes::{MemberModes, TlsMode};
 pub use records::{
     BackupFailure, CredentialsRecord, DroppedChanges, LaterRecord, Records, RestoredInPlace,

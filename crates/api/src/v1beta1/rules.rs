@@ -17,6 +17,7 @@ mod restore;
 mod rule;
 mod service;
 mod storage;
+mod superseded;
 mod tls;
 
 pub(crate) use self::backup::*;
@@ -26,6 +27,7 @@ pub(crate) use self::restore::*;
 use self::rule::Rule;
 pub(crate) use self::service::*;
 pub(crate) use self::storage::*;
+pub(crate) use self::superseded::*;
 pub(crate) use self::tls::*;
 
 /// The rules at the root of today's CRD. Only these may name fields that the exhaustive types lack.

@@ -29,17 +29,6 @@ pub(crate) const TLS: [Rule; 4] = [
     },
 ];
 
-/// Only for the CRD of the exhaustive types, which lacks `plainClients`.
-pub(crate) const TLS_STAYS: Rule = Rule {
-    rule: "!has(oldSelf.status) || !has(oldSelf.status.nextMember) || \
-           oldSelf.status.nextMember == 0 || \
-           (has(self.spec.TLS) == has(oldSelf.spec.TLS) && \
-           (!has(self.spec.TLS) || self.spec.TLS == oldSelf.spec.TLS))",
-    message: "TLS cannot be turned on or off, or be changed, once the cluster has members: revert the change; to \
-              replace certificates, update the same Secrets; for other TLS settings, restore a backup into a new \
-              cluster with spec.restore",
-};
-
 pub(crate) const SECRET_NAME: [Rule; 1] = [Rule {
     rule: "!format.dns1123Subdomain().validate(self).hasValue()",
     message: "must be the name of a Secret in the cluster's namespace, such as etcd-peer-tls",

@@ -5,7 +5,7 @@ use kube::Resource;
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::status::ClusterStatus;
+use crate::current::status::ClusterStatus;
 use crate::v1beta1::{self, ClusterSpec};
 
 /// An etcd cluster.
