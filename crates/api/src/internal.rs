@@ -5,11 +5,15 @@ pub(crate) mod checks;
 mod judge;
 mod limits;
 mod progress;
+pub(crate) mod report;
 pub mod survey;
 
-pub use crate::proof::rules::in_evidence as gaps_in_evidence;
+pub use crate::proof::rules::{
+    in_evidence as gaps_in_evidence, in_stores as gaps_in_stores, unsaved_users,
+};
 pub use case::{Case, Members, Writer};
 pub use checks::{Check, Checks, Finding};
-pub use judge::{Verdict, checks_of, judge};
+pub use judge::{Verdict, judge};
 pub use limits::{ATTEMPTS, LOG_DELAY, recent_loss, refuses_any_write};
 pub use progress::{Progress, Setback};
+pub use report::{CheckResults, Report, StoreState};

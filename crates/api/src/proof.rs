@@ -9,8 +9,8 @@ pub(crate) mod gap;
 pub(crate) mod rules;
 pub(crate) mod timing;
 
-pub use crate::compat::proof::{Proof, prove};
+pub use crate::compat::proof::{Proof, prove, unsaved_users};
 pub use facts::{Facts, Reported};
 pub use gap::{Gap, Rule};
-pub use rules::{unsaved_users, v2_keys_message};
+pub use rules::v2_keys_message;
 pub use timing::pause_after;

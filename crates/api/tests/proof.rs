@@ -3,7 +3,7 @@
 #![cfg(test)]
 
 use api::evidence::{Evidence, MissingSecret, Plan, StoreCheck};
-use api::proof::{Facts, Gap, Reported, Rule, pause_after, prove};
+use api::proof::{Facts, Gap, Reported, Rule, pause_after, prove, unsaved_users};
 use api::sidecar::{ApiError, SidecarStatus};
 use jiff::Timestamp;
 use proptest::prelude::*;
@@ -141,6 +141,14 @@ fn a_key_that_is_in_the_file_but_not_loaded_asks_for_a_restart() {
     let case = Case { status: serde_json::from_value(status).unwrap(), ..Case::default() };
     let ApiError { reason, message } = case.gaps(0).remove(0).problem;
     assert!(reason == "KeyMissing" && message.contains("restart"), "{message}");
+}
+
+#[test]
+fn the_evidence_alone_shows_unsaved_users() {
+    let mut case = Case::healthy();
+    assert_eq!(unsaved_users(case.evidence()), None);
+    case.evidence().users_changed = Some(second(0));
+    assert_eq!(unsaved_users(case.evidence()).unwrap().due, Some(second(420)));
 }
 
 #[test]

@@ -210,7 +210,7 @@ impl DrillRunner<'_> {
         let cluster_id = self.current.cluster.status.as_ref()?.cluster_id.as_deref();
         let id = match store {
             FIRST => &status.recent_backup.as_ref()?.id,
-            _ => status.protection.as_ref()?.copy.as_ref()?.backups.as_ref()?.first()?,
+            _ => status.copied_backups()?.first()?,
         };
         let stored = self.backups.seen.backups.as_ref()?.backups.iter().find(|it| it.id == *id)?;
         let number = crate::record::restore::number;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use api::current::ClusterStatus;
-use api::internal::{Progress, gaps_in_evidence};
+use api::internal::{Progress, Report, StoreState, gaps_in_evidence};
 use api::proof::{Facts, Rule, pause_after};
-use api::sidecar::{BackupOrder, SidecarStatus, StoredBackup};
+use api::sidecar::{BackupOrder, StoredBackup};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::apply::sidecar::BackupContext;
@@ -67,25 +67,24 @@ pub async fn back_up(
 ///
 /// `status` was written before the revision `live` was read, so its backup cannot be ahead for another reason.
 fn after_revert(
-    report: &SidecarStatus,
+    report: &Report,
     facts: &Facts,
     status: &ClusterStatus,
     live: Option<i64>,
 ) -> Option<String> {
-    let protection = report.protection.as_ref()?;
     let recent = status.backup_service_status.as_ref()?.recent_backup.as_ref()?;
     // A log that notices it while it reconnects takes its own backup.
     let is_left_to_log =
         report.log.as_ref().is_some_and(|log| log.problem.is_some() || report.running.is_some());
     let is_unnoticed =
-        protection.evidence.is_some() && protection.diverged.is_none() && !is_left_to_log;
+        report.store != StoreState::NotReported && report.diverged.is_none() && !is_left_to_log;
     Progress::at(live?).gone_back_from(Progress::at(recent.revision))?;
     let is_due = is_unnoticed && !facts.is_down && !facts.is_suspended;
     is_due.then(|| format!("{PREFIX}below-{}", recent.revision))
 }
 
 /// The same for a failure from before the sidecar's restart, unless the sidecar is about to try by itself.
-fn after_restart(report: &SidecarStatus, facts: &Facts, status: &ClusterStatus) -> Option<String> {
+fn after_restart(report: &Report, facts: &Facts, status: &ClusterStatus) -> Option<String> {
     let mut status = status.clone();
     failure::forget_refuted(&mut status, report);
     let since = failure::unrefuted(&status)?.since;
@@ -95,19 +94,13 @@ fn after_restart(report: &SidecarStatus, facts: &Facts, status: &ClusterStatus) 
 }
 
 /// How the IDs of the orders begin, if a backup is due.
-fn due(
-    report: &SidecarStatus,
-    facts: &Facts,
-    stored: &[StoredBackup],
-    now: Timestamp,
-) -> Option<String> {
+fn due(report: &Report, facts: &Facts, stored: &[StoredBackup], now: Timestamp) -> Option<String> {
     let repairable = |facts: &Facts| {
         let gaps = gaps_in_evidence(report, facts, false, now);
         gaps.into_iter().find(|gap| gap.needs_backup && gap.rule != Rule::Attachments)
     };
     let gap = repairable(facts)?;
-    let protection = report.protection.as_ref()?;
-    let check = protection.evidence.as_ref()?.store.as_ref()?;
+    let check = report.store.check()?;
     let is_left_to_sidecar = report.running.is_some()
         || check.is_outdated
         || check.plan.is_none()
@@ -116,7 +109,7 @@ fn due(
         stored.iter().filter(|it| it.request.as_ref().is_some_and(|id| id.starts_with(PREFIX)));
     let is_too_soon = repairs.any(|it| now.duration_since(it.finish_time) < pause_after(1));
     let reported = gap.due?;
-    let is_due = if protection.diverged.is_some() {
+    let is_due = if report.diverged.is_some() {
         // Only the first backup of the restored cluster ends a divergence. A change log orders that itself.
         let is_under_way = report.running.is_some() || check.is_outdated;
         gap.rule == Rule::History && report.log.is_none() && !is_under_way

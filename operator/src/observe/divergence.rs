@@ -68,7 +68,7 @@ pub fn narrow(
 /// Until the sidecar has listed the store, the condition counts.
 fn divergence<'a>(current: &'a ClusterState, seen: &'a SidecarReport) -> Option<&'a str> {
     if let Some(report) = seen.status.as_ref().filter(|it| !it.unlisted) {
-        return Some(&report.protection.as_ref()?.diverged.as_ref()?.message);
+        return Some(&report.diverged.as_ref()?.message);
     }
     let mut conditions = current.cluster.status.as_ref()?.conditions.iter();
     Some(&conditions.find(|it| it.reason == reason::HISTORY_DIVERGED)?.message)

@@ -1,6 +1,5 @@
 //! Whether backups are known to fail because of the first store.
 
-use api::current::legacy;
 use api::internal::{ATTEMPTS, refuses_any_write};
 
 use crate::sidecar::watch::SidecarReport;
@@ -10,13 +9,8 @@ pub fn store_problem(report: &SidecarReport) -> Option<&str> {
     let status = report.status.as_ref()?;
     let failing = status.failing.as_ref()?;
     let is_of_store = failing.reason == "Full" || refuses_any_write(&failing.reason);
-    // A store may refuse deletions and still take backups.
-    let is_of_deletion = status
-        .protection
-        .as_ref()
-        .and_then(|it| it.only_deletions_fail)
-        .unwrap_or_else(|| legacy::is_of_deletion(&failing.message));
-    (failing.attempts >= ATTEMPTS && is_of_store && !is_of_deletion).then_some(&failing.message)
+    (failing.attempts >= ATTEMPTS && is_of_store && !status.only_deletions_fail)
+        .then_some(&failing.message)
 }
 
 #[cfg(test)]
@@ -38,7 +32,8 @@ mod tests {
             let since = jiff::Timestamp::UNIX_EPOCH;
             let failing =
                 Some(Failing { since, attempts, reason: reason.into(), message: message.into() });
-            let status = Some(Arc::new(SidecarStatus { failing, ..SidecarStatus::default() }));
+            let status =
+                Some(Arc::new(SidecarStatus { failing, ..SidecarStatus::default() }.into()));
             let report = SidecarReport { status, ..SidecarReport::default() };
             assert_eq!(store_problem(&report), expected.then_some(message));
         }

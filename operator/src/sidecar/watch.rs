@@ -16,7 +16,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use api::sidecar::{BackupList, ProtectionReport, SidecarStatus};
+use api::internal::Report;
+use api::sidecar::{BackupList, SidecarStatus};
 use jiff::{SignedDuration, Timestamp};
 use kube::runtime::reflector::ObjectRef;
 use sidecar_client::StatusPoll;
@@ -43,7 +44,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 #[derive(Clone, Debug, Default)]
 pub struct SidecarReport {
     /// Its status; `None` before the first answer.
-    pub status: Option<Arc<SidecarStatus>>,
+    pub status: Option<Arc<Report>>,
     /// The stored backups, newest first; `None` before the first list.
     pub backups: Option<Arc<BackupList>>,
     /// Why the backups could not be listed since they may have changed.
@@ -111,6 +112,7 @@ impl SidecarWatches {
             key: key.clone(),
             report: Arc::clone(&report),
             triggers: self.triggers.clone(),
+            last_answer: None,
         };
         SidecarWatch {
             target,
@@ -137,10 +139,9 @@ impl SidecarWatches {
         let report = self.report(uid);
         report.unlisted.is_some()
             || report.status.is_some_and(|status| {
-                let is_unwell = |it: &ProtectionReport| {
-                    it.problem.is_some() || it.copy.as_ref().is_some_and(|it| it.problem.is_some())
-                };
-                status.failing.is_some() || status.protection.as_ref().is_some_and(is_unwell)
+                status.failing.is_some()
+                    || status.key_problem.is_some()
+                    || status.copy.as_ref().is_some_and(|copy| copy.problem.is_some())
             })
     }
 
@@ -177,10 +178,12 @@ struct WatchTask {
     key: ClusterKey,
     report: Arc<Mutex<SidecarReport>>,
     triggers: mpsc::Sender<ClusterKey>,
+    /// The status in `report` as it was sent. It is only compared with the next one.
+    last_answer: Option<Arc<SidecarStatus>>,
 }
 
 impl WatchTask {
-    async fn run(self, mut targets: watch::Receiver<WatchTarget>) {
+    async fn run(mut self, mut targets: watch::Receiver<WatchTarget>) {
         let (mut pause, mut poll) = (FIRST_PAUSE, StatusPoll::default());
         loop {
             let Some((client, _)) = targets.borrow_and_update().clone() else {
@@ -213,7 +216,7 @@ impl WatchTask {
     }
 
     /// Waits for one new status; `false` if the next call needs a pause.
-    async fn ask(&self, client: &SidecarClient, poll: &mut StatusPoll) -> bool {
+    async fn ask(&mut self, client: &SidecarClient, poll: &mut StatusPoll) -> bool {
         let before = self.report();
         let waits = before.status.as_ref().is_some_and(|status| status.unlisted);
         // A sidecar that was unreachable may have restarted, and then its numbers begin again.
@@ -234,17 +237,18 @@ impl WatchTask {
         }
     }
 
-    /// Stores the status, and lists the backups if they may have changed.
+    /// Converts and stores the status, and lists the backups if they may have changed.
     async fn update(
-        &self,
+        &mut self,
         client: &SidecarClient,
         before: &SidecarReport,
         status: Arc<SidecarStatus>,
     ) -> bool {
-        let known = before.status.as_ref().filter(|_| before.unlisted.is_none());
+        let previous = self.last_answer.replace(Arc::clone(&status));
+        let known = previous.as_ref().filter(|_| before.unlisted.is_none());
         let is_same = known.is_some_and(|known| is_same_list(known, &status));
         let mut report = SidecarReport {
-            status: Some(Arc::clone(&status)),
+            status: Some(Arc::new(Report::from(SidecarStatus::clone(&status)))),
             backups: before.backups.clone(),
             unlisted: before.unlisted.clone(),
             unreachable: None,
@@ -266,7 +270,7 @@ impl WatchTask {
         }
         let is_listed = report.unlisted.is_none();
         let has_changed = before.unreachable.is_some()
-            || !before.status.as_ref().is_some_and(|before| tells_the_same(before, &status))
+            || !previous.as_ref().is_some_and(|previous| tells_the_same(previous, &status))
             || before.unlisted.is_none() != is_listed;
         self.set(report);
         if has_changed {

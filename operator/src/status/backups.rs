@@ -18,8 +18,7 @@ pub(crate) mod tests;
 
 use api::condition::{self, reason, status};
 use api::current::ClusterStatus;
-use api::internal::{Verdict, recent_loss};
-use api::sidecar::SidecarStatus;
+use api::internal::{Report, Verdict, recent_loss};
 use api::v1beta1::{BackupServiceStatus, Phase, RecentBackupStatus};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -101,7 +100,7 @@ pub fn with_backups(
 
 /// The sidecar's report in the form of the status. Without a report the status stays.
 fn service(
-    status: Option<&SidecarStatus>,
+    status: Option<&Report>,
     before: Option<&BackupServiceStatus>,
 ) -> Option<BackupServiceStatus> {
     let Some(status) = status.filter(|status| !status.unlisted) else { return before.cloned() };
@@ -146,7 +145,7 @@ fn note_first(after: &mut ClusterStatus) {
 
 /// A restarted sidecar has forgotten the attempts that found nothing new. So the time of the last success never goes
 /// back while the newest backup is the same.
-fn last_success(status: &SidecarStatus, before: Option<&BackupServiceStatus>) -> Option<Time> {
+fn last_success(status: &Report, before: Option<&BackupServiceStatus>) -> Option<Time> {
     let last = status.last_success.map(seconds)?;
     let newest = status.recent_backup.as_ref().map(|recent| &recent.id);
     let is_same = |before: &&BackupServiceStatus| {

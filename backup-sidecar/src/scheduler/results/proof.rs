@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use api::evidence::{Plan, StoreCheck};
-use api::internal::gaps_in_evidence;
-use api::proof::{Facts, Gap, Rule};
+use api::internal::{Report, StoreState, gaps_in_stores};
+use api::proof::{Facts, Gap};
 use archive::manifest::Reason;
 use futures::FutureExt;
 use tokio::time::sleep;
@@ -107,18 +107,17 @@ impl Scheduler {
     fn publish_plan(&mut self, plan: &RecoveryPlan) {
         let now = self.context.clock.now();
         let mut check = self.evidence_of(plan);
-        let mut status = self.shared.status.current();
-        let report = status.protection.get_or_insert_default();
-        let before = report.evidence.get_or_insert_default().store.replace(check.clone());
-        let mut gaps = gaps_in_evidence(&status, &Facts::default(), false, now);
-        // Changed attachments and users have their own limits for backups.
-        gaps.retain(|gap| {
-            gap.due.is_some() && !matches!(gap.rule, Rule::Attachments | Rule::Credentials)
-        });
-        check.since = before.map_or(now, |before| before.since);
-        if let Some(Gap { problem, .. }) = gaps.first().filter(|_| !self.proof.has_gap) {
+        let mut report = Report::from(self.shared.status.current());
+        let previous_since = report.store.check().map(|previous| previous.since);
+        report.store = StoreState::Checked(check.clone());
+        // Only these gaps are repaired here. Changed attachments and users have their own limits for backups.
+        let gaps = gaps_in_stores(&report, &Facts::default());
+        let new_gap = gaps.first().filter(|_| !self.proof.has_gap);
+        // A new gap may have opened right after the last check, so the time for its repair counts from then.
+        let since = if new_gap.is_some() { self.proof.checked } else { previous_since };
+        check.since = since.unwrap_or(now);
+        if let Some(Gap { problem, .. }) = new_gap {
             tracing::info!("{}", problem.message);
-            check.since = self.proof.checked.unwrap_or(now);
             // The status must not keep naming a backup that is gone.
             self.run_after(Work::List, Duration::ZERO);
         }
@@ -127,7 +126,7 @@ impl Scheduler {
         }
         (self.proof.has_gap, self.proof.checked) = (!gaps.is_empty(), Some(now));
         self.shared.status.update_evidence(|evidence| evidence.store = Some(check));
-        let has_diverged = status.protection.is_some_and(|report| report.diverged.is_some());
+        let has_diverged = report.diverged.is_some();
         if self.unreplaced.is_some() || gaps.iter().any(|gap| gap.needs_backup) && !has_diverged {
             // A scheduled backup would store nothing if the newest one is still listed and equals etcd.
             self.repair(if plan.missing.is_some() { Reason::OnDemand } else { Reason::Scheduled });

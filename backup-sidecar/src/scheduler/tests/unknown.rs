@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use api::internal::{Case, Members, Verdict, Writer, judge};
+use api::internal::{Case, Members, Report, Verdict, Writer, judge};
 use api::proof::Facts;
 use api::v1beta1::BackupPolicy;
 use tokio::time::Instant;
@@ -15,7 +15,7 @@ use crate::error::BackupError;
 
 fn verdict(world: &World, members: Members, before: Option<&str>) -> Verdict {
     let case = Case {
-        report: &world.status(),
+        report: &Report::from(world.status()),
         policy: &BackupPolicy::default(),
         facts: Facts::default(),
         writer: Writer::Sidecar(members),

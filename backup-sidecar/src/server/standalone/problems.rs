@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::internal::{Case, Checks, Writer, judge};
+use api::internal::{Case, CheckResults, Checks, Report, Writer, judge};
 use api::proof::{Facts, Gap, Rule};
 use api::sidecar::ChangeLogReport;
 use api::standalone::StandaloneStatus;
@@ -25,9 +25,8 @@ pub(super) fn add(
     now: Timestamp,
 ) {
     let deadline = deadline(status, policy, checks.started);
-    let mut report = status.sidecar.clone();
-    report.protection.get_or_insert_default().evidence.get_or_insert_default().checks =
-        Some(checks);
+    let mut report = Report::from(status.sidecar.clone());
+    report.checks = CheckResults::Known(checks);
     let conflict = log.and_then(|log| log.conflict.clone());
     report.log = Some(ChangeLogReport { conflict, ..ChangeLogReport::default() });
     let mut facts = Facts::default();

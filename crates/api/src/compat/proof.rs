@@ -2,11 +2,12 @@
 
 use jiff::Timestamp;
 
-use crate::evidence::Plan;
+use crate::evidence::{Evidence, Plan};
+use crate::internal::report::Report;
 use crate::proof::facts::Facts;
 use crate::proof::gap::{Gap, Rule};
 use crate::proof::rules;
-use crate::sidecar::SidecarStatus;
+use crate::sidecar::{ProtectionReport, SidecarStatus};
 
 /// A recovery would work now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,9 +20,17 @@ pub struct Proof {
 /// The proof, or all gaps. Those with a reason of their own come first. Only a gap that [`Gap::is_reported`] makes
 /// backups unhealthy.
 pub fn prove(status: &SidecarStatus, facts: &Facts, now: Timestamp) -> Result<Proof, Vec<Gap>> {
-    let mut gaps = rules::known(status, facts);
+    let report = Report::from(status.clone());
+    let mut gaps = rules::known(&report, facts);
     let is_explained = gaps.iter().any(|gap| gap.rule <= Rule::Keys);
-    gaps.extend(rules::in_evidence(status, facts, is_explained, now));
-    let plan = || status.protection.as_ref()?.evidence.as_ref()?.store.as_ref()?.plan.clone();
-    if gaps.is_empty() { Ok(Proof { plan: plan() }) } else { Err(gaps) }
+    gaps.extend(rules::in_evidence(&report, facts, is_explained, now));
+    if gaps.is_empty() { Ok(Proof { plan: report.store.plan().cloned() }) } else { Err(gaps) }
+}
+
+/// The gap while the newest backup lacks a change of the users. The change log orders that backup itself.
+pub fn unsaved_users(evidence: &Evidence) -> Option<Gap> {
+    let protection =
+        ProtectionReport { evidence: Some(evidence.clone()), ..ProtectionReport::default() };
+    let status = SidecarStatus { protection: Some(protection), ..SidecarStatus::default() };
+    rules::unsaved_users(&Report::from(status))
 }

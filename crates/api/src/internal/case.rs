@@ -2,14 +2,13 @@
 
 use jiff::Timestamp;
 
+use super::report::Report;
 use crate::proof::facts::Facts;
-use crate::sidecar::SidecarStatus;
 use crate::v1beta1::BackupPolicy;
 
 #[derive(Clone, Debug)]
 pub struct Case<'a> {
-    /// Before the sidecar's first answer, this is a status that is `unlisted`.
-    pub report: &'a SidecarStatus,
+    pub report: &'a Report,
     pub policy: &'a BackupPolicy,
     /// `known` has what only the caller can see, such as a refused pod.
     pub facts: Facts,

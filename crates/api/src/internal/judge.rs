@@ -3,12 +3,12 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::case::Case;
-use super::checks::{Check, Checks, Finding};
+use super::checks::{Check, Finding};
 use super::limits;
+use super::report::{CheckResults, StoreState};
 use crate::condition::reason::{self, NOT_RECOVERABLE};
 use crate::proof::gap::{Gap, Rule};
 use crate::proof::rules::{self, GRACE};
-use crate::sidecar::SidecarStatus;
 
 /// The time that a check gets if it has not failed. It may wait for a backup, or download two.
 const LONGEST_CHECK: SignedDuration = SignedDuration::from_hours(1);
@@ -23,19 +23,13 @@ pub struct Verdict {
     pub is_undecided: bool,
 }
 
-/// `None` for a sidecar of an earlier release.
-pub fn checks_of(report: &SidecarStatus) -> Option<&Checks> {
-    report.protection.as_ref()?.evidence.as_ref()?.checks.as_ref()
-}
-
 pub fn judge(mut case: Case<'_>, now: Timestamp) -> Verdict {
-    let checks = checks_of(case.report);
-    if checks.is_none() && !case.report.unlisted {
+    if case.report.checks == CheckResults::NotReported {
         // Such a sidecar does not say what it has checked, so only these problems can outlast its restart.
         let lasting = [NOT_RECOVERABLE, reason::HISTORY_DIVERGED, reason::SECRETS_NOT_SAVED];
         case.before = case.before.filter(|reason| lasting.contains(reason));
     }
-    let checks = || checks.iter().flat_map(|checks| &checks.all);
+    let checks = case.report.checks.all();
     let lags = [
         limits::failing(&case),
         limits::lost(&case, now),
@@ -43,7 +37,7 @@ pub fn judge(mut case: Case<'_>, now: Timestamp) -> Verdict {
         limits::copy_behind(&case, now),
     ];
     case.facts.known.extend(lags.into_iter().flatten());
-    let mut gaps: Vec<_> = checks().filter_map(broken).collect();
+    let mut gaps: Vec<_> = checks.iter().filter_map(broken).collect();
     gaps.extend(rules::known(case.report, &case.facts));
     let is_explained = gaps.iter().any(|gap| gap.is_reported && gap.rule <= Rule::Keys);
     gaps.extend(rules::in_evidence(case.report, &case.facts, is_explained, now));
@@ -51,12 +45,11 @@ pub fn judge(mut case: Case<'_>, now: Timestamp) -> Verdict {
     let is_reported = |gap: &Gap| gap.is_reported || was_reported(gap, case.before);
     let (mut problems, mut pending): (Vec<_>, Vec<_>) = gaps.into_iter().partition(is_reported);
     problems.sort_by_key(only_waits);
-    for gap in checks().filter_map(|check| unknown(check, &case, now)) {
+    for gap in checks.iter().filter_map(|check| unknown(check, &case, now)) {
         // Whatever fails usually stops the checks too.
         if gap.is_reported && problems.is_empty() { problems.push(gap) } else { pending.push(gap) }
     }
-    let evidence = case.report.protection.as_ref().and_then(|report| report.evidence.as_ref());
-    let is_unchecked = case.report.unlisted || evidence.is_some_and(|it| it.store.is_none());
+    let is_unchecked = case.report.unlisted || case.report.store == StoreState::NotCheckedYet;
     let is_open = is_unchecked || pending.iter().any(|gap| gap.rule <= Rule::Keys);
     Verdict {
         is_undecided: is_open && problems.is_empty() && case.before.is_some(),

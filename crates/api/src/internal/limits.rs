@@ -3,10 +3,11 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::case::{Case, Members, Writer};
+use super::report::Report;
 use crate::condition::reason;
 use crate::duration::Duration;
 use crate::proof::gap::{Gap, Rule};
-use crate::sidecar::{LostBackups, SidecarStatus};
+use crate::sidecar::LostBackups;
 
 /// The sidecar retries a failed attempt at once, so the operator reports only this many in a row.
 pub const ATTEMPTS: u32 = 2;
@@ -34,8 +35,8 @@ pub fn refuses_any_write(reason: &str) -> bool {
     )
 }
 
-pub fn recent_loss(report: &SidecarStatus, now: Timestamp) -> Option<&LostBackups> {
-    let lost = report.protection.as_ref()?.lost.as_ref()?;
+pub fn recent_loss(report: &Report, now: Timestamp) -> Option<&LostBackups> {
+    let lost = report.lost.as_ref()?;
     (!lost.is_replaced || now.duration_since(lost.noticed) <= LOSS_SHOWN).then_some(lost)
 }
 
@@ -116,7 +117,7 @@ pub(super) fn log_behind(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
 }
 
 pub(super) fn copy_behind(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
-    let copy = case.report.protection.as_ref()?.copy.as_ref()?;
+    let copy = case.report.copy.as_ref()?;
     let since = copy.behind_since?;
     let why = copy.problem.as_deref().unwrap_or("copying is slower than the backups are written");
     let gap = |what: &str| Gap::new(Rule::Stores, reason::COPY_BEHIND, format!("{what}: {why}"));

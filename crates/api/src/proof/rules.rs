@@ -5,8 +5,8 @@ use jiff::{SignedDuration, Timestamp};
 use super::facts::{Facts, Reported};
 use super::gap::{Gap, Rule};
 use crate::condition::reason::{self, NOT_RECOVERABLE};
-use crate::evidence::{Evidence, MissingSecret, OnlyInCopy, StoreCheck};
-use crate::sidecar::{ProtectionReport, SidecarStatus};
+use crate::evidence::{MissingSecret, OnlyInCopy, StoreCheck};
+use crate::internal::report::Report;
 
 /// The time that a repair gets before its gap is reported.
 pub(crate) const GRACE: SignedDuration = SignedDuration::from_mins(2);
@@ -20,23 +20,21 @@ pub fn v2_keys_message() -> &'static str {
 }
 
 /// The gaps that have a reason of their own. Nothing excuses or delays them.
-pub(crate) fn known(status: &SidecarStatus, facts: &Facts) -> Vec<Gap> {
+pub(crate) fn known(report: &Report, facts: &Facts) -> Vec<Gap> {
     let mut gaps = facts.known.clone();
-    let conflict = status.log.as_ref().and_then(|log| log.conflict.clone());
+    let conflict = report.log.as_ref().and_then(|log| log.conflict.clone());
     gaps.extend(conflict.map(|why| Gap::new(Rule::Objects, reason::LOG_CONFLICT, why)));
-    if let Some(report) = &status.protection {
-        let diverged = report.diverged.clone();
-        gaps.extend(diverged.map(|it| Gap::new(Rule::History, &it.reason, it.message)));
-        gaps.extend(key_problem(report));
-        gaps.extend(report.unsaved.as_ref().map(|why| unsaved(why)));
-    }
+    let diverged = report.diverged.clone();
+    gaps.extend(diverged.map(|it| Gap::new(Rule::History, &it.reason, it.message)));
+    gaps.extend(key_problem(report));
+    gaps.extend(report.unsaved_secrets.as_deref().map(unsaved));
     gaps.sort_by_key(|gap| gap.rule);
     gaps
 }
 
-fn key_problem(report: &ProtectionReport) -> Option<Gap> {
-    let problem = report.problem.as_ref()?;
-    let mut added = report.evidence.iter().flat_map(|evidence| &evidence.added_keys);
+fn key_problem(report: &Report) -> Option<Gap> {
+    let problem = report.key_problem.as_ref()?;
+    let mut added = report.added_keys.iter();
     let message = match added.find(|id| report.keys.iter().any(|needed| needed.id == **id)) {
         Some(id) => format!(
             "stored data needs key {id}, which was added to the key file after this process read it; keep the earlier \
@@ -53,19 +51,10 @@ fn unsaved(why: &str) -> Gap {
 }
 
 /// The gaps that the evidence shows. If another problem explains them, those with a delay are not reported.
-pub fn in_evidence(
-    status: &SidecarStatus,
-    facts: &Facts,
-    is_explained: bool,
-    now: Timestamp,
-) -> Vec<Gap> {
-    let Some(evidence) = status.protection.as_ref().and_then(|report| report.evidence.as_ref())
-    else {
-        return Vec::new();
-    };
+pub fn in_evidence(report: &Report, facts: &Facts, is_explained: bool, now: Timestamp) -> Vec<Gap> {
     let is_progressing =
-        status.running.is_some() || evidence.store.as_ref().is_some_and(|check| check.is_outdated);
-    let mut gaps = broken(status, evidence, facts);
+        report.running.is_some() || report.store.check().is_some_and(|check| check.is_outdated);
+    let mut gaps = broken(report, facts);
     gaps.retain(|gap| !is_excused(gap.rule, facts));
     for gap in &mut gaps {
         if let Some(due) = gap.due {
@@ -84,10 +73,9 @@ fn is_excused(rule: Rule, facts: &Facts) -> bool {
         || facts.is_suspended && rule == Rule::Attachments
 }
 
-fn broken(status: &SidecarStatus, evidence: &Evidence, facts: &Facts) -> Vec<Gap> {
-    let mut gaps = evidence.store.as_ref().map(|it| of_store(it, facts)).unwrap_or_default();
-    gaps.extend(only_in_copy(status, evidence));
-    if let Some(id) = &evidence.removed_key {
+fn broken(report: &Report, facts: &Facts) -> Vec<Gap> {
+    let mut gaps = in_stores(report, facts);
+    if let Some(id) = &report.removed_key {
         let message = format!(
             "backups are encrypted with key {id}, which is no longer in the key file; add it again before any new key, \
              keep both, and then restart the process. If it is lost, restart now, so that a backup with the new key \
@@ -95,22 +83,29 @@ fn broken(status: &SidecarStatus, evidence: &Evidence, facts: &Facts) -> Vec<Gap
         );
         gaps.push(Gap::new(Rule::Keys, NOT_RECOVERABLE, message));
     }
-    gaps.extend(unsaved_users(evidence));
-    if let Some(since) = evidence.files_changed {
+    gaps.extend(unsaved_users(report));
+    if let Some(since) = report.files_changed {
         let why = "an attached file or Secret has changed since the newest backup";
         gaps.push(repairable(Rule::Attachments, why, later(since, CHANGE_DELAY)));
     }
-    gaps.extend(evidence.missing_secrets.iter().map(missing_secret));
-    if evidence.has_v2_keys {
+    gaps.extend(report.missing_secrets.iter().map(missing_secret));
+    if report.has_v2_keys {
         gaps.push(Gap::new(Rule::Coverage, NOT_RECOVERABLE, v2_keys_message().to_owned()));
     }
-    if let Some(why) = &evidence.no_copy {
+    if let Some(why) = &report.no_copy {
         gaps.push(Gap::new(
             Rule::Stores,
             NOT_RECOVERABLE,
             format!("there is no second copy: {why}"),
         ));
     }
+    gaps
+}
+
+/// The gaps in the stored data itself, before any excuse or delay is applied.
+pub fn in_stores(report: &Report, facts: &Facts) -> Vec<Gap> {
+    let mut gaps = report.store.check().map(|check| of_store(check, facts)).unwrap_or_default();
+    gaps.extend(only_in_copy(report));
     gaps
 }
 
@@ -167,9 +162,9 @@ fn of_store(check: &StoreCheck, facts: &Facts) -> Vec<Gap> {
 }
 
 /// The gap while the newest backup lacks a change of the users. The change log orders that backup itself.
-pub fn unsaved_users(evidence: &Evidence) -> Option<Gap> {
-    let changed = evidence.users_changed?;
-    let plan = evidence.store.as_ref()?.plan.as_ref()?;
+pub fn unsaved_users(report: &Report) -> Option<Gap> {
+    let changed = report.users_changed?;
+    let plan = report.store.plan()?;
     let message = "users or roles have changed since the newest backup; take one, or wait up to five minutes for the next";
     let gap = Gap::new(Rule::Credentials, NOT_RECOVERABLE, message.to_owned());
     (changed.as_second() > plan.started.as_second())
@@ -177,10 +172,10 @@ pub fn unsaved_users(evidence: &Evidence) -> Option<Gap> {
 }
 
 /// Nothing shows that etcd still has this data, until a backup of at least its revision takes its place.
-fn only_in_copy(status: &SidecarStatus, evidence: &Evidence) -> Option<Gap> {
-    let OnlyInCopy { revision, since } = evidence.only_in_copy?;
-    let backed_up = status.recent_backup.as_ref().map(|recent| recent.revision);
-    let deleted = evidence.store.as_ref().and_then(|check| check.deleted_revision);
+fn only_in_copy(report: &Report) -> Option<Gap> {
+    let OnlyInCopy { revision, since } = report.only_in_copy?;
+    let backed_up = report.recent_backup.as_ref().map(|recent| recent.revision);
+    let deleted = report.store.check().and_then(|check| check.deleted_revision);
     let why = format!(
         "the copy has data up to revision {revision} that the first store lacks (if etcd was rolled \
          back, it must pass that revision first)"

@@ -7,7 +7,8 @@ pub mod diff;
 
 use std::sync::Arc;
 
-use api::sidecar::{BackupList, SidecarStatus, StoredBackup};
+use api::internal::Report;
+use api::sidecar::{BackupList, StoredBackup};
 use api::v1beta1::{Backup, BackupSpec, BackupStatus};
 use api::{annotations, labels, objects};
 use jiff::Timestamp;
@@ -40,7 +41,7 @@ pub struct BackupObjects<'a> {
     /// The store that the policy names. Objects of backups in another store are left alone.
     pub store: String,
     /// What the sidecar has reported last.
-    pub status: Option<&'a SidecarStatus>,
+    pub status: Option<&'a Report>,
 }
 
 impl BackupObjects<'_> {
@@ -92,8 +93,7 @@ impl BackupObjects<'_> {
     }
 
     fn diff<'b>(&self, stored: &'b [StoredBackup], existing: &'b [Arc<Backup>]) -> ObjectDiff<'b> {
-        let copied =
-            self.status.and_then(|it| it.protection.as_ref()?.copy.as_ref()?.backups.as_deref());
+        let copied = self.status.and_then(Report::copied_backups);
         let place = StoreLocation {
             store: &self.store,
             volume_created: self.volume_created(),

@@ -2,9 +2,8 @@
 
 use api::condition::{AVAILABLE, reason, status};
 use api::current::ClusterStatus;
-use api::internal::{Case, LOG_DELAY, Members, Verdict, Writer, judge};
+use api::internal::{Case, LOG_DELAY, Members, Report, Verdict, Writer, judge};
 use api::proof::{Gap, Rule};
-use api::sidecar::SidecarStatus;
 use api::v1beta1::{BackupPolicy, BackupServiceStatus, Phase};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -24,10 +23,10 @@ pub(super) fn verdict(
     now: Timestamp,
 ) -> Verdict {
     let known = after.backup_service_status.as_ref();
-    let unlisted = || SidecarStatus { unlisted: true, ..SidecarStatus::default() };
-    let mut report = state.seen.status.as_deref().cloned().unwrap_or_else(unlisted);
+    let mut report =
+        state.seen.status.as_deref().cloned().unwrap_or_else(Report::before_first_answer);
     report.failing = report.failing.or_else(|| failure::unrefuted(after));
-    if let Some(copy) = report.protection.as_mut().and_then(|report| report.copy.as_mut()) {
+    if let Some(copy) = &mut report.copy {
         copy.behind_since = known.and_then(|it| Some(it.copy.as_ref()?.behind_since.as_ref()?.0));
     }
     let members = members(after, old, now);

@@ -1,14 +1,16 @@
 //! Remembers a failure whose end only a backup can show, because a restarted sidecar has forgotten it. Pure.
 
 use api::current::{BackupFailure, ClusterStatus};
-use api::internal::{ATTEMPTS, Verdict, checks_of};
-use api::sidecar::{Failing, SidecarStatus};
+use api::internal::{ATTEMPTS, CheckResults, Report, Verdict};
+use api::sidecar::Failing;
 
 use crate::k8s::seconds;
 
 /// Records the sidecar's failure once it is reported.
-pub(super) fn remember(after: &mut ClusterStatus, report: &SidecarStatus, verdict: &Verdict) {
-    let Some((failing, checks)) = report.failing.as_ref().zip(checks_of(report)) else { return };
+pub(super) fn remember(after: &mut ClusterStatus, report: &Report, verdict: &Verdict) {
+    let (Some(failing), CheckResults::Known(checks)) = (&report.failing, &report.checks) else {
+        return;
+    };
     if checks.needs_backup
         && verdict.problems.iter().any(|gap| gap.problem.reason == failing.reason)
     {
@@ -21,15 +23,20 @@ pub(super) fn remember(after: &mut ClusterStatus, report: &SidecarStatus, verdic
 }
 
 /// A success ends the failure, and so does the word of the process that had it.
-pub fn forget_refuted(after: &mut ClusterStatus, report: &SidecarStatus) {
+pub fn forget_refuted(after: &mut ClusterStatus, report: &Report) {
     if report.unlisted {
         return;
     }
     after.records_mut().backup_failure.take_if(|record| {
-        checks_of(report).is_none_or(|checks| {
-            report.failing.is_none() && checks.started.to_string() == record.process
-                || report.last_success > Some(checks.started)
-        })
+        match &report.checks {
+            CheckResults::Known(checks) => {
+                report.failing.is_none() && checks.started.to_string() == record.process
+                    || report.last_success > Some(checks.started)
+            }
+            CheckResults::NotKnownYet => false,
+            // Such a sidecar could never refute the failure.
+            CheckResults::NotReported => true,
+        }
     });
 }
 

@@ -2,23 +2,20 @@
 
 use api::condition::{self, reason, status};
 use api::current::ClusterStatus;
-use api::evidence::Evidence;
-use api::proof::{Facts, Gap, Reported, Rule, unsaved_users};
-use api::sidecar::SidecarStatus;
+use api::internal::{Report, StoreState, unsaved_users};
+use api::proof::{Facts, Gap, Reported, Rule};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-fn evidence(report: &SidecarStatus) -> Option<&Evidence> {
-    report.protection.as_ref()?.evidence.as_ref()
-}
-
 /// Raises the stored revision. Only a user's deletion lowers it, so a restarted sidecar cannot hide a loss.
-pub(super) fn note_stored(after: &mut ClusterStatus, report: &SidecarStatus) {
-    let Some(evidence) = evidence(report) else { return };
-    let check = evidence.store.as_ref();
+pub(super) fn note_stored(after: &mut ClusterStatus, report: &Report) {
+    if report.store == StoreState::NotReported {
+        return;
+    }
+    let check = report.store.check();
     let reported = [
         report.recent_backup.as_ref().map(|recent| recent.revision),
         check.and_then(|check| check.reported_revision),
-        check.and_then(|check| Some(check.plan.as_ref()?.revision)),
+        report.store.plan().map(|plan| plan.revision),
     ];
     // Lower revisions belong to the history that a restore has replaced.
     let first = after.last_restore.as_ref().map_or(0, |last| last.revision);
@@ -51,8 +48,8 @@ pub fn facts(cluster: &ClusterStatus, is_suspended: bool) -> Facts {
 }
 
 /// What a recovery would lack during a documented delay.
-pub(super) fn pending(report: &SidecarStatus) -> Option<String> {
-    Some(unsaved_users(evidence(report)?)?.problem.message)
+pub(super) fn pending(report: &Report) -> Option<String> {
+    Some(unsaved_users(report)?.problem.message)
 }
 
 /// Whether the gap refutes that every moment up to now can be restored. A log that is merely behind says where it ends.

@@ -1,7 +1,7 @@
 //! The encryption keys and the second store, in the status. Pure.
 
 use api::current::ClusterStatus;
-use api::sidecar::SidecarStatus;
+use api::internal::Report;
 use api::v1beta1::{BackupServiceStatus, CopyStatus, KeyStatus};
 
 use crate::k8s::events::ClusterEvent;
@@ -9,17 +9,16 @@ use crate::k8s::seconds;
 use crate::spec::backup::ValidatedBackup;
 
 /// The keys in the report. A sidecar that has just started has not surveyed them yet.
-pub(super) fn keys(status: &SidecarStatus, before: Option<&BackupServiceStatus>) -> Vec<KeyStatus> {
-    let reported = status.protection.as_ref().map(|it| &it.keys).filter(|keys| !keys.is_empty());
-    reported.or(before.map(|before| &before.keys)).cloned().unwrap_or_default()
+pub(super) fn keys(status: &Report, before: Option<&BackupServiceStatus>) -> Vec<KeyStatus> {
+    match before {
+        Some(before) if status.keys.is_empty() => before.keys.clone(),
+        _ => status.keys.clone(),
+    }
 }
 
 /// The copy in the report. A restart of the sidecar does not end a lag: only a complete round does.
-pub(super) fn copy(
-    status: &SidecarStatus,
-    before: Option<&BackupServiceStatus>,
-) -> Option<CopyStatus> {
-    let report = status.protection.as_ref()?.copy.as_ref()?;
+pub(super) fn copy(status: &Report, before: Option<&BackupServiceStatus>) -> Option<CopyStatus> {
+    let report = status.copy.as_ref()?;
     let mut copy = before.and_then(|before| before.copy.clone()).unwrap_or_default();
     if let Some(ids) = &report.backups {
         (copy.backups, copy.recent_backup) =

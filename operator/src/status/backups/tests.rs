@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::cluster::Cluster;
-use api::sidecar::Failing;
+use api::sidecar::{Failing, SidecarStatus};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::json;
@@ -44,7 +44,8 @@ fn backup() -> ValidatedBackup {
 }
 
 fn state(status: Option<SidecarStatus>) -> BackupState {
-    reported(SidecarReport { status: status.map(Arc::new), ..SidecarReport::default() })
+    let status = status.map(Report::from).map(Arc::new);
+    reported(SidecarReport { status, ..SidecarReport::default() })
 }
 
 /// Nothing is wrong but what was reported.
