@@ -1,6 +1,6 @@
 # This example encrypts only the connections. For encrypted backups, see production.yaml.
 # Like cluster.yaml, but with TLS. The operator generates and renews the certificates.
-# Clients connect to https://example-encrypted-client:2379 with the Secret example-encrypted-client-tls.
+# Clients connect to https://example-encrypted-client:2379 with the Secret example-encrypted-connection.
 apiVersion: etcd.coreos.com/v1beta1
 kind: Cluster
 metadata:

@@ -34,7 +34,7 @@ image:
 auth:
   client:
     # True: members, clients, operator and backups speak mutual TLS, with certificates that the operator makes and renews.
-    # Recommended. Clients find theirs in the Secret <cluster>-client-tls.
+    # Recommended. Clients find theirs in the Secret <cluster>-connection.
     secureTransport: false
     # Allow or Refuse clients without TLS. To turn TLS on later, set Allow together with secureTransport, move the
     # clients, and then set Refuse. Empty: Refuse.

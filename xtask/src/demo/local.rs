@@ -27,7 +27,7 @@ It is all still up. To look at it:
   cargo xtask kube exec -- kubectl -n etcd-demo get etcd,backups,pods -o wide
   cargo xtask kube exec -- kubectl -n etcd-demo describe etcd demo
   cargo xtask kube exec -- etcdctl --endpoints http://demo-client.etcd-demo.svc:2379 get --prefix written/ --limit 3
-    (with --tls: https, and the Secret demo-client-tls; see docs/tls.md)
+    (with --tls: https, and the Secret demo-connection; see docs/tls.md)
   cargo xtask kube exec -- kubectl -n etcd-demo get events --sort-by=.lastTimestamp
   cargo xtask kube exec -- kubectl -n etcd-operator logs -l app.kubernetes.io/name=etcd-operator
 To remove it:

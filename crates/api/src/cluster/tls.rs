@@ -22,7 +22,7 @@ pub struct TlsPolicy {
     pub static_tls: Option<StaticTls>,
 
     /// Certificates that the operator generates and renews: set auto: {}. The client certificate is in the Secret
-    /// CLUSTER-client-tls, as ca.crt, tls.crt and tls.key.
+    /// CLUSTER-connection, as ca.crt, tls.crt and tls.key. CLUSTER-client-tls has the same files.
     ///
     /// The other Secrets are CLUSTER-peer-ca and CLUSTER-client-ca (the CAs, each with its successor),
     /// CLUSTER-peer-tls and CLUSTER-server-tls (the members), and CLUSTER-operator-tls (etcd's user root). The server
