@@ -16,7 +16,7 @@ spec:
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.name }} does not serve its clients."
             description: "`kubectl -n {{ $labels.namespace }} get etcd {{ $labels.name }} -o wide` shows the cause, and whether you must act."
-            runbook_url: "{{ with `` }}{{ . }}/runbook.md#runbook{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterdown{{ end }}"
         - alert: EtcdClusterUnrecoverable
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Unrecoverable",status="True"}) == 1
           labels:
@@ -24,7 +24,7 @@ spec:
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.name }} lost its data, and no backup can be restored."
             description: "The operator deletes nothing. The cluster's status message lists your options."
-            runbook_url: "{{ with `` }}{{ . }}/runbook.md#no-usable-backup{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterunrecoverable{{ end }}"
         - alert: EtcdClusterDegraded
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Degraded",status="True"}) == 1
           # The default of recovery.replaceAfter and ten minutes.
@@ -34,7 +34,7 @@ spec:
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.name }} has been degraded for 15 minutes."
             description: "The condition Degraded says why. For example, a member may be down, the database may be full, or writes may reach another etcd."
-            runbook_url: "{{ with `` }}{{ . }}/status.md#degraded{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterdegraded{{ end }}"
         - alert: EtcdDatabaseNearlyFull
           # etcd compares the whole file with the quota, including its free pages. One full member stops all writes.
           expr: >-
@@ -47,7 +47,7 @@ spec:
           annotations:
             summary: "The database of {{ $labels.namespace }}/{{ $labels.name }} has reached more than 80% of its quota."
             description: "At the quota, etcd refuses writes. Raise spec.etcd.quotaBackendBytes, or free up space."
-            runbook_url: "{{ with `` }}{{ . }}/runbook.md#the-database-is-nearly-full{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcddatabasenearlyfull{{ end }}"
         - alert: EtcdUpgradeStopped
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Progressing",status="False",reason="UpgradeStopped"}) == 1
           for: 5m
@@ -56,7 +56,7 @@ spec:
           annotations:
             summary: "An upgrade of {{ $labels.namespace }}/{{ $labels.name }} has stopped."
             description: "The condition Progressing says why the upgrade stopped and what to change."
-            runbook_url: "{{ with `` }}{{ . }}/operations.md#when-a-member-does-not-come-back{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdupgradestopped{{ end }}"
         - alert: EtcdBackupOverdue
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="BackupHealthy",status="False"}) == 1
           for: 5m
@@ -65,7 +65,7 @@ spec:
           annotations:
             summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} need attention."
             description: "A recovery may fail or lose data. The condition BackupHealthy says since when and why."
-            runbook_url: "{{ with `` }}{{ . }}/status.md#backuphealthy{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdbackupoverdue{{ end }}"
         - alert: EtcdBackupUnknown
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="BackupHealthy",status="Unknown"}) == 1
           for: 15m
@@ -74,7 +74,7 @@ spec:
           annotations:
             summary: "The backup state of {{ $labels.namespace }}/{{ $labels.name }} is unknown."
             description: "The condition BackupHealthy says why. Usually the sidecar does not answer, or has not stored a backup yet. See the pod {{ $labels.name }}-backup-sidecar-… and its log."
-            runbook_url: "{{ with `` }}{{ . }}/status.md#backuphealthy{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdbackupunknown{{ end }}"
         - alert: EtcdRestoreUnproven
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="RestoreProven",status="False"}) == 1
           for: 5m
@@ -83,7 +83,7 @@ spec:
           annotations:
             summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} may not restore, or not in time."
             description: "A restore drill has failed, was too slow, is overdue, or has an invalid schedule. The condition RestoreProven says which."
-            runbook_url: "{{ with `` }}{{ . }}/backups.md#results-of-drills{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdrestoreunproven{{ end }}"
         - alert: EtcdLaterData
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="LaterData",status="True"}) == 1
           for: 1m
@@ -92,7 +92,7 @@ spec:
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.name }} may serve old data, or none."
             description: "An earlier cluster of this name has left later data. The condition LaterData says where it is and what to do."
-            runbook_url: "{{ with `` }}{{ . }}/status.md#later-data{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdlaterdata{{ end }}"
         - alert: EtcdChangeLogBehind
           # A sidecar that is down has no metrics, so its earlier ones show that the cluster has a change log. Nothing
           # is written while etcd does not serve.
@@ -110,7 +110,7 @@ spec:
           annotations:
             summary: "The change log of {{ $labels.namespace }}/{{ $labels.name }} is failing, or its sidecar does not answer."
             description: "New changes may be lost with all members. The condition BackupHealthy says why, and so does the log of the pod {{ $labels.name }}-backup-sidecar-…."
-            runbook_url: "{{ with `` }}{{ . }}/runbook.md#changes-are-not-being-stored{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdchangelogbehind{{ end }}"
         - alert: EtcdCertificateUnusable
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="TLSReady",status="False"}) == 1
           for: 5m
@@ -119,7 +119,7 @@ spec:
           annotations:
             summary: "A certificate of {{ $labels.namespace }}/{{ $labels.name }} is missing or cannot be used."
             description: "The condition TLSReady names the certificate and says what to do."
-            runbook_url: "{{ with `` }}{{ . }}/tls.md#your-own-certificates{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdcertificateunusable{{ end }}"
         - alert: EtcdCertificateEnding
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="TLSReady",reason="CertificateEnding"}) == 1
           for: 1h
@@ -128,7 +128,7 @@ spec:
           annotations:
             summary: "A certificate of {{ $labels.namespace }}/{{ $labels.name }} expires soon and has not been renewed."
             description: "The condition TLSReady names the certificate and its expiry, and says what to do."
-            runbook_url: "{{ with `` }}{{ . }}/status.md#conditions{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdcertificateending{{ end }}"
         - alert: EtcdVolumeUnfit
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="StorageReady",status="False",reason!~"VolumeGrowing|VolumesChanging"}) == 1
           for: 5m
@@ -137,7 +137,7 @@ spec:
           annotations:
             summary: "A member's volume of {{ $labels.namespace }}/{{ $labels.name }} is pending, is being deleted, or is not as the spec says."
             description: "The condition StorageReady names the volume and says what to do. Read the condition before you delete a pod of this cluster."
-            runbook_url: "{{ with `` }}{{ . }}/status.md#conditions{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdvolumeunfit{{ end }}"
         - alert: EtcdUserUnusable
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="AuthReady",status="False"}) == 1
           for: 5m
@@ -146,7 +146,7 @@ spec:
           annotations:
             summary: "Authentication of {{ $labels.namespace }}/{{ $labels.name }} is not as spec.auth says, or the operator cannot log in."
             description: "The condition AuthReady says why: a change waits, root's Secret or the JWT key is missing or unusable, or etcd rejects the login. Without a login to an etcd that requires one, the operator cannot heal or back up the cluster."
-            runbook_url: "{{ with `` }}{{ . }}/runbook.md#the-operator-is-locked-out{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcduserunusable{{ end }}"
         - alert: EtcdOperatorAbsent
           # Each namespace has at most one operator, which manages all namespaces or only its own.
           expr: max by (namespace) (etcd_operator_leader) == 0 or absent(etcd_operator_leader)
@@ -156,7 +156,7 @@ spec:
           annotations:
             summary: "No replica of the etcd operator {{ with $labels.namespace }}in {{ . }} {{ end }}reports that it is the leader."
             description: "There is no leader, or Prometheus cannot scrape it. Without a leader, clusters keep running, but are not healed, resized or recovered. See `kubectl -n {{ or $labels.namespace \"etcd-operator\" }} logs deploy/etcd-operator`."
-            runbook_url: "{{ with `` }}{{ . }}/monitoring.md#alerts{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdoperatorabsent{{ end }}"
         - alert: EtcdOperatorFailing
           expr: sum by (reason) (rate(etcd_operator_reconcile_errors_total[10m])) > 0.05
           for: 15m
@@ -165,4 +165,4 @@ spec:
           annotations:
             summary: "The etcd operator keeps failing: {{ $labels.reason }}."
             description: "The operator's log names the call that failed. If it was for a Cluster, so does that cluster's message. OldDefinition: apply deploy/crds."
-            runbook_url: "{{ with `` }}{{ . }}/monitoring.md#alerts{{ end }}"
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdoperatorfailing{{ end }}"

@@ -28,6 +28,8 @@ mod machine;
 mod manifests;
 mod page;
 mod previous_release;
+#[cfg(test)]
+mod runbook;
 mod servers;
 mod soak;
 mod test;

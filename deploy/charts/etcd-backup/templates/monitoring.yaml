@@ -42,7 +42,7 @@ spec:
             summary: "The backup pod of {{ $title }} is not running, or Prometheus cannot scrape it."
             description: "Backups may have stopped. {{ $status }} shows the state of the pod."
             {{- with $manual }}
-            runbook_url: {{ print . "/existing-etcd.md#troubleshooting" | toJson }}
+            runbook_url: {{ print . "/runbook.md#etcdexternalbackupabsent" | toJson }}
             {{- end }}
         - alert: EtcdExternalBackupOld
           expr: min by (namespace, name) (etcd_backup_last_success_age_seconds{ {{- $pod -}} }) > {{ int $s.monitoring.maxBackupAgeHours }} * 3600
@@ -52,7 +52,7 @@ spec:
             summary: "{{ $title }} has had no backup for more than {{ int $s.monitoring.maxBackupAgeHours }} hours."
             description: "{{ $status }} shows why."
             {{- with $manual }}
-            runbook_url: {{ print . "/existing-etcd.md#troubleshooting" | toJson }}
+            runbook_url: {{ print . "/runbook.md#etcdexternalbackupold" | toJson }}
             {{- end }}
         {{- if $s.changeLog.enabled }}
         - alert: EtcdExternalChangeLogFailing
@@ -63,7 +63,7 @@ spec:
             summary: "The change log of {{ $title }} does not protect new changes."
             description: "New changes would be lost with all members. {{ $status }} shows why."
             {{- with $manual }}
-            runbook_url: {{ print . "/existing-etcd.md#troubleshooting" | toJson }}
+            runbook_url: {{ print . "/runbook.md#etcdexternalchangelogfailing" | toJson }}
             {{- end }}
         {{- end }}
         {{- if $s.copy.store }}
@@ -75,7 +75,7 @@ spec:
             summary: "The second store of {{ $title }} is more than 15 minutes behind."
             description: "{{ $status }} shows why."
             {{- with $manual }}
-            runbook_url: {{ print . "/existing-etcd.md#troubleshooting" | toJson }}
+            runbook_url: {{ print . "/runbook.md#etcdexternalcopybehind" | toJson }}
             {{- end }}
         {{- end }}
         - alert: EtcdExternalBackupProblem
@@ -86,7 +86,7 @@ spec:
             summary: "The backups of {{ $title }} need attention: {{ `{{ $labels.reason }}` }}."
             description: "{{ $status }} says what to do."
             {{- with $manual }}
-            runbook_url: {{ print . "/existing-etcd.md#troubleshooting" | toJson }}
+            runbook_url: {{ print . "/runbook.md#etcdexternalbackupproblem" | toJson }}
             {{- end }}
         {{- if $s.drill.enabled }}
         - alert: EtcdExternalDrillFailing
@@ -102,7 +102,7 @@ spec:
             summary: "The backups of {{ $title }} may not restore, or not in time."
             description: "The last drill of the CronJob {{ `{{ $labels.cronjob }}` }} has failed or has not finished. {{ $status }} shows why."
             {{- with $manual }}
-            runbook_url: {{ print . "/backups.md#results-of-drills" | toJson }}
+            runbook_url: {{ print . "/runbook.md#etcdexternaldrillfailing" | toJson }}
             {{- end }}
         {{- end }}
 {{- end }}
