@@ -1,0 +1,75 @@
+//! Chooses the moment that the keys return to, and downloads its data.
+
+use std::sync::Arc;
+
+use api::sidecar::ClusterIdentity;
+use archive_reader::{Keyspace, RestorePlan, Warning};
+
+use super::args::PutBackArgs;
+use super::consent;
+use super::deletion::{Found, Search};
+use super::destination::Destination;
+use super::identity::{prefer_own_history, stranger};
+use super::kubernetes::Kubernetes;
+use crate::reading::moment::announce;
+use crate::reading::opened::Opened;
+use crate::reading::selection::Selected;
+use crate::reading::selection::objects::Naming;
+
+/// The data at the moment.
+pub(super) struct Past {
+    pub opened: Opened,
+    pub plan: RestorePlan,
+    /// All keys at the revision of `plan`.
+    pub keyspace: Arc<Keyspace>,
+    /// Why the running etcd may be a different cluster, judging by IDs alone.
+    pub doubt: Option<String>,
+    /// Why the moment that `--deleted` has found may be too late. They are not printed yet.
+    pub warnings: Vec<Warning>,
+    /// A named object whose deletion had begun by the moment. If there is one, nothing is written.
+    pub dying: Option<String>,
+}
+
+impl Past {
+    /// `own` is the cluster in whose sidecar the command runs. If `--deleted` searches for the moment, the objects that
+    /// it finds are stored in `selected`.
+    pub async fn read(
+        args: &PutBackArgs,
+        destination: &Destination,
+        own: Option<ClusterIdentity>,
+        kubernetes: &Kubernetes,
+        naming: Naming,
+        selected: &mut Selected,
+    ) -> anyhow::Result<Self> {
+        let member = &*destination.member;
+        let mut opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
+        let mut target = args.at.unwrap_or_default();
+        if args.scope.uid.is_none() {
+            Box::pin(prefer_own_history(&mut opened, args.choice.lenient(target)?, member)).await;
+        }
+        let (mut warnings, mut dying) = (Vec::new(), None);
+        if args.deleted && args.at.is_none() {
+            if args.strict {
+                opened.refuse_doubts(&opened.plan(args.choice.lenient(target)?).await?)?;
+            }
+            let search = Box::pin(Search::new(&opened, args.choice, naming, kubernetes)).await?;
+            let client = destination.reconnect().await?;
+            Found { target, named: selected.named, warnings, dying } =
+                Box::pin(search.finish(&client)).await?;
+        }
+        let mut plan = opened.plan(args.choice.lenient(target)?).await?;
+        if args.strict {
+            opened.refuse_doubts(&plan)?;
+        }
+        let is_own = own.is_some_and(|own| {
+            (&*own.namespace, &*own.name) == (plan.archive.namespace(), plan.archive.cluster())
+        });
+        let doubt = if is_own { None } else { stranger(&opened, &plan, member).await? };
+        if args.yes {
+            consent::check_flags(args, &plan, doubt.as_deref())?;
+        }
+        let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
+        announce("using", &plan);
+        Ok(Self { opened, plan, keyspace, doubt, warnings, dying })
+    }
+}

@@ -1,0 +1,64 @@
+//! Turns the keys, prefixes and object names of the command line into the keys to compare.
+
+use std::sync::Arc;
+
+use archive_reader::{Keyspace, Selection};
+
+use super::args::PutBackArgs;
+use super::dependents;
+use super::kubernetes::Kubernetes;
+use super::left_out::LeftOut;
+use super::report::Layout;
+use crate::reading::moment::blocking;
+use crate::reading::selection::Selected;
+use crate::reading::selection::objects::Naming;
+
+/// What the user wants back.
+pub(super) struct Wanted {
+    /// What the command line names. An argument that matches no key is reported.
+    pub arguments: Selected,
+    /// The keys of those arguments, and with `--deleted` those of their dependents.
+    pub selection: Selection,
+    pub layout: Layout,
+    /// Empty unless `--deleted` has searched for the moment.
+    pub left_out: LeftOut,
+}
+
+/// Adds the named objects to `selected`. With `--deleted` a search may have added them already, and their dependents
+/// are looked up.
+pub(super) async fn select(
+    args: &PutBackArgs,
+    keyspace: &Arc<Keyspace>,
+    kubernetes: &Kubernetes,
+    mut selected: Selected,
+    naming: Naming,
+) -> anyhow::Result<Wanted> {
+    if !args.deleted {
+        naming.warn_of_other_prefixes(keyspace).await?;
+        selected.named.extend(naming.learn(keyspace).await?.finish()?);
+        let selection = selected.selection();
+        return Ok(Wanted {
+            arguments: selected,
+            selection,
+            layout: Layout::Keys,
+            left_out: LeftOut::default(),
+        });
+    }
+    if selected.named.is_empty() {
+        selected.named = naming.learn(keyspace).await?.finish()?;
+    }
+    let (keyspace, kubernetes) = (keyspace.clone(), kubernetes.clone());
+    let all_names = args.selection.objects.all_names()?;
+    let has_chosen_moment = args.at.is_some();
+    blocking(move || {
+        let (selection, skipped, containers) =
+            dependents::select(&keyspace, &kubernetes, &selected.named, &all_names)?;
+        let left_out = if has_chosen_moment {
+            LeftOut::default()
+        } else {
+            LeftOut::read(&keyspace, &kubernetes, &selection, &containers)?
+        };
+        Ok(Wanted { arguments: selected, selection, layout: Layout::Kinds(skipped), left_out })
+    })
+    .await
+}
