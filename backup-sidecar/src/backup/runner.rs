@@ -62,6 +62,29 @@ pub(crate) struct EtcdBackup {
     pub stop: CancellationToken,
 }
 
+/// How etcd relates to what its archive holds. Each text says in what respect etcd is behind.
+enum History {
+    /// Nothing was compared: the job does not need it, there is no readable backup, or the check has failed.
+    Unknown,
+    /// etcd is not behind the archive's newest backup.
+    Continues { newest: Box<Manifest> },
+    /// etcd has a lower revision under a UID that the user chose. A new backup would count as an older one.
+    LowerRevision(String),
+    /// etcd is behind, and only its cluster ID ties it to the archive. Two clusters can have the same ID.
+    MaybeOtherCluster(String),
+    /// etcd is behind, but a UID ties it to the archive, or its data must be stored before a recovery.
+    Behind(String),
+}
+
+/// A backup whose manifest is committed.
+struct Written {
+    manifest: Manifest,
+    /// The SHA-256 of the manifest's bytes.
+    digest: Digest,
+    /// What was stored under the cluster's name before. `None` if that could not be listed.
+    before: Option<Listing>,
+}
+
 #[async_trait]
 impl BackupRunner for EtcdBackup {
     async fn run(
@@ -75,17 +98,39 @@ impl BackupRunner for EtcdBackup {
         if self.guards_encryption {
             compare::refuse_unencrypted(&store, &archive).await?;
         }
-        let has_no_operator = matches!(self.cluster_info, ClusterInfoSource::None);
         let files = self.attachments.read().await;
-        if self.is_unchanged(&*store, &archive, &job, &all, &files).await? {
-            if has_no_operator {
+        let history = Box::pin(self.history(&*store, &archive, &job, &all)).await?;
+        let is_unchanged = match history {
+            History::Unknown => false,
+            History::Continues { newest } => {
+                job.reason == Reason::Scheduled
+                    && Box::pin(self.is_unchanged(&*store, &archive, &job, &newest, &all, &files))
+                        .await
+            }
+            History::LowerRevision(why) => {
+                let advice = "was it restored from an earlier backup? Pass a new --uid NAME, so that its backups count \
+                              as the newer ones";
+                return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
+            }
+            History::MaybeOtherCluster(why) => {
+                let advice = "is this another etcd with the same cluster ID, or a restored one? Pass --uid NAME to \
+                              keep its backups separate from the existing ones";
+                return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
+            }
+            History::Behind(why) => {
+                tracing::warn!("etcd is behind its own backups: {why}");
+                false
+            }
+        };
+        if is_unchanged {
+            if !self.has_operator() {
                 let before = Search::start(&store, &archive).finish().await;
                 earlier::warn(&store, &archive, before, None).await;
             }
             return Ok(BackupOutcome::Unchanged);
         }
         let mut failed = Vec::new();
-        let (manifest, digest, before) = loop {
+        let Written { manifest, digest, before } = loop {
             let writing = self.write(store.clone(), &archive, &chosen, &job, &files, &progress);
             let error = match Box::pin(writing).await {
                 Ok(written) => break written,
@@ -106,12 +151,12 @@ impl BackupRunner for EtcdBackup {
             );
             chosen = other;
         };
-        if has_no_operator {
+        if !self.has_operator() {
             earlier::warn(&store, &archive, before, Some(&manifest)).await;
         }
         // `once` deletes no member afterwards, and its credentials need not allow reading.
         let is_only_stored =
-            has_no_operator && matches!(job.reason, Reason::BeforeRecovery | Reason::Final);
+            !self.has_operator() && matches!(job.reason, Reason::BeforeRecovery | Reason::Final);
         let verified = if Handling::of(job.reason).is_read_back && !is_only_stored {
             Some(read_back::run(&store, &archive, manifest.id, &progress).await?)
         } else {
@@ -122,72 +167,91 @@ impl BackupRunner for EtcdBackup {
 }
 
 impl EtcdBackup {
-    /// Whether a scheduled backup has nothing new to store. Fails if this etcd seems to be another cluster than the one
-    /// in the archive. That is possible without an operator: then only the ID of etcd tells clusters apart, and after a
-    /// restore the revisions may be lower than in the newest backup.
-    async fn is_unchanged(
+    fn has_operator(&self) -> bool {
+        !matches!(self.cluster_info, ClusterInfoSource::None)
+    }
+
+    /// Whether an operator or the job says which etcd is meant. Otherwise it is whichever answers at the endpoints.
+    fn is_etcd_identified(&self, job: &BackupJob) -> bool {
+        self.has_operator() || job.member.is_some()
+    }
+
+    /// Whether the archive's UID is made from etcd's cluster ID.
+    fn has_derived_uid(&self) -> bool {
+        matches!(self.owner, Owner::ByEtcd { .. })
+    }
+
+    /// Compares etcd with the newest backup and with the end of the change log.
+    async fn history(
         &self,
         store: &dyn Store,
         archive: &ArchivePath,
         job: &BackupJob,
         all: &[ReachableMember],
-        files: &Files,
-    ) -> Result<bool, BackupError> {
-        let is_scheduled = job.reason == Reason::Scheduled;
-        let is_by_etcd = matches!(self.owner, Owner::ByEtcd { .. });
-        let has_no_operator =
-            matches!(self.cluster_info, ClusterInfoSource::None) && job.member.is_none();
-        if !is_scheduled && !is_by_etcd && !has_no_operator {
-            return Ok(false);
+    ) -> Result<History, BackupError> {
+        let is_identified = self.is_etcd_identified(job);
+        // Such a backup is neither skipped nor refused.
+        if job.reason != Reason::Scheduled && is_identified && !self.has_derived_uid() {
+            return Ok(History::Unknown);
         }
         let listed = catalogue::list(store, archive).await?;
         let newest = compare::retried(|| compare::newest_in(store, &listed)).await;
-        let Some(newest) = newest.flatten() else { return Ok(false) };
-        let needs_spec = self.attached_spec(store).await.is_some();
-        if let Some(why) =
-            compare::why_lower_revision(&newest, all).filter(|_| has_no_operator && !is_by_etcd)
+        let Some(newest) = newest.flatten() else { return Ok(History::Unknown) };
+        if !is_identified
+            && !self.has_derived_uid()
+            && let Some(why) = compare::why_lower_revision(&newest, all)
         {
-            let advice = "was it restored from an earlier backup? Pass a new --uid NAME, so that its backups count as \
-                          the newer ones";
-            return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
+            return Ok(History::LowerRevision(why));
         }
-        let mut why_other = compare::why_other_cluster(&newest, all);
-        if let (None, Some(member)) = (&why_other, all.first())
-            && has_no_operator
+        let mut why_behind = compare::why_other_cluster(&newest, all);
+        if why_behind.is_none()
+            && !is_identified
             && !job.is_for_log()
+            && let Some(member) = all.first()
         {
             let checked = compare::retried(|| compare::why_behind_log(store, archive, member));
-            let Some(why) = checked.await else { return Ok(false) };
-            why_other = why;
+            let Some(why) = checked.await else { return Ok(History::Unknown) };
+            why_behind = why;
         }
-        match why_other {
-            Some(why) if is_by_etcd && job.reason != Reason::BeforeRecovery => {
-                let advice = "is this another etcd with the same cluster ID, or a restored one? Pass --uid NAME to \
-                              keep its backups separate from the existing ones";
-                Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")))
+        Ok(match why_behind {
+            None => History::Continues { newest: Box::new(newest) },
+            Some(why) if self.has_derived_uid() && job.reason != Reason::BeforeRecovery => {
+                History::MaybeOtherCluster(why)
             }
-            Some(why) => {
-                tracing::warn!("etcd is behind its own backups: {why}");
-                Ok(false)
-            }
-            None if !Encryption::is_current(newest.encryption().as_ref(), &store.keys()) => {
-                Ok(false)
-            }
-            None if newest.lineage().is_some_and(|it| it.is_provisional) => Ok(false),
-            None if !is_scheduled || !compare::is_unchanged(&newest, all) => Ok(false),
-            None if !Box::pin(attachments::are_stored(store, &newest, files, needs_spec)).await => {
-                Ok(false)
-            }
-            None if Box::pin(self.has_other_settings(store, &newest)).await => Ok(false),
-            // A service checks this between its backups.
-            None if has_no_operator
-                && job.cluster.is_none()
-                && compare::is_withheld(store, archive, &newest).await =>
-            {
-                Ok(false)
-            }
-            None => Ok(!is_by_etcd || compare::has_same_keys(&newest, all).await),
+            Some(why) => History::Behind(why),
+        })
+    }
+
+    /// Whether a new backup would add nothing to the `newest` one. The checks that need no request come first.
+    async fn is_unchanged(
+        &self,
+        store: &dyn Store,
+        archive: &ArchivePath,
+        job: &BackupJob,
+        newest: &Manifest,
+        all: &[ReachableMember],
+        files: &Files,
+    ) -> bool {
+        let has_current_encryption =
+            Encryption::is_current(newest.encryption().as_ref(), &store.keys());
+        let is_provisional = newest.lineage().is_some_and(|lineage| lineage.is_provisional);
+        if !has_current_encryption || is_provisional || !compare::is_unchanged(newest, all) {
+            return false;
         }
+        let needs_spec = self.attached_spec(store).await.is_some();
+        if !Box::pin(attachments::are_stored(store, newest, files, needs_spec)).await {
+            return false;
+        }
+        if Box::pin(self.has_other_settings(store, newest)).await {
+            return false;
+        }
+        // A service checks between its backups that the store returns the data.
+        let checks_store = !self.is_etcd_identified(job) && job.cluster.is_none();
+        if checks_store && compare::is_withheld(store, archive, newest).await {
+            return false;
+        }
+        // Another cluster with the same ID can also have the same revision and Raft index.
+        !self.has_derived_uid() || compare::has_same_keys(newest, all).await
     }
 
     async fn has_other_settings(&self, store: &dyn Store, newest: &Manifest) -> bool {
@@ -251,7 +315,6 @@ impl EtcdBackup {
         Ok((all, chosen))
     }
 
-    /// Also returns what was stored under the cluster's name before, if that could be listed.
     async fn write(
         &self,
         store: Arc<dyn Store>,
@@ -260,7 +323,7 @@ impl EtcdBackup {
         job: &BackupJob,
         files: &Files,
         progress: &Progress,
-    ) -> Result<(Manifest, Digest, Option<Listing>), StreamError> {
+    ) -> Result<Written, StreamError> {
         let attempt = Attempt::begin(store.clone(), archive.clone(), now()).await?;
         fault::point("after-attempt");
         let search = Search::start(&store, archive);
@@ -296,14 +359,13 @@ impl EtcdBackup {
         let (place, before) =
             tokio::join!(manifest::place(&*store, archive, &manifest), search.finish());
         manifest.log = place;
-        let has_operator = !matches!(self.cluster_info, ClusterInfoSource::None);
         let new = NewBackup {
             store: &store,
             archive,
             manifest: &manifest,
             source,
             copy: self.copy.as_deref(),
-            has_operator,
+            has_operator: self.has_operator(),
         };
         let lineage = Box::pin(new.lineage(before.as_ref())).await;
         if let Some(before) = &before {
@@ -321,7 +383,7 @@ impl EtcdBackup {
         }
         let digest = attempt.commit(&manifest).await?;
         fault::point("after-manifest");
-        Ok((manifest, digest, before))
+        Ok(Written { manifest, digest, before })
     }
 
     /// Uploads the data; the object is complete when this returns.
