@@ -1,11 +1,16 @@
-//! The wall clock, which tests replace.
+//! The wall clock of this machine.
+//!
+//! [`now`] always reads the real time. Code whose tests must set the time takes a [`Clock`] or a timestamp instead.
 
 use std::fmt;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 
-#[expect(clippy::disallowed_methods, reason = "all other functions get the time as an argument")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the sidecar reads the wall clock through this function"
+)]
 pub(crate) fn now() -> Timestamp {
     Timestamp::now()
 }
