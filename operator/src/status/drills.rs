@@ -24,11 +24,11 @@ const RETRY: SignedDuration = SignedDuration::from_hours(1);
 /// What a reconcile knows of a cluster's drills.
 #[derive(Debug, Default)]
 pub struct DrillState {
-    /// `None` without drills.
+    /// What the spec asks for, or why that is invalid. `None` without drills.
     pub wanted: Option<Result<Drills, String>>,
     /// One row for each store that has had a drill, the first store first.
     pub rows: Vec<DrillStatus>,
-    /// The addresses of the stores that the rows refer to.
+    /// The addresses of the stores that the rows refer to, the first store first.
     pub addresses: Vec<String>,
 }
 
@@ -40,7 +40,7 @@ pub fn moved_stores(before: &[String], now: &[String]) -> Vec<&'static str> {
 
 /// A drill that has ended.
 pub struct Ended {
-    /// Its store.
+    /// Its store: [`FIRST`] or [`COPY`].
     pub store: String,
     /// Its start.
     pub time: Timestamp,
@@ -53,44 +53,74 @@ pub struct Ended {
 /// The row after a drill, and what the sidecar must record about which backups.
 pub fn record(before: Option<&DrillStatus>, ended: Ended) -> (DrillStatus, Vec<(String, Verdict)>) {
     let Ended { store, time, request, report } = ended;
-    let (mut row, mut verdicts) = (before.cloned().unwrap_or_default(), Vec::new());
     let signed = |number: Option<u64>| number.and_then(|number| i64::try_from(number).ok());
-    (row.store, row.time, row.request) = (store, Some(seconds(time)), request);
-    (row.result, row.message) = (report.result.as_str().to_owned(), report.message.clone());
-    (row.revision, row.keys, row.compared) =
-        (signed(report.revision), signed(report.keys), signed(report.compared));
+    let mut row = before.cloned().unwrap_or_default();
+    row.store = store;
+    row.time = Some(seconds(time));
+    row.request = request;
+    row.result = report.result.as_str().into();
+    row.message.clone_from(&report.message);
     row.backup.clone_from(&report.backup);
+    row.revision = signed(report.revision);
+    row.keys = signed(report.keys);
+    row.compared = signed(report.compared);
     // The backup may be good, but the next one may come from the wrong member.
     if report.members_differ {
         row.failure = Some(format!("members have different data: {}", report.message));
     }
-    let Some(backup) = report.backup.filter(|_| report.result != DrillResult::Undecided) else {
-        return (row, verdicts);
+    let verdicts = match (report.result, report.backup.clone()) {
+        // The drill says nothing about any backup, so an earlier failure or proof stands.
+        (DrillResult::Undecided, _) | (_, None) => Vec::new(),
+        (DrillResult::Disproven, Some(backup)) => record_failure(&mut row, backup, &report, time),
+        // A restore that was too slow still proves the backup.
+        (_, Some(backup)) => record_proof(&mut row, backup, &report, time),
     };
-    let (failed, was_suspected) = (row.retry_after.take(), std::mem::take(&mut row.suspected));
-    if report.result == DrillResult::Disproven {
-        row.failure = Some(format!(
-            "backup {backup} failed a drill at {}: {}",
-            seconds(time).0,
-            report.message
-        ));
-        if report.blame == Some(Blame::Bytes) {
-            verdicts.push((backup.clone(), Verdict::Damaged));
-        }
-        // If the fresh backup fails too, the cause is the image, the live data or the drill.
-        if failed.is_none() {
-            (row.retry_after, row.suspected) = (Some(backup), report.blame == Some(Blame::Backup));
-        }
-        return (row, verdicts);
+    (row, verdicts)
+}
+
+fn record_failure(
+    row: &mut DrillStatus,
+    backup: String,
+    report: &DrillReport,
+    time: Timestamp,
+) -> Vec<(String, Verdict)> {
+    let Time(started) = seconds(time);
+    row.failure = Some(format!("backup {backup} failed a drill at {started}: {}", report.message));
+    let was_retry = row.retry_after.is_some();
+    if was_retry {
+        // The fresh backup fails too, so the cause is the image, the live data or the drill.
+        row.retry_after = None;
+        row.suspected = false;
+    } else {
+        row.retry_after = Some(backup.clone());
+        row.suspected = report.blame == Some(Blame::Backup);
     }
-    let problem = row.failure.take().unwrap_or_default();
-    if let Some(failed) = failed.filter(|failed| was_suspected && *failed < backup) {
-        verdicts.push((failed, Verdict::Disproven { problem }));
+    if report.blame == Some(Blame::Bytes) { vec![(backup, Verdict::Damaged)] } else { Vec::new() }
+}
+
+fn record_proof(
+    row: &mut DrillStatus,
+    backup: String,
+    report: &DrillReport,
+    time: Timestamp,
+) -> Vec<(String, Verdict)> {
+    let mut verdicts = Vec::new();
+    // A newer backup that passes is the second witness against the suspected one.
+    if let Some(failed) = &row.retry_after
+        && row.suspected
+        && *failed < backup
+    {
+        let problem = row.failure.clone().unwrap_or_default();
+        verdicts.push((failed.clone(), Verdict::Disproven { problem }));
     }
     verdicts.push((backup, Verdict::Proven));
-    (row.last_proven, row.restore_seconds) = (Some(seconds(time)), report.seconds);
+    row.failure = None;
+    row.retry_after = None;
+    row.suspected = false;
+    row.last_proven = Some(seconds(time));
+    row.restore_seconds = report.seconds;
     row.restore_time = report.seconds.map(rounded);
-    (row, verdicts)
+    verdicts
 }
 
 /// Whole seconds, rounded up, such as `1m14s`.
@@ -132,10 +162,14 @@ pub fn with_drills(
     let (status, reason, message) = match (&state.wanted, old) {
         (None, _) => return after,
         (Some(Err(problem)), _) => (status::FALSE, reason::INVALID_POLICY, problem.clone()),
+        // No drill runs in these phases, so the condition stays as it was.
         (_, Some(old)) if matches!(after.phase, Some(Phase::Paused | Phase::Hibernated)) => {
             (old.status.as_str(), old.reason.as_str(), old.message.clone())
         }
-        (Some(Ok(drills)), _) => judge(drills, &after, old, now),
+        (Some(Ok(drills)), _) => {
+            let Finding { standing, message } = worst_finding(drills, &after, old, now);
+            (standing.status(), standing.reason(), message)
+        }
     };
     after.conditions.push(Condition {
         type_: condition::RESTORE_PROVEN.into(),
@@ -148,47 +182,103 @@ pub fn with_drills(
     after
 }
 
-/// Status, reason and message. The worst finding of all stores counts.
-fn judge(
+/// What the drills from one store have shown, ordered from worst to best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Standing {
+    /// A drill has failed, and none has passed since.
+    Failed,
+    /// Two scheduled times have passed without proof.
+    Overdue,
+    /// The last successful drill took longer than `rto`.
+    TooSlow,
+    /// No drill has decided anything yet.
+    NoDrillYet,
+    /// A recent drill has restored the data in time.
+    Proven,
+}
+
+impl Standing {
+    fn status(self) -> &'static str {
+        match self {
+            Self::Failed | Self::Overdue | Self::TooSlow => status::FALSE,
+            Self::NoDrillYet => status::UNKNOWN,
+            Self::Proven => status::TRUE,
+        }
+    }
+
+    fn reason(self) -> &'static str {
+        match self {
+            Self::Failed => reason::DRILL_FAILED,
+            Self::Overdue => reason::DRILL_OVERDUE,
+            Self::TooSlow => reason::TOO_SLOW,
+            Self::NoDrillYet => reason::NO_DRILL_YET,
+            Self::Proven => reason::PROVEN,
+        }
+    }
+}
+
+/// What the condition would say about one store.
+struct Finding {
+    standing: Standing,
+    message: String,
+}
+
+/// The worst finding of all stores. Of two equally bad ones, that of the first store counts.
+fn worst_finding(
     drills: &Drills,
     after: &ClusterStatus,
     old: Option<&Condition>,
     now: Timestamp,
-) -> (&'static str, &'static str, String) {
-    // A cluster gets a new start after a pause, a hibernation or an outage.
-    let resumed = after
-        .conditions
-        .iter()
-        .filter(|it| [condition::PAUSED, condition::AVAILABLE].contains(&&*it.type_));
-    let resumed = resumed.map(|it| it.last_transition_time.0).max();
+) -> Finding {
+    let resumed = last_resumed(after);
     let findings = drills.stores.iter().map(|store| {
         let row = after.drills.iter().find(|row| row.store == *store).cloned().unwrap_or_default();
-        let waiting_since = row.last_proven.as_ref().or(old.map(|old| &old.last_transition_time));
-        let second = waiting_since.map(|time| time.0).max(resumed);
-        let second =
-            second.and_then(|since| drills.schedule.next_after(drills.schedule.next_after(since)?));
-        let was_overdue =
-            row.last_proven.is_none() && old.is_some_and(|old| old.reason == reason::DRILL_OVERDUE);
-        // The second drill needs time to run.
-        let is_overdue = second.is_some_and(|second| now > second)
-            && row.time.as_ref().map(|it| it.0) >= second
-            || second.is_some_and(|second| now.duration_since(second) > RETRY);
-        let (rank, status, reason, message) = finding(drills, &row, was_overdue || is_overdue);
-        let message = if *store == FIRST { message } else { format!("from the copy: {message}") };
-        (rank, (status, reason, message))
+        let mut found = finding(drills, &row, is_overdue(drills, &row, old, resumed, now));
+        if *store != FIRST {
+            found.message.insert_str(0, "from the copy: ");
+        }
+        found
     });
-    let worst = findings.min_by_key(|(rank, _)| *rank);
-    worst.map_or_else(
-        || (status::UNKNOWN, reason::NO_DRILL_YET, String::new()),
-        |(_, finding)| finding,
-    )
+    let worst = findings.min_by_key(|found| found.standing);
+    worst.unwrap_or(Finding { standing: Standing::NoDrillYet, message: String::new() })
 }
 
-fn finding(
+/// The wait for proof starts again after a pause, a hibernation or an outage.
+fn last_resumed(after: &ClusterStatus) -> Option<Timestamp> {
+    let types = [condition::PAUSED, condition::AVAILABLE];
+    let conditions = after.conditions.iter().filter(|it| types.contains(&&*it.type_));
+    conditions.map(|it| it.last_transition_time.0).max()
+}
+
+/// Whether two scheduled times have passed without proof. `old` is the previous condition `RestoreProven`.
+fn is_overdue(
     drills: &Drills,
     row: &DrillStatus,
-    is_overdue: bool,
-) -> (u8, &'static str, &'static str, String) {
+    old: Option<&Condition>,
+    resumed: Option<Timestamp>,
+    now: Timestamp,
+) -> bool {
+    let waiting_since = match (&row.last_proven, old) {
+        (Some(Time(proven)), _) => Some(*proven),
+        // Becoming overdue changes the condition's time, which must not start the wait again.
+        (None, Some(old)) if old.reason == reason::DRILL_OVERDUE => return true,
+        (None, Some(old)) => Some(old.last_transition_time.0),
+        (None, None) => None,
+    };
+    let next = |time: Timestamp| drills.schedule.next_after(time);
+    let Some(second_due) = waiting_since.max(resumed).and_then(next).and_then(next) else {
+        return false;
+    };
+    let has_second_ended = row.time.as_ref().is_some_and(|Time(started)| *started >= second_due);
+    // The second drill needs time to run.
+    let grace = if has_second_ended { SignedDuration::ZERO } else { RETRY };
+    now.duration_since(second_due) > grace
+}
+
+fn finding(drills: &Drills, row: &DrillStatus, is_overdue: bool) -> Finding {
+    if let Some(failure) = &row.failure {
+        return Finding { standing: Standing::Failed, message: failure.clone() };
+    }
     let is_undecided = row.result == DrillResult::Undecided.as_str();
     let undecided = if is_undecided {
         format!("; the last drill decided nothing: {}", row.message)
@@ -196,32 +286,25 @@ fn finding(
         String::new()
     };
     let took = row.restore_time.as_deref().unwrap_or_default();
-    let rto = drills.rto.filter(|rto| row.restore_seconds > Some(rto.as_secs_f64()));
     let proof = row
         .last_proven
         .as_ref()
         .map(|Time(time)| format!("a drill restored the data in {took} at {time}"));
-    match (&row.failure, proof, rto) {
-        (Some(failure), ..) => (0, status::FALSE, reason::DRILL_FAILED, failure.clone()),
-        (_, proof, _) if is_overdue => {
-            let last = proof.unwrap_or_else(|| "no drill has succeeded yet".into());
-            (
-                1,
-                status::FALSE,
-                reason::DRILL_OVERDUE,
-                format!("two scheduled drills have passed without proof; {last}{undecided}"),
-            )
+    if is_overdue {
+        let last = proof.unwrap_or_else(|| "no drill has succeeded yet".into());
+        let message = format!("two scheduled drills have passed without proof; {last}{undecided}");
+        return Finding { standing: Standing::Overdue, message };
+    }
+    let Some(proof) = proof else {
+        let message = format!("waiting for the first drill{undecided}");
+        return Finding { standing: Standing::NoDrillYet, message };
+    };
+    match drills.rto {
+        Some(rto) if row.restore_seconds > Some(rto.as_secs_f64()) => {
+            let message = format!("{proof}, but rto is {rto:#}{undecided}");
+            Finding { standing: Standing::TooSlow, message }
         }
-        (_, Some(proof), Some(rto)) => {
-            (2, status::FALSE, reason::TOO_SLOW, format!("{proof}, but rto is {rto:#}{undecided}"))
-        }
-        (_, None, _) => (
-            3,
-            status::UNKNOWN,
-            reason::NO_DRILL_YET,
-            format!("waiting for the first drill{undecided}"),
-        ),
-        (_, Some(proof), None) => (4, status::TRUE, reason::PROVEN, format!("{proof}{undecided}")),
+        _ => Finding { standing: Standing::Proven, message: format!("{proof}{undecided}") },
     }
 }
 
