@@ -17,9 +17,41 @@ pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 struct EtcdLogin {
     endpoint: Endpoint,
+    /// It had the rights of root at the member's last answer.
     client: MemberClient,
-    /// A learner refuses logins.
+    /// As of that answer. A learner refuses logins.
     is_learner: bool,
+}
+
+/// The result of asking a member for its status. A client is too large to move through futures without a box.
+enum Answer {
+    /// Connecting has failed, or the member did not answer in time.
+    Unreachable(etcd::Error),
+    /// There is a connection, but the call has failed or the operator lacks the rights of root.
+    Failed { client: Box<MemberClient>, error: etcd::Error },
+    /// The member has given its status on this connection.
+    Status { client: Box<MemberClient>, status: MemberStatus },
+}
+
+impl Answer {
+    /// Whether etcd's authentication is known to deny this connection the rights of root.
+    async fn needs_login(&self) -> bool {
+        match self {
+            Self::Unreachable(_) => false,
+            Self::Failed { error, .. } => matches!(error, etcd::Error::AuthRequired(_)),
+            Self::Status { client, .. } => !is_root(client).await,
+        }
+    }
+
+    /// Keeps the connection, and replaces the result.
+    fn with_error(self, error: etcd::Error) -> Self {
+        match self {
+            Self::Unreachable(_) => Self::Unreachable(error),
+            Self::Failed { client, .. } | Self::Status { client, .. } => {
+                Self::Failed { client, error }
+            }
+        }
+    }
 }
 
 /// The operator's connections to the members of one cluster. The default is plain HTTP without a user.
@@ -53,13 +85,21 @@ impl EtcdConnections {
     }
 
     /// Asks the member at this address for its status. The operator logs in only if etcd's authentication is on.
-    /// `limit` is the timeout of the first answer.
+    /// `limit` is the timeout of the first answer. The client is `None` only if the member is unreachable.
     pub async fn ask(
         &self,
         address: &str,
         host: &str,
         limit: Duration,
     ) -> (Option<MemberClient>, Result<MemberStatus, etcd::Error>) {
+        match Box::pin(self.answer(address, host, limit)).await {
+            Answer::Unreachable(error) => (None, Err(error)),
+            Answer::Failed { client, error } => (Some(*client), Err(error)),
+            Answer::Status { client, status } => (Some(*client), Ok(status)),
+        }
+    }
+
+    async fn answer(&self, address: &str, host: &str, limit: Duration) -> Answer {
         if let Some(answer) = self.ask_again(address, limit).await {
             return answer;
         }
@@ -67,71 +107,79 @@ impl EtcdConnections {
             url: format!("{}://{address}", if self.reach.encrypted { "https" } else { "http" }),
             server_name: Some(host.to_owned()),
         };
-        let (client, status) = match timeout(limit, self.greet(&endpoint)).await {
-            Ok(Ok(greeted)) => greeted,
-            Ok(Err(error)) => return (None, Err(error)),
-            Err(_) => {
-                let message = format!("{address} did not answer in {limit:?}");
-                return (None, Err(etcd::Error::Timeout(message)));
-            }
+        let Ok(first) = timeout(limit, Box::pin(self.ask_without_login(&endpoint))).await else {
+            let message = format!("{address} did not answer in {limit:?}");
+            return Answer::Unreachable(etcd::Error::Timeout(message));
         };
         let Some(user) = &self.user else {
-            let status = if has_open_status(&status) && !is_root(&client, &status).await {
-                Err(etcd::Error::AuthRequired("user name is empty".into()))
-            } else {
-                status
-            };
-            return (Some(client), status);
+            // Report the refusal that later versions of etcd would have sent.
+            let is_open =
+                matches!(&first, Answer::Status { status, .. } if has_open_status(status));
+            if is_open && first.needs_login().await {
+                return first.with_error(etcd::Error::AuthRequired("user name is empty".into()));
+            }
+            return first;
         };
-        if is_root(&client, &status).await {
-            return (Some(client), status);
+        if !first.needs_login().await {
+            return first;
         }
         let client = match Box::pin(self.sign_in(&endpoint, user)).await {
-            Ok(client) => client,
-            Err(refused @ etcd::Error::AuthRequired(_)) => return (Some(client), Err(refused)),
+            Ok(client) => Box::new(client),
+            Err(refused @ etcd::Error::AuthRequired(_)) => return first.with_error(refused),
             // Without a quorum etcd accepts no login. The status that it gives without one has to do.
-            Err(_) => return (Some(client), status),
+            Err(_) => return first,
         };
-        let status = client.status().await;
-        if !is_root(&client, &status).await {
-            let refused = etcd::Error::AuthRequired("the user does not have the role root".into());
-            return (Some(client), status.and(Err(refused)));
-        }
-        if let Ok(MemberStatus { is_learner, .. }) = status {
-            let session = EtcdLogin { endpoint, client: client.clone(), is_learner };
-            self.sessions().insert(address.to_owned(), session);
-        }
-        (Some(client), status)
+        Box::pin(self.ask_after_login(address, endpoint, client)).await
     }
 
-    async fn greet(
-        &self,
-        endpoint: &Endpoint,
-    ) -> Result<(MemberClient, Result<MemberStatus, etcd::Error>), etcd::Error> {
+    async fn ask_without_login(&self, endpoint: &Endpoint) -> Answer {
         let limits = Timeouts::default();
-        let client = match &self.tls {
-            Some(tls) => MemberClient::connect_tls(endpoint, tls, &limits).await?,
-            None => MemberClient::connect(endpoint, &limits).await?,
+        let connected = match &self.tls {
+            Some(tls) => MemberClient::connect_tls(endpoint, tls, &limits).await,
+            None => MemberClient::connect(endpoint, &limits).await,
         };
-        let status = client.status().await;
-        Ok((client, status))
+        let client = match connected {
+            Ok(client) => Box::new(client),
+            Err(error) => return Answer::Unreachable(error),
+        };
+        match client.status().await {
+            Ok(status) => Answer::Status { client, status },
+            Err(error) => Answer::Failed { client, error },
+        }
     }
 
-    /// Uses the connection of an earlier login, if it still works.
-    async fn ask_again(
+    /// Keeps the connection for later calls if it has the rights of root.
+    async fn ask_after_login(
         &self,
         address: &str,
-        limit: Duration,
-    ) -> Option<(Option<MemberClient>, Result<MemberStatus, etcd::Error>)> {
-        let client = self.session(address)?.client;
-        if let Ok(status) = timeout(limit, client.status()).await
-            && let Ok(MemberStatus { is_learner, .. }) = status
-            && is_root(&client, &status).await
+        endpoint: Endpoint,
+        client: Box<MemberClient>,
+    ) -> Answer {
+        let status = match client.status().await {
+            Ok(status) => status,
+            Err(error) => return Answer::Failed { client, error },
+        };
+        if !is_root(&client).await {
+            let error = etcd::Error::AuthRequired("the user does not have the role root".into());
+            return Answer::Failed { client, error };
+        }
+        let session =
+            EtcdLogin { endpoint, client: (*client).clone(), is_learner: status.is_learner };
+        self.sessions().insert(address.to_owned(), session);
+        Answer::Status { client, status }
+    }
+
+    /// Uses the connection of an earlier login. If that no longer works, closes it and returns `None`.
+    async fn ask_again(&self, address: &str, limit: Duration) -> Option<Answer> {
+        let client = Box::new(self.session(address)?.client);
+        let status = timeout(limit, client.status()).await.ok().and_then(Result::ok);
+        if let Some(status) = status
+            && is_root(&client).await
         {
             if let Some(session) = self.sessions().get_mut(address) {
-                session.is_learner = is_learner;
+                session.is_learner = status.is_learner;
             }
-            return Some((Some(client), status));
+            return Some(Answer::Status { client, status });
         }
         self.sessions().remove(address);
         None
@@ -173,9 +221,8 @@ impl EtcdConnections {
 
 /// Whether a member of this version gives its status also to clients without a login (CVE-2026-33413, fixed in 3.5.28
 /// and in the 3.6 of that time).
-fn has_open_status(status: &Result<MemberStatus, etcd::Error>) -> bool {
-    let version = status.as_ref().ok().and_then(|status| status.version.parse::<Version>().ok());
-    version.is_some_and(|it| {
+fn has_open_status(status: &MemberStatus) -> bool {
+    status.version.parse::<Version>().is_ok_and(|it| {
         (it.major, it.minor, it.patch) < (3, 5, 28) || it.minor == 6 && it.patch < 16
     })
 }
@@ -183,14 +230,9 @@ fn has_open_status(status: &Result<MemberStatus, etcd::Error>) -> bool {
 /// Whether the connection has the rights of root, or authentication is off. Some versions give their status to every
 /// client. So a hash at a future revision is asked for: etcd refuses this call without reading any data, and checks the
 /// user first.
-async fn is_root(client: &MemberClient, status: &Result<MemberStatus, etcd::Error>) -> bool {
-    match status {
-        Ok(_) => {
-            let asked = client.hash_of_keys(i64::MAX, Timeouts::default().read).await;
-            !matches!(asked, Err(etcd::Error::AuthRequired(_)))
-        }
-        Err(error) => !matches!(error, etcd::Error::AuthRequired(_)),
-    }
+async fn is_root(client: &MemberClient) -> bool {
+    let asked = client.hash_of_keys(i64::MAX, Timeouts::default().read).await;
+    !matches!(asked, Err(etcd::Error::AuthRequired(_)))
 }
 
 /// Prints no password and no connection.
@@ -234,8 +276,9 @@ mod tests {
         }
         let address = url.trim_start_matches("http://");
         let is_let_in = async |access: &EtcdConnections| {
-            let (client, status) = access.ask(address, "localhost", ANSWER_TIMEOUT).await;
-            is_root(&client.unwrap(), &status).await
+            let answer = access.answer(address, "localhost", ANSWER_TIMEOUT).await;
+            assert!(!matches!(answer, Answer::Unreachable(_)));
+            !answer.needs_login().await
         };
         let index = async |access: &EtcdConnections| {
             access.ask(address, "localhost", ANSWER_TIMEOUT).await.1.unwrap().raft_index
@@ -302,8 +345,9 @@ mod tests {
             Version::V3_6.etcdctl(&place.client_url, &all);
         }
         let is_let_in = async |access: &EtcdConnections| {
-            let (client, status) = access.ask(address, "orders", ANSWER_TIMEOUT).await;
-            is_root(&client.unwrap(), &status).await
+            let answer = access.answer(address, "orders", ANSWER_TIMEOUT).await;
+            assert!(!matches!(answer, Answer::Unreachable(_)));
+            !answer.needs_login().await
         };
         assert!(is_let_in(&root).await, "its certificate is root's");
         assert!(!is_let_in(&access("orders-operator", None)).await);
