@@ -16,7 +16,7 @@ use crate::kept_volumes;
 use crate::node::NodeState;
 use crate::observed::{Observed, PodRole, PodState};
 use crate::plan::{Phase, Plan, RecordChange, Step};
-use crate::record::{InPlaceRestore, Restore, RestoreStage};
+use crate::record::{InPlaceRestore, Record, Restore, RestoreStage};
 use crate::restore;
 use crate::way::Way;
 
@@ -33,9 +33,10 @@ const ATTEMPTS: u32 = 3;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct InPlace {
-    /// The restore that a user asks for, once its target was checked.
+    /// The restore that a user asks for, once its target was checked. A recorded restore is given up unless this
+    /// has its ID.
     pub requested: Option<InPlaceRestore>,
-    /// The restore that the status records as under way.
+    /// The restore that the status records as under way. One that was given up stays until the cluster is back.
     pub recorded: Option<InPlaceRestore>,
     /// Why the first member has failed to restore its data several times.
     pub failing: Option<String>,
@@ -44,31 +45,69 @@ pub struct InPlace {
 impl InPlace {
     /// What the other rules must aim at: no members while a restore is under way, and all of them once it has failed.
     pub fn desired(&self, desired: &Desired) -> Desired {
-        let hibernated = self.recorded.as_ref().map(|it| it.failure.is_none());
+        let hibernated = self.recorded.as_ref().map(|recorded| recorded.failure.is_none());
         Desired { hibernated: hibernated.unwrap_or(desired.hibernated), ..desired.clone() }
     }
 }
 
-/// Records the requested restore. Until that is possible, the `usual` plan says why not.
+/// How far a recorded restore has come. `saved` is the backup with all data that the cluster had before.
+#[derive(Clone, Copy)]
+enum Stage<'a> {
+    /// No hibernation is recorded: it has not begun, or was called off.
+    Running,
+    /// The hibernation has begun, and its last backup is not recorded yet.
+    Saving,
+    /// The present data is stored, and the members are stopping or have stopped.
+    Stopping { saved: &'a BackupRef },
+    /// A new first member restores the requested data.
+    RestoringTarget { restore: &'a Restore, saved: &'a BackupRef },
+    /// Other data than the target is being restored, as on the way back to `saved`.
+    RestoringOther { restore: &'a Restore, saved: &'a BackupRef },
+    /// The quorum was lost before the present data was stored, and an ordinary recovery is under way.
+    Recovering { restore: &'a Restore },
+}
+
+impl<'a> Stage<'a> {
+    fn of(record: &'a Record, target: &BackupRef) -> Self {
+        let saved = record.hibernation.as_ref().and_then(|hibernation| hibernation.backup.as_ref());
+        let Some(restore) = &record.restore else {
+            return match saved {
+                Some(saved) => Self::Stopping { saved },
+                None if record.hibernation.is_some() => Self::Saving,
+                None => Self::Running,
+            };
+        };
+        let Some(saved) = saved else { return Self::Recovering { restore } };
+        if matches!(&restore.stage, RestoreStage::Restoring { backup, .. } if backup == target) {
+            Self::RestoringTarget { restore, saved }
+        } else {
+            Self::RestoringOther { restore, saved }
+        }
+    }
+}
+
+/// Records the requested restore. Until that is possible, the cluster follows the plan that it has `without_request`.
+/// If that plan has no step, its message also says why the request waits.
 pub(crate) fn begin(
     desired: &Desired,
     observed: &Observed,
     requested: &InPlaceRestore,
-    way: &Way,
+    way_forward: &Way,
     now: Timestamp,
-    usual: Plan,
+    without_request: Plan,
 ) -> Plan {
     // A refusal does not pass by itself, so the restore is recorded and fails before it changes anything.
-    match obstacle(desired, observed, now).or_else(|| way.failure.clone()) {
+    match obstacle(desired, observed, now).or_else(|| way_forward.failure.clone()) {
         None => record(Some(requested.clone()), "recording the request to restore in place"),
-        Some(_) if usual.step.is_some() => usual,
+        Some(_) if without_request.step.is_some() => without_request,
         Some(why) => Plan {
-            message: format!("{}; an EtcdRestore is waiting: {why}", usual.message),
-            ..usual
+            message: format!("{}; an EtcdRestore is waiting: {why}", without_request.message),
+            ..without_request
         },
     }
 }
 
+/// Why the restore cannot begin yet.
 fn obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
     let record = &observed.record;
     if desired.hibernated || record.hibernation.is_some() {
@@ -80,7 +119,7 @@ fn obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<St
     };
     // Once members stop, only the status says whether those that are left can be a quorum.
     let numbers = members.numbers();
-    if record.members.iter().any(|(number, it)| it.voter && !numbers.contains(number)) {
+    if record.members.iter().any(|(number, member)| member.voter && !numbers.contains(number)) {
         return Some("a member is being removed".into());
     }
     match &observed.archive {
@@ -96,7 +135,8 @@ fn obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<St
 /// A member that cannot be stopped. The cluster would be down until its node returns.
 fn unreachable(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
     let pods = observed.pods.iter().map(|(number, pod)| (number, &pod.node));
-    let mut all = pods.chain(observed.record.members.iter().map(|(number, it)| (number, &it.node)));
+    let mut all =
+        pods.chain(observed.record.members.iter().map(|(number, member)| (number, &member.node)));
     let (number, node) = all.find(|(_, node)| matches!(node, NodeState::Away(_)))?;
     Some(format!(
         "{} cannot be stopped, because its node is not ready{}",
@@ -105,93 +145,104 @@ fn unreachable(desired: &Desired, observed: &Observed, now: Timestamp) -> Option
     ))
 }
 
-/// Goes on with the recorded restore `it`. `desired` is that of [`InPlace::desired`].
+/// Goes on with the `recorded` restore of `in_place`. `desired` is that of [`InPlace::desired`]. `keep_running` plans
+/// for a cluster whose members are to run.
 pub(crate) fn plan(
     desired: &Desired,
     observed: &Observed,
-    (in_place, it): (&InPlace, &InPlaceRestore),
-    way: &Way,
+    in_place: &InPlace,
+    recorded: &InPlaceRestore,
+    way_forward: &Way,
     now: Timestamp,
-    usual: impl FnOnce() -> Plan,
+    keep_running: impl FnOnce() -> Plan,
 ) -> Plan {
-    if it.failure.is_none()
-        && let Some(why) = failure(desired, observed, (in_place, it), way, now)
+    let target = &recorded.target;
+    let stage = Stage::of(&observed.record, target);
+    let is_given_up = recorded.failure.is_some();
+    if !is_given_up
+        && let Some(why) =
+            why_give_up(desired, observed, in_place, recorded, stage, way_forward, now)
     {
-        return give_up(it, why);
+        return give_up(recorded, why);
     }
-    if it.failure.is_some()
-        && let Some(plan) = kept_volumes::go_back(desired, observed)
-    {
+    if is_given_up && let Some(plan) = kept_volumes::go_back(desired, observed) {
         return plan;
     }
-    if let Some(restore) = &observed.record.restore {
-        let back = it.failure.as_ref().and_then(|_| go_back(observed, restore, it));
-        return back.unwrap_or_else(|| match saved(observed) {
-            Some(saved) => {
-                kept_volumes::restore_beside(desired, observed, (restore, saved), way, now)
+    // Once the restore is given up, `desired` asks for members again, so this ends the hibernation.
+    let plan_hibernation =
+        || hibernation::plan(desired, observed, Purpose::Restore, way_forward, now, keep_running);
+    match stage {
+        Stage::Running if is_given_up => {
+            record(None, "recording that the restore in place has changed nothing")
+        }
+        Stage::Running | Stage::Saving => plan_hibernation(),
+        Stage::Stopping { saved } => {
+            let stopping = plan_hibernation();
+            if stopping.phase != Phase::Hibernated {
+                return stopping;
             }
-            None => restore::plan(desired, observed, restore, now),
-        });
+            let why = format!(
+                "all members are stopped: restoring the requested data from backup {}",
+                target.id
+            );
+            hibernation::restore(observed, target, saved, why).unwrap_or(stopping)
+        }
+        Stage::RestoringTarget { restore, saved } if is_given_up && saved != target => {
+            go_back(restore, saved)
+        }
+        Stage::RestoringTarget { restore, saved } | Stage::RestoringOther { restore, saved } => {
+            kept_volumes::restore_beside(desired, observed, (restore, saved), way_forward, now)
+        }
+        Stage::Recovering { restore } => restore::plan(desired, observed, restore, now),
     }
-    if it.failure.is_some() && observed.record.hibernation.is_none() {
-        return record(None, "recording that the restore in place has changed nothing");
-    }
-    let plan = hibernation::plan(desired, observed, Purpose::Restore, way, now, usual);
-    let why = format!(
-        "all members are stopped: restoring the requested data from backup {}",
-        it.target.id
-    );
-    let saved = saved(observed).filter(|_| plan.phase == Phase::Hibernated);
-    let restoring = saved.and_then(|saved| hibernation::restore(observed, &it.target, saved, why));
-    restoring.unwrap_or(plan)
 }
 
 /// Records why the restore has failed. The cluster then returns to the data that it had.
-pub(crate) fn give_up(it: &InPlaceRestore, why: String) -> Plan {
+pub(crate) fn give_up(recorded: &InPlaceRestore, why: String) -> Plan {
     let message = format!("giving up the restore in place: {why}");
-    record(Some(InPlaceRestore { failure: Some(why), ..it.clone() }), &message)
-}
-
-/// The backup with all data that the cluster had before.
-fn saved(observed: &Observed) -> Option<&BackupRef> {
-    observed.record.hibernation.as_ref()?.backup.as_ref()
+    record(Some(InPlaceRestore { failure: Some(why), ..recorded.clone() }), &message)
 }
 
 /// Why the restore is given up now.
-fn failure(
+fn why_give_up(
     desired: &Desired,
     observed: &Observed,
-    (in_place, it): (&InPlace, &InPlaceRestore),
-    way: &Way,
+    in_place: &InPlace,
+    recorded: &InPlaceRestore,
+    stage: Stage<'_>,
+    way_forward: &Way,
     now: Timestamp,
 ) -> Option<String> {
-    if in_place.requested.as_ref().is_none_or(|requested| requested.id != it.id) {
+    if in_place.requested.as_ref().is_none_or(|requested| requested.id != recorded.id) {
         return Some("its EtcdRestore was deleted".into());
     }
-    match (&observed.record.restore, saved(observed)) {
-        (None, None) => unreachable(desired, observed, now)
-            .or_else(|| way.closed())
-            .or_else(|| unsaved(observed, now.duration_since(it.began))),
-        (None, Some(_)) if observed.pods.values().any(|pod| !pod.terminating) => way.closed(),
-        (None, Some(_)) => None,
-        (Some(restore), Some(_)) if is_of_target(restore, it) => {
-            let why = in_place.failing.clone().or_else(|| without_member(observed, way));
-            why.or_else(|| unusable(desired, observed, restore, it, now))
+    match stage {
+        Stage::Running | Stage::Saving => unreachable(desired, observed, now)
+            .or_else(|| way_forward.closed())
+            .or_else(|| unsaved(observed, now.duration_since(recorded.began))),
+        // No member is stopped while Kubernetes would refuse its replacement.
+        Stage::Stopping { .. } if observed.pods.values().any(|pod| !pod.terminating) => {
+            way_forward.closed()
         }
-        (Some(_), _) => Some("the cluster has lost its quorum, and is recovered instead".into()),
+        // No pod stays, so going back needs new pods too.
+        Stage::Stopping { .. } => None,
+        Stage::RestoringTarget { restore, .. } => {
+            let why = in_place.failing.clone().or_else(|| without_member(observed, way_forward));
+            why.or_else(|| unusable(desired, observed, restore, recorded, now))
+        }
+        // The way back begins only after giving up, so any other restore is a recovery.
+        Stage::RestoringOther { .. } | Stage::Recovering { .. } => {
+            Some("the cluster has lost its quorum, and is recovered instead".into())
+        }
     }
 }
 
 /// Why no first member can be created, if going back helps. A member with the data from before would fail in the same way.
-fn without_member(observed: &Observed, way: &Way) -> Option<String> {
+fn without_member(observed: &Observed, way_forward: &Way) -> Option<String> {
     if !kept_volumes::are_quorum(observed) {
         return None;
     }
-    way.closed().or_else(|| way.unbound.clone())
-}
-
-fn is_of_target(restore: &Restore, it: &InPlaceRestore) -> bool {
-    matches!(&restore.stage, RestoreStage::Restoring { backup, .. } if *backup == it.target)
+    way_forward.closed().or_else(|| way_forward.unbound.clone())
 }
 
 /// Why the restore waits no longer for the present data to be stored.
@@ -215,10 +266,10 @@ fn unusable(
     desired: &Desired,
     observed: &Observed,
     restore: &Restore,
-    it: &InPlaceRestore,
+    recorded: &InPlaceRestore,
     now: Timestamp,
 ) -> Option<String> {
-    let role = PodRole::Restored(it.target.id.clone());
+    let role = PodRole::Restored(recorded.target.id.clone());
     let mut made = observed.pods.range(restore.first..).filter(|(_, pod)| pod.role == role);
     made.find_map(|(number, pod)| match &pod.state {
         PodState::RestoreRefused(why) => Some(format!("the backup was refused: {why}")),
@@ -237,15 +288,13 @@ fn unusable(
 }
 
 /// Restores the data from before instead of the target.
-fn go_back(observed: &Observed, restore: &Restore, it: &InPlaceRestore) -> Option<Plan> {
-    let saved =
-        saved(observed).filter(|saved| is_of_target(restore, it) && **saved != it.target)?;
+fn go_back(restore: &Restore, saved: &BackupRef) -> Plan {
     let stage = RestoreStage::Restoring { backup: saved.clone(), saved: Some(saved.clone()) };
     let step = Step::SaveRecord(RecordChange::Restore(Restore { stage, ..restore.clone() }));
     let why = format!("returning to backup {}, which has all data from before", saved.id);
-    Some(Plan::act(Phase::Recovering, step, why))
+    Plan::act(Phase::Recovering, step, why)
 }
 
-fn record(it: Option<InPlaceRestore>, why: &str) -> Plan {
-    Plan::act(Phase::Recovering, Step::SaveRecord(RecordChange::InPlace(it)), why)
+fn record(recorded: Option<InPlaceRestore>, why: &str) -> Plan {
+    Plan::act(Phase::Recovering, Step::SaveRecord(RecordChange::InPlace(recorded)), why)
 }

@@ -154,18 +154,20 @@ fn by_rules(
     }
     let Circumstances { in_place, way, modes, .. } = circumstances;
     match (&in_place.recorded, &in_place.requested) {
-        (Some(it), _) => {
-            if let Some(why) = stalled_restore::failure(desired, observed, circumstances, it, now) {
-                return in_place::give_up(it, why);
+        (Some(recorded), _) => {
+            if let Some(why) =
+                stalled_restore::failure(desired, observed, circumstances, recorded, now)
+            {
+                return in_place::give_up(recorded, why);
             }
             let desired = &in_place.desired(desired);
-            let usual = || as_specified(desired, observed, modes, now);
-            in_place::plan(desired, observed, (in_place, it), way, now, usual)
+            let keep_running = || as_specified(desired, observed, modes, now);
+            in_place::plan(desired, observed, in_place, recorded, way, now, keep_running)
         }
         // Without certificates the restored member would not start, or the operator would not reach it.
-        (None, Some(it)) if circumstances.certificates.is_none() => {
-            let usual = not_in_place(desired, observed, way, modes, now);
-            in_place::begin(desired, observed, it, way, now, usual)
+        (None, Some(requested)) if circumstances.certificates.is_none() => {
+            let without_request = not_in_place(desired, observed, way, modes, now);
+            in_place::begin(desired, observed, requested, way, now, without_request)
         }
         (None, _) => not_in_place(desired, observed, way, modes, now),
     }
@@ -182,8 +184,8 @@ fn not_in_place(
     if let Some(restore) = &observed.record.restore {
         return restore::plan(desired, observed, restore, now);
     }
-    let usual = || as_specified(desired, observed, modes, now);
-    hibernation::plan(desired, observed, Purpose::Hibernation, way, now, usual)
+    let keep_running = || as_specified(desired, observed, modes, now);
+    hibernation::plan(desired, observed, Purpose::Hibernation, way, now, keep_running)
 }
 
 /// The plan of a cluster whose members are to run.
