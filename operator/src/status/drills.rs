@@ -3,9 +3,6 @@
 //! A backup that is wrongly marked can cost data, so a mark needs a second witness: the sidecar's own verification for
 //! damaged bytes, and a newer backup that passes the same drill for everything else.
 
-#[cfg(test)]
-mod tests;
-
 use api::condition::{self, reason, status};
 use api::current::ClusterStatus;
 use api::drill::{Blame, COPY, DrillReport, DrillResult, FIRST, Verdict};
@@ -333,3 +330,6 @@ pub fn event(row: &DrillStatus) -> ClusterEvent {
         pod: None,
     }
 }
+
+#[cfg(test)]
+mod tests;
