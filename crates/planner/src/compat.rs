@@ -1,13 +1,15 @@
-//! Former names, so that code written against earlier releases still compiles. See docs/compatibility.md.
+//! What only code written against earlier releases needs. See docs/compatibility.md.
 
 #![allow(missing_docs, reason = "each deprecation note names the item that has the documentation")]
 
 use jiff::Timestamp;
 
+use crate::circumstances::Circumstances;
 use crate::databases::Alarm;
 use crate::desired::Desired;
+use crate::in_place::InPlace;
 use crate::observed::{Members, Observed};
-use crate::plan::{RecordChange, Step};
+use crate::plan::{Plan, RecordChange, Step};
 use crate::record::{FailedTemplate, Restore};
 use crate::revision::{Image, Rollout};
 
@@ -90,6 +92,17 @@ pub fn refused(desired: &Desired, observed: &Observed) -> Option<String> {
 #[deprecated(note = "use `rollout_problem`")]
 pub fn trouble(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
     crate::rollout::rollout_problem(desired, observed, now)
+}
+
+#[deprecated(note = "use `plan_with`")]
+pub fn plan_in_place(
+    desired: &Desired,
+    observed: &Observed,
+    in_place: &InPlace,
+    now: Timestamp,
+) -> Plan {
+    let circumstances = Circumstances { in_place: in_place.clone(), ..Circumstances::default() };
+    crate::decision::plan_with(desired, observed, &circumstances, now)
 }
 
 impl Observed {

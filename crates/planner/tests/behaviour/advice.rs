@@ -1,7 +1,7 @@
 //! Advice to delete, taint or restart something comes only when the wait is unusual, and once for all members.
 
 use jiff::Timestamp;
-use planner::{InPlace, InPlaceRestore, MemberVolume, NodeState, PodState, UNUSUAL_WAIT};
+use planner::{Circumstances, InPlaceRestore, MemberVolume, NodeState, PodState, UNUSUAL_WAIT};
 
 use crate::archive::{backup, three_without};
 use crate::builder::{CLUSTER_ID, Cluster, FIRST, ago, cluster, now};
@@ -48,12 +48,12 @@ fn a_recovery_gives_the_last_member_time_to_end() {
 #[test]
 fn a_restore_in_place_gives_its_members_time_to_stop() {
     let it = InPlaceRestore::new("r".into(), backup("b-target", 100, 60), now());
-    let mut in_place = InPlace::default();
-    in_place.requested = Some(it.clone());
-    in_place.recorded = Some(it);
+    let mut circumstances = Circumstances::default();
+    circumstances.in_place.requested = Some(it.clone());
+    circumstances.in_place.recorded = Some(it);
     let stopping = |since| {
         let Cluster { desired, observed } = missed(ending(), &ALL, since);
-        planner::plan_in_place(&desired, &observed, &in_place, now()).message
+        planner::plan_with(&desired, &observed, &circumstances, now()).message
     };
     let message = stopping(now());
     assert!(message.ends_with("orders-0004, orders-0005 and orders-0006 to stop"), "{message}");

@@ -2,8 +2,8 @@
 
 use jiff::SignedDuration;
 use planner::{
-    Archive, BackupRef, InPlace, InPlaceRestore, NodeState, OrderState, Plan, PodState,
-    RecordChange, Restore, RestoreCause, RestoreStage, Step,
+    Archive, BackupRef, Circumstances, InPlace, InPlaceRestore, NodeState, OrderState, Plan,
+    PodState, RecordChange, Restore, RestoreCause, RestoreStage, Step,
 };
 
 use crate::archive::backup;
@@ -23,7 +23,9 @@ pub(crate) fn running(minutes: i64) -> InPlace {
 
 fn plan(cluster: &Cluster, in_place: &InPlace) -> Plan {
     let cluster = cluster.clone().hibernated(false);
-    planner::plan_in_place(&cluster.desired, &cluster.observed, in_place, now())
+    let mut circumstances = Circumstances::default();
+    circumstances.in_place.clone_from(in_place);
+    planner::plan_with(&cluster.desired, &cluster.observed, &circumstances, now())
 }
 
 pub(crate) fn failure(plan: Plan) -> Option<String> {
