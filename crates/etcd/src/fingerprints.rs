@@ -61,12 +61,9 @@ pub struct Fingerprints {
 
 impl MemberClient {
     /// Reads the first keys from `from` on at a revision, or in the present if that revision is compacted.
-    pub async fn fingerprints(&self, from: &[u8], revision: i64) -> Result<Fingerprints, Error> {
-        self.fingerprints_before(from, None, revision).await
-    }
-
-    /// Like [`Self::fingerprints`], but only keys before `until`. etcd counts all keys in the range of each request, and
-    /// applies no write meanwhile. So a caller that can tell where the page ends should say so.
+    ///
+    /// With `until`, reads only keys before it. etcd counts all keys in the range of each request, and applies no write
+    /// meanwhile. So a caller that can tell where the page ends should say so.
     pub async fn fingerprints_before(
         &self,
         from: &[u8],

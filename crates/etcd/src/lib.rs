@@ -15,6 +15,7 @@
 mod accounts;
 mod authentication;
 mod client;
+mod compat;
 mod connection;
 mod endpoint;
 mod error;

@@ -12,10 +12,10 @@ use crate::{
     meta::Meta,
 };
 
-const DIGEST: u64 = 32;
+pub(crate) const DIGEST: u64 = 32;
 const BLOCK: u64 = 1 << 20;
 /// bbolt allocates 16 MiB ahead (`AllocSize`).
-const MAX_ALLOCATED: u64 = 64 << 20;
+pub(crate) const MAX_ALLOCATED: u64 = 64 << 20;
 
 /// The first bytes of a file that contain both meta pages, whatever the page size.
 pub const HEAD_SIZE: u64 = 128 << 10;
@@ -118,11 +118,6 @@ impl<R: Read> FileReader<R> {
     /// The size of all pages, according to the meta pages.
     pub fn size(&self) -> u64 {
         self.meta.size()
-    }
-
-    /// The size that no valid file with these meta pages exceeds.
-    pub fn max_file_size(&self) -> u64 {
-        self.size().saturating_add(DIGEST + MAX_ALLOCATED)
     }
 
     /// The next pages, unchecked, or `None` after the last. The digest is not included.

@@ -22,6 +22,7 @@
 mod alarm;
 pub mod build;
 mod checker;
+mod compat;
 mod contents;
 mod database;
 mod deltas;
