@@ -7,6 +7,7 @@
 
 pub mod api_server;
 pub mod command;
+mod compat;
 pub mod keys;
 pub mod localkube;
 pub mod plugin;

@@ -20,7 +20,7 @@ mod alone;
 pub mod azurite;
 pub mod canned;
 pub mod cluster;
-mod deprecated;
+mod compat;
 mod endless;
 mod etcdctl;
 #[doc(hidden)]
@@ -38,7 +38,7 @@ mod waiting;
 
 pub use alone::alone;
 #[allow(deprecated, reason = "this is where it is exported")]
-pub use deprecated::PATIENCE;
+pub use compat::PATIENCE;
 pub use endless::endless;
 pub use noise::noise;
 pub use waiting::{DEADLINE, TIMEOUT, eventually, until, within};

@@ -12,7 +12,7 @@ mod cgroup;
 mod checkout;
 mod conda;
 mod control_plane;
-mod error;
+pub(crate) mod error;
 pub mod etcd_alerts;
 pub mod faults;
 mod files;
@@ -36,6 +36,7 @@ mod state;
 pub mod status;
 pub mod stores;
 mod teardown;
+pub(crate) mod toolset;
 mod up;
 
 pub use checkout::workspace;
