@@ -6,7 +6,6 @@ use std::sync::Arc;
 use archive::layout::{ArchivePath, BackupId};
 
 use crate::backup::{Backup, State};
-use crate::error::{Error, Result};
 
 /// Backups, newest first.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -41,15 +40,4 @@ impl Catalog {
     pub fn archives(&self) -> BTreeSet<ArchivePath> {
         self.backups.iter().map(|backup| backup.archive.clone()).collect()
     }
-}
-
-/// Fails if the archives belong to clusters with different names. Several UIDs with one name are fine: a restored
-/// cluster has another UID.
-pub(crate) fn one_cluster<'a>(archives: impl IntoIterator<Item = &'a ArchivePath>) -> Result<()> {
-    let name = |archive: &ArchivePath| format!("{}/{}", archive.namespace(), archive.cluster());
-    let names: BTreeSet<_> = archives.into_iter().map(name).collect();
-    if names.len() < 2 {
-        return Ok(());
-    }
-    Err(Error::SeveralClusters(Vec::from_iter(names).join(", ")))
 }

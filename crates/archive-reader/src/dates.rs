@@ -9,11 +9,10 @@ use archive::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use crate::{
-    backup::Backup,
-    catalog::Catalog,
-    plan::{RestorePlan, seconds},
-};
+use crate::backup::Backup;
+use crate::catalog::Catalog;
+use crate::plan::RestorePlan;
+use crate::time::seconds;
 
 /// A running log has a mark at least once a minute.
 const MARK_INTERVAL: SignedDuration = SignedDuration::from_mins(2);

@@ -8,8 +8,9 @@ use crate::backup::Backup;
 use crate::catalog::Catalog;
 use crate::inexact::LONGEST_PAUSE;
 use crate::inventory::Inventory;
-use crate::plan::{RestorePlan, seconds};
+use crate::plan::RestorePlan;
 use crate::reader::Reader;
+use crate::time::seconds;
 use crate::warning::{Code, Warning};
 
 impl Reader {

@@ -2,7 +2,7 @@
 
 use archive::{Error, Result, manifest::Follows};
 
-use crate::later::is_namesake;
+use crate::cluster_name::is_namesake;
 use crate::plan::RestorePlan;
 use crate::reader::Reader;
 

@@ -8,7 +8,8 @@ use archive::{
 use jiff::{SignedDuration, Timestamp};
 
 use crate::jump::has_jumped;
-use crate::plan::{missing_after, seconds};
+use crate::plan::missing_after;
+use crate::time::seconds;
 
 /// Marks are half a second apart. A mark that is older than this at the wanted time means that the log had a gap.
 const TOLERANCE: SignedDuration = SignedDuration::from_secs(2);

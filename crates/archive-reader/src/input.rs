@@ -11,16 +11,12 @@ use archive::{
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, civil, tz::TimeZone};
 
 use crate::plan::Target;
+use crate::time::now;
 
 /// The timeout for calls to the store, for slow connections and for tests.
 const PATIENCE: &str = "ETCD_BACKUP_PATIENCE";
 /// Deadlines are calculated from the timeout, and must not overflow.
 const LONGEST_PATIENCE: SignedDuration = SignedDuration::from_hours(24);
-
-#[expect(clippy::disallowed_methods, reason = "relative times, future times and pins need it")]
-pub(crate) fn now() -> Timestamp {
-    Timestamp::now()
-}
 
 /// A revision, a time, `latest` or a backup's ID.
 pub fn moment(text: &str) -> Result<Target> {

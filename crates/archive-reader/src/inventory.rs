@@ -14,7 +14,7 @@ mod superseded;
 mod unsettled;
 
 pub use items::Inventory;
-pub(crate) use items::is_of_log;
+pub(crate) use items::{is_of_log, last_piece};
 pub use keep::{Decision, LockRule, Rules};
 pub use log_needs::LogRule;
 pub use unsettled::{Unsettled, divergence, last_taken};

@@ -10,12 +10,10 @@ mod logs;
 mod lower_revisions;
 mod place;
 
-use archive::layout::ArchivePath;
-
 pub use self::finding::{Later, LaterKind};
 pub use self::held::Held;
-pub(crate) use self::logs::last_piece;
 use self::place::Place;
+use crate::cluster_name::is_namesake;
 use crate::inventory::Inventory;
 
 /// Everything in these stores that is, or may be, later than `held`. For each archive it names only the newest of a
@@ -41,10 +39,6 @@ fn later_in(place: &Place<'_>) -> [Option<Later>; 4] {
         logs::trusted(place).or_else(|| lower_revisions::find(place))
     };
     [changes, backup, logs::unsigned(place), backups::incomplete(place)]
-}
-
-pub(crate) fn is_namesake(one: &ArchivePath, other: &ArchivePath) -> bool {
-    one.namespace() == other.namespace() && one.cluster() == other.cluster()
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@
 mod backup;
 mod catalog;
 mod check;
+mod cluster_name;
 mod database;
 mod dates;
 mod describe;
@@ -42,6 +43,7 @@ mod skipped;
 mod sort;
 mod source;
 mod succession;
+mod time;
 mod values;
 mod verify;
 mod verify_log;

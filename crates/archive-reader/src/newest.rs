@@ -10,10 +10,12 @@ use archive::{
 };
 
 use crate::backup::{Backup, State};
-use crate::catalog::{Catalog, one_cluster};
+use crate::catalog::Catalog;
+use crate::cluster_name::is_namesake;
+use crate::cluster_name::one_cluster;
 use crate::error::{Error, Result};
-use crate::inventory::Inventory;
-use crate::later::{Held, Later, LaterKind, is_namesake, last_piece, later};
+use crate::inventory::{Inventory, last_piece};
+use crate::later::{Held, Later, LaterKind, later};
 use crate::reader::Reader;
 use crate::source::Row;
 

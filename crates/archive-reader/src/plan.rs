@@ -14,6 +14,7 @@ use archive::{
 use jiff::Timestamp;
 
 use crate::later::{Held, Later};
+use crate::time::seconds;
 use crate::warning::{Code, Warning};
 
 /// The data that is asked for. The default is the latest.
@@ -135,11 +136,6 @@ impl Extend<Warning> for RestorePlan {
 
 pub(crate) fn missing_after(revision: u64, problem: &str) -> String {
     format!("changes after revision {revision} are missing: {problem}")
-}
-
-/// A time for people, in whole seconds.
-pub(crate) fn seconds(time: Timestamp) -> Timestamp {
-    Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 
 /// `revision 812345 as of 2026-11-24T03:00:00Z, from backup … and the change log`.

@@ -14,19 +14,22 @@ use archive::{
 use jiff::{SignedDuration, Timestamp};
 
 use crate::backup::{Backup, State};
-use crate::catalog::{Catalog, one_cluster};
+use crate::catalog::Catalog;
+use crate::cluster_name::is_namesake;
+use crate::cluster_name::one_cluster;
 use crate::dates;
 use crate::doubts;
 use crate::error::{Error, Result};
 use crate::inexact;
-use crate::input::now;
 use crate::inventory::Inventory;
-use crate::later::{Held, LaterKind, is_namesake};
+use crate::later::{Held, LaterKind};
 use crate::newest::{Newest, passed_over};
-use crate::plan::{RestorePlan, Target, missing_after, seconds};
+use crate::plan::{RestorePlan, Target, missing_after};
 use crate::reader::Reader;
 use crate::skipped;
 use crate::source::{ArchiveSource, Row};
+use crate::time::now;
+use crate::time::seconds;
 use crate::warning::{Code, Warning};
 
 /// Revisions in this range are probably Unix times: they span the years 2020 to 2033.

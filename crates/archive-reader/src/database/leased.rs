@@ -13,8 +13,8 @@ use super::destination::{Destination, create};
 use super::file::DatabaseFile;
 use super::holders::Holders;
 use super::rebuild::{Counted, read_watched};
+use crate::cluster_name::is_namesake;
 use crate::error::{Error, Result, blocking};
-use crate::later::is_namesake;
 use crate::plan::RestorePlan;
 use crate::reader::Reader;
 

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use archive::{
-    inventory::{Contents, StoredRun},
+    inventory::{Contents, StoredRun, Usability},
     key::Key,
     layout::ArchivePath,
-    log,
+    log::{self, PieceName},
 };
 use jiff::Timestamp;
 
 use crate::{backup::Backup, catalog::Catalog};
 
-/// The selected archives of one store. Each backup and each run has one [`Usability`](archive::inventory::Usability).
+/// The selected archives of one store. Each backup and each run has one [`Usability`].
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Inventory {
@@ -56,4 +56,11 @@ impl Inventory {
 /// Whether this is the folder of the archive's change log, or of one of its runs.
 pub(crate) fn is_of_log(folder: &Key, archive: &ArchivePath) -> bool {
     log::folder(archive).is_ok_and(|log| *folder == log || folder.folder() == Some(log))
+}
+
+/// The piece with the highest revision in the unsigned runs, or in the others.
+pub(crate) fn last_piece(runs: &[StoredRun], is_unsigned: bool) -> Option<PieceName> {
+    let runs = runs.iter().filter(|one| (one.usability == Usability::Unsigned) == is_unsigned);
+    let names = runs.flat_map(|one| &one.run.pieces).map(|piece| piece.name);
+    names.filter(|name| !name.is_empty()).max_by_key(|name| (name.last, name.time))
 }

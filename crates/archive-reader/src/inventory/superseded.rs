@@ -11,8 +11,10 @@ use archive::{
     manifest::Seen,
 };
 
-use super::{items::Inventory, log_needs::may_be_intact};
-use crate::later::last_piece;
+use super::{
+    items::{Inventory, last_piece},
+    log_needs::may_be_intact,
+};
 
 impl Inventory {
     /// The unsigned backups of an archive that only the policy keeps.

@@ -1,14 +1,12 @@
 //! Finds later changes in change logs.
 
-use archive::{
-    inventory::{StoredRun, Usability},
-    log::PieceName,
-};
+use archive::{inventory::Usability, log::PieceName};
 
 use super::{
     finding::{Later, LaterKind},
     place::Place,
 };
+use crate::inventory::last_piece;
 
 /// Later changes in the runs that a restore would accept.
 pub(super) fn trusted(place: &Place<'_>) -> Option<Later> {
@@ -59,11 +57,4 @@ fn is_later(place: &Place<'_>, piece: PieceName) -> bool {
         return is_dated_later || is_after_listing || (is_higher && !place.is_earlier_history());
     }
     true
-}
-
-/// The piece with the highest revision in the unsigned runs, or in the others.
-pub(crate) fn last_piece(runs: &[StoredRun], is_unsigned: bool) -> Option<PieceName> {
-    let runs = runs.iter().filter(|one| (one.usability == Usability::Unsigned) == is_unsigned);
-    let names = runs.flat_map(|one| &one.run.pieces).map(|piece| piece.name);
-    names.filter(|name| !name.is_empty()).max_by_key(|name| (name.last, name.time))
 }

@@ -10,9 +10,9 @@ use archive::{
 
 use super::{
     finding::{Later, LaterKind},
-    logs::last_piece,
     place::Place,
 };
+use crate::inventory::last_piece;
 
 pub(super) fn find(place: &Place<'_>) -> Option<Later> {
     let contents = place.inventory.archives.get(place.archive)?;

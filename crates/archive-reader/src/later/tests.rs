@@ -4,7 +4,7 @@ use archive::{
     catalogue::Committed,
     digest::Digest,
     inventory::{Contents, StoredRun, Usability},
-    layout::BackupId,
+    layout::{ArchivePath, BackupId},
     lineage::{Lineage, Verdict},
     log::{Listed, PieceName, Run, RunId},
     manifest::{Follows, Manifest},

@@ -33,7 +33,7 @@ use jiff::Timestamp;
 use serde_json::Map;
 
 use super::{ArchiveSource, Row};
-use crate::{backup::Backup, describe::describe, error::blocking};
+use crate::{backup::Backup, describe::describe, error::blocking, time::seconds};
 pub use options::FileOptions;
 use snapshot_file::SnapshotFile;
 
@@ -103,7 +103,7 @@ fn manifest(file: &SnapshotFile, archive: &ArchivePath, started: Timestamp) -> M
         storage_version: contents.storage_version.clone(),
         unknown: Map::new(),
     };
-    let started = crate::plan::seconds(started);
+    let started = seconds(started);
     describe(file.found.checked.clone(), archive, EtcdId(0), source, started)
         .with_file(&file.description())
 }

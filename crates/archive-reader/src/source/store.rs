@@ -19,7 +19,8 @@ use async_trait::async_trait;
 use jiff::Timestamp;
 
 use super::{ArchiveSource, Row};
-use crate::{catalog::one_cluster, input::now, later::is_namesake};
+use crate::cluster_name::{is_namesake, one_cluster};
+use crate::time::now;
 
 /// Selects archives. `None` matches every value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use tokio::sync::mpsc::Sender;
 use super::changes::Change;
 use super::keyspace::Keyspace;
 use super::scan::Wanted;
-use crate::catalog::one_cluster;
+use crate::cluster_name::one_cluster;
 use crate::database::destination::Destination;
 use crate::error::{Error, Result, blocking};
 use crate::jump::{has_jumped, never_existed};

@@ -18,7 +18,8 @@ use snapshot::Record;
 
 use super::history::{logged, runs};
 use super::scan::{Damage, Wanted};
-use crate::catalog::{Catalog, one_cluster};
+use crate::catalog::Catalog;
+use crate::cluster_name::one_cluster;
 use crate::error::{Error, Result, blocking};
 use crate::plan::Target;
 use crate::reader::Reader;

@@ -15,7 +15,7 @@ use super::input::Input;
 use super::limits::unread;
 use super::options::FileOptions;
 use super::packaging::{Others, unpack};
-use crate::input::now;
+use crate::time::now;
 
 /// A snapshot file that was checked.
 #[derive(Clone, Debug)]
