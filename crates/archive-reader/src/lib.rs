@@ -17,6 +17,7 @@ mod backup;
 mod catalog;
 mod check;
 mod cluster_name;
+mod compat;
 mod database;
 mod dates;
 mod describe;

@@ -86,11 +86,6 @@ impl Reader {
         Ok(plan)
     }
 
-    /// The texts of [`Self::warnings_if_alone`].
-    pub async fn left_out(&self, id: BackupId) -> Vec<String> {
-        self.warnings_if_alone(id).await.into_iter().map(|warning| warning.text).collect()
-    }
-
     /// Warnings about the later data that is left out if this backup is used alone.
     pub async fn warnings_if_alone(&self, id: BackupId) -> Vec<Warning> {
         let target = Target { backup: Some(id), moment: Some(Moment::Latest), or_earlier: true };

@@ -4,8 +4,6 @@ use std::{path::PathBuf, time::Duration};
 
 use archive::timeline::OtherUsers;
 
-use crate::error::{Error, Result};
-
 /// A checked database in the format of `etcdctl snapshot save`; but see
 /// [`Destination::append_up_to`](crate::Destination::append_up_to).
 #[derive(Debug)]
@@ -59,22 +57,5 @@ impl DatabaseFile {
         });
         let users = self.other_users.map(|other| other.to_string());
         [leases, skipped, users].into_iter().flatten().collect()
-    }
-
-    /// Succeeds.
-    #[deprecated(note = "the file is checked while it is written")]
-    #[allow(clippy::unused_async, reason = "the signature is released")]
-    pub async fn check(&self) -> Result<()> {
-        Ok(())
-    }
-
-    /// Runs `other`.
-    #[deprecated(note = "the file is checked while it is written")]
-    pub async fn check_during<T, E: From<Error>>(
-        &self,
-        other: impl Future<Output = Result<T, E>>,
-        _is_urgent: impl Fn(&E) -> bool,
-    ) -> Result<T, E> {
-        other.await
     }
 }

@@ -4,8 +4,6 @@ use archive::layout::{ArchivePath, BackupId};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::{catalog::Catalog, inventory::Inventory, reader::Reader};
-
 /// Revisions without a gap, in one history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
@@ -23,12 +21,4 @@ pub struct Range {
     pub to: Timestamp,
     /// The backups that the range needs.
     pub backups: Vec<BackupId>,
-}
-
-impl Reader {
-    /// The ranges of each archive, newest first. A piece that a verification has found damaged counts as a hole.
-    #[deprecated(note = "use `Inventory::restorable`")]
-    pub async fn ranges(&self, catalog: &Catalog) -> archive::Result<Vec<Range>> {
-        Ok(Inventory { catalog: catalog.clone(), ..self.inventory().await? }.restorable())
-    }
 }
