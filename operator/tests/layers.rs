@@ -88,11 +88,14 @@ const ARCHIVE: &[&str] = &[
     "public",
 ];
 
-const LAYERS: [(&str, &[&str]); 4] = [
+const ARCHIVE_READER: &[&str] = &["base", "inventory", "sources", "listing", "planning", "restoring", "queries", "input", "compat"];
+
+const LAYERS: [(&str, &[&str]); 5] = [
     ("operator/src/main.rs", OPERATOR),
     ("backup-sidecar/src/main.rs", SIDECAR),
     ("restore-init/src/main.rs", RESTORE_INIT),
     ("crates/archive/src/lib.rs", ARCHIVE),
+    ("crates/archive-reader/src/lib.rs", ARCHIVE_READER),
 ];
 
 /// In this crate, a file also counts as importing the modules that it declares.

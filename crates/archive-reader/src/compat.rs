@@ -2,12 +2,12 @@
 
 use archive::layout::BackupId;
 
-use crate::catalog::Catalog;
-use crate::database::file::DatabaseFile;
-use crate::error::{Error, Result};
+use crate::base::error::{Error, Result};
 use crate::inventory::Inventory;
-use crate::reader::Reader;
-use crate::views::ranges::Range;
+use crate::inventory::catalog::Catalog;
+use crate::inventory::range::Range;
+use crate::listing::reader::Reader;
+use crate::restoring::database::file::DatabaseFile;
 
 impl Reader {
     /// The ranges of each archive, newest first. A piece that a verification has found damaged counts as a hole.

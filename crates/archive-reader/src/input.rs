@@ -10,8 +10,8 @@ use archive::{
 };
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, civil, tz::TimeZone};
 
-use crate::plan::Target;
-use crate::time::now;
+use crate::base::time::now;
+use crate::planning::restore_plan::Target;
 
 /// The timeout for calls to the store, for slow connections and for tests.
 const PATIENCE: &str = "ETCD_BACKUP_PATIENCE";

@@ -6,93 +6,94 @@
 //!                     ├────> RestorePlan ─> DatabaseFile      the data at a moment
 //!                     │                        └─> Keyspace   its keys, and their KeySizes
 //!                     ├────> Finding, LogFinding              whether all of it can be read
-//!                     ├────> ranges, changes, history         what the change log holds
+//!                     ├────> changes, history                 what the change log holds
 //!                     └────> Outline ─> Activity              how much changed when, and in which keys
 //! ```
 //!
 //! The crate prints nothing and reads no flags. It writes nothing into a store but pins, which keep retention away
 //! from a backup while it is read.
+//!
+//! # Layers
+//!
+//! Each folder is a layer, and uses only those below it in this table. From `listing` upwards, each folder adds its
+//! methods to [`Reader`].
+//!
+//! | Layer | Job |
+//! |---|---|
+//! | `compat.rs` | keeps the methods that only code written against earlier releases calls |
+//! | `input.rs` | parses the moments, durations and stores that users type |
+//! | `queries` | answers questions about keys: their values, sizes, differences and history |
+//! | `restoring` | reads the data: writes the database of a plan, and verifies backups and change logs |
+//! | `planning` | picks the backup and the changes for a [`Target`], and warns if they may not be what the user means |
+//! | `listing` | fills a [`Catalog`] or an [`Inventory`] from a source, and finds the newest backup |
+//! | `sources` | fetches lists and bytes from a store, a sidecar or a snapshot file |
+//! | `inventory` | describes what is stored, and decides without I/O what is later, can be restored or must be kept |
+//! | `base` | errors, keys, cluster names, times and sorting |
+//!
+//! The folders are private, so code can move between them without changing a public path. This file defines those paths.
+//!
+//! # Where a change goes
+//!
+//! - **A warning** about the selected data gets a [`Code`] in `planning/warning.rs`, and a function in
+//!   `planning/caveats/` that `planning/target_to_plan.rs` calls. [`Warning::is_doubt`] decides whether `--strict`
+//!   refuses it.
+//! - **A kind of snapshot file**, such as another compression, goes into `sources/file/`: `format.rs` recognizes it,
+//!   and `packaging.rs` unpacks it. No higher layer changes.
+//! - **A query** is a module in `queries/`, whose result this file exports. It reads the keys of one moment with
+//!   `queries/keyspace.rs`, or the change log with `queries/scan.rs`.
 
-mod backup;
-mod catalog;
-mod check;
-mod cluster_name;
+mod base;
 mod compat;
-mod database;
-mod dates;
-mod describe;
-mod doubts;
-mod error;
-mod highest;
-mod inexact;
 pub mod input;
 mod inventory;
-mod jump;
-mod key;
-mod later;
-mod log_listing;
-mod namesakes;
-mod newest;
-mod order;
-mod plan;
-mod reader;
-mod resolve;
-mod sampling;
-mod select;
-mod settle;
-mod skipped;
-mod sort;
-mod source;
-mod succession;
-mod time;
-mod values;
-mod verify;
-mod verify_log;
-mod views;
-mod warning;
+mod listing;
+mod planning;
+mod queries;
+mod restoring;
+mod sources;
 
-pub use backup::{Backup, State, object_url, reason_name};
-pub use catalog::Catalog;
-pub use database::{
+pub use base::error::{Error, Result, why_unwritten};
+pub use base::external_sort::{Entries, Sorted, Sorter};
+pub use base::key::{KeyName, Selection, parse_key, printable, show_key};
+pub use inventory::backup::{Backup, State, object_url, reason_name};
+pub use inventory::backup_order::newest_first;
+pub use inventory::catalog::Catalog;
+pub use inventory::later_data::{Held, Later, LaterKind, later};
+pub use inventory::range::Range;
+pub use inventory::succession::{Sample, succession};
+pub use inventory::{
+    Decision, Inventory, LockRule, LogRule, Rules, Unsettled, divergence, last_taken,
+};
+pub use listing::reader::Reader;
+pub use planning::restore_plan::{RestorePlan, Target};
+pub use planning::warning::{Code, Warning};
+pub use queries::activity::{Activity, Counted, Histogram};
+pub use queries::changes::{Around, Change, Kind};
+pub use queries::diff::{Difference, differences};
+pub use queries::gaps::{Gap, GapKind};
+pub use queries::history::Event;
+pub use queries::keyspace::{KeyRow, Keyspace, Rows};
+pub use queries::outline::{Outline, Point, Span};
+pub use queries::prefixes::{ChangedKeys, KeyGroup, Tally};
+pub use queries::usage::groups::{ByName, ByPrefix, SizeGroup, SizeGroups};
+pub use queries::usage::sizes::Sizes;
+pub use queries::usage::{KeySizes, Totals};
+pub use queries::values::{KeyValue, Values};
+pub use queries::versions::{Version, Versions};
+pub use restoring::database::{
     destination::{Destination, Leased},
     file::DatabaseFile,
     stall::StallTimeout,
     writer::allocate,
 };
-pub use describe::describe;
-pub use error::{Error, Result, why_unwritten};
-pub use inventory::{
-    Decision, Inventory, LockRule, LogRule, Rules, Unsettled, divergence, last_taken,
-};
-pub use key::{KeyName, Selection, parse_key, printable, show_key};
-pub use later::{Held, Later, LaterKind, later};
-pub use log_listing::LogListing;
-pub use order::newest_first;
-pub use plan::{RestorePlan, Target};
-pub use reader::Reader;
-pub use sort::{Entries, Sorted, Sorter};
-pub use source::file::{FileOptions, FileSource};
-pub use source::sidecar::SidecarSource;
-pub use source::store::{Scope, StoreSource};
-pub use source::{ArchiveSource, Row};
-pub use succession::{Sample, succession};
-pub use values::{KeyValue, Values};
-pub use verify::{Finding, hash};
-pub use verify_log::LogFinding;
-pub use views::activity::{Activity, Counted, Histogram};
-pub use views::changes::{Around, Change, Kind};
-pub use views::diff::{Difference, differences};
-pub use views::gaps::{Gap, GapKind};
-pub use views::history::Event;
-pub use views::keyspace::{KeyRow, Keyspace, Rows};
-pub use views::outline::{Outline, Point, Span};
-pub use views::prefixes::{ChangedKeys, KeyGroup, Tally};
-pub use views::ranges::Range;
-pub use views::usage::groups::{ByName, ByPrefix, SizeGroup, SizeGroups};
-pub use views::usage::sizes::Sizes;
-pub use views::usage::{KeySizes, Totals};
-pub use views::versions::{Version, Versions};
-pub use warning::{Code, Warning};
+pub use restoring::verify_backup::{Finding, hash};
+pub use restoring::verify_log::LogFinding;
+pub use sources::file::{FileOptions, FileSource};
+pub use sources::log_listing::LogListing;
+pub use sources::sidecar::SidecarSource;
+pub use sources::snapshot_manifest::describe;
+pub use sources::store::{Scope, StoreSource};
+pub use sources::{ArchiveSource, Row};
 
 /// Gets the number of bytes that have arrived, and the number of all.
-pub type OnProgress<'a> = source::OnProgress<'a>;
+pub type OnProgress<'a> = sources::OnProgress<'a>;

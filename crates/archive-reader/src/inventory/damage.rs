@@ -3,7 +3,7 @@
 use archive::inventory::Usability;
 
 use super::items::Inventory;
-use crate::backup::{Backup, State};
+use crate::inventory::backup::{Backup, State};
 
 impl Inventory {
     /// A sentence for each selected backup that is damaged, and for each damaged part of a change log.

@@ -11,7 +11,8 @@ use archive::{
 };
 use jiff::Timestamp;
 
-use crate::{backup::Backup, catalog::Catalog};
+use crate::inventory::backup::Backup;
+use crate::inventory::catalog::Catalog;
 
 /// The selected archives of one store. Each backup and each run has one [`Usability`].
 #[derive(Clone, Debug, Default, PartialEq)]

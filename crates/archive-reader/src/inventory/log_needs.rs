@@ -13,7 +13,7 @@ use archive::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{histories::Pieces, items::Inventory};
-use crate::backup::Backup;
+use crate::inventory::backup::Backup;
 
 /// How much of a change log must stay restorable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,8 +13,8 @@ use super::{
     histories::{History, Pieces},
     items::Inventory,
 };
-use crate::backup::Backup;
-use crate::views::ranges::Range;
+use crate::inventory::backup::Backup;
+use crate::inventory::range::Range;
 
 impl Inventory {
     /// The ranges in which the change log can restore every revision. Those of each archive come newest first.

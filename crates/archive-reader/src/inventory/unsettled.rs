@@ -10,7 +10,7 @@ use archive::{
 };
 
 use super::items::Inventory;
-use crate::backup::Backup;
+use crate::inventory::backup::Backup;
 
 /// An earlier history that is still stored. Its text completes a sentence about the later etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]

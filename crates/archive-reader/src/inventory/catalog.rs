@@ -1,0 +1,43 @@
+//! The backups in a scope, and the choice of one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use archive::layout::{ArchivePath, BackupId};
+
+use crate::inventory::backup::{Backup, State};
+
+/// Backups, newest first.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Catalog {
+    /// Damaged ones included.
+    pub backups: Vec<Arc<Backup>>,
+}
+
+impl Catalog {
+    /// The newest backup that is not known to be damaged. It may be [`State::Unread`]: reading it then fails, because an
+    /// older backup would silently lack data.
+    pub fn latest(&self) -> Option<&Arc<Backup>> {
+        self.backups.iter().find(|backup| !matches!(backup.state(), State::Damaged(_)))
+    }
+
+    /// The backup with this ID. Fails if there is none, or if several archives have one.
+    pub fn by_id(&self, id: BackupId) -> archive::Result<&Arc<Backup>> {
+        let mut found = self.backups.iter().filter(|backup| backup.id == id);
+        match (found.next(), found.next()) {
+            (Some(one), None) => Ok(one),
+            (None, _) => Err(archive::Error::NotFound(format!("the backup {id}"))),
+            (Some(one), Some(other)) => Err(archive::Error::BadInput(format!(
+                "{id} exists under both UID {} and UID {}; specify the UID",
+                one.archive.uid(),
+                other.archive.uid()
+            ))),
+        }
+    }
+
+    /// The archives that have these backups.
+    pub fn archives(&self) -> BTreeSet<ArchivePath> {
+        self.backups.iter().map(|backup| backup.archive.clone()).collect()
+    }
+}

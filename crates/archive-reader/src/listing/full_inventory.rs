@@ -1,0 +1,44 @@
+//! Reads an inventory from a source.
+
+use std::collections::BTreeMap;
+
+use archive::{
+    inventory::{Contents, StoredRun},
+    layout::ArchivePath,
+    timeline::{Log, Moment},
+};
+
+use crate::inventory::Inventory;
+use crate::inventory::catalog::Catalog;
+use crate::listing::reader::Reader;
+use crate::sources::Row;
+
+impl Reader {
+    /// Lists the source once, and reads each manifest that it has not read before and each `run.json`. An object that
+    /// cannot be read gets a state; only a failure of the whole source is an error. Writes nothing.
+    pub async fn inventory(&self) -> archive::Result<Inventory> {
+        let store = self.source.name();
+        let Some(listing) = self.source.listing().await? else {
+            let catalog = self.catalog().await?;
+            let archives = self.logs(&catalog).await?;
+            return Ok(Inventory { store, catalog, archives });
+        };
+        let rows = listing.backups.into_iter().map(Row::Listed).collect();
+        let catalog = self.catalog_from(rows).await?;
+        Ok(Inventory { store, catalog, archives: listing.archives })
+    }
+
+    /// The change logs of a source that cannot list its objects: a sidecar or a file.
+    async fn logs(&self, catalog: &Catalog) -> archive::Result<BTreeMap<ArchivePath, Contents>> {
+        let mut archives = BTreeMap::new();
+        for archive in catalog.archives() {
+            let source = self.source.log(&archive);
+            let log = Log::read(&*source, archive.uid().to_owned(), Moment::Latest).await?;
+            let mut contents = Contents::default();
+            contents.runs = log.runs.into_iter().map(StoredRun::new).collect();
+            contents.damaged_pieces = self.source.damaged_pieces(&archive).await?;
+            archives.insert(archive, contents);
+        }
+        Ok(archives)
+    }
+}

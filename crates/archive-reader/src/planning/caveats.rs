@@ -1,0 +1,7 @@
+//! Finds what users must know about a plan. Each finding adds a warning, or makes the plan inexact.
+
+pub(crate) mod inexact;
+mod later_data;
+pub(super) mod other_etcd;
+pub(super) mod unreadable_folders;
+pub(super) mod wrong_clock;

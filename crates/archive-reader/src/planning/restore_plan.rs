@@ -1,0 +1,173 @@
+//! What is asked for, and what a restore of it reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use archive::{
+    catalogue::Committed,
+    digest::Digest,
+    layout::{ArchivePath, BackupId},
+    log::{Position, Step},
+    manifest::Manifest,
+    timeline::Moment,
+};
+use jiff::Timestamp;
+
+use crate::base::time::seconds;
+use crate::inventory::later_data::{Held, Later};
+use crate::planning::warning::{Code, Warning};
+
+/// The data that is asked for. The default is the latest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Target {
+    /// Only this backup may be used, even if it is known to be damaged.
+    pub backup: Option<BackupId>,
+    /// `None` means the backup alone if one is named, and otherwise [`Moment::Latest`].
+    pub moment: Option<Moment>,
+    /// Whether to fall back to the last earlier revision if the moment is in a hole or behind damage.
+    pub or_earlier: bool,
+}
+
+impl Target {
+    /// A target without a fallback.
+    pub fn new(backup: Option<BackupId>, moment: Option<Moment>) -> Self {
+        Self { backup, moment, or_earlier: false }
+    }
+
+    /// Whether the end of the change log is asked for.
+    pub fn is_latest(&self) -> bool {
+        self.moment.map_or(self.backup.is_none(), |moment| moment == Moment::Latest)
+    }
+}
+
+/// The backup and the part of the change log that restore a [`Target`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RestorePlan {
+    /// What was asked for.
+    pub target: Target,
+    /// The backup's archive.
+    pub archive: ArchivePath,
+    /// The backup's manifest.
+    pub manifest: Manifest,
+    /// The SHA-256 of the manifest's bytes.
+    pub digest: Digest,
+    /// The last revision that is restored. Later revisions in the backup are left out.
+    pub revision: u64,
+    /// A time at which this was etcd's last revision, if one is known.
+    pub time: Option<Timestamp>,
+    /// Whether the change log has a mark at or before the time that was asked for.
+    pub is_marked: bool,
+    /// Why this is not exactly what was asked for. Callers must tell users, and write nothing without their consent.
+    pub inexact: Option<String>,
+    /// Whether the plan is inexact only because the time is in the past and the archive has no change log at all. It is
+    /// then the last backup before that time.
+    pub lacks_only_log: bool,
+    /// What users should know although the result is exact.
+    pub warnings: Vec<String>,
+    /// The same, each with its kind. [`Self::warn`] adds to both.
+    pub coded_warnings: Vec<Warning>,
+    /// For `latest`, the later data that [`Self::warnings`] names.
+    pub later: Vec<Later>,
+    /// The newest backup and its stored size for each other UID of this name, so that users notice a wrong choice.
+    pub namesakes: BTreeMap<String, (BackupId, u64)>,
+    pub(crate) pieces: Vec<Step>,
+    /// A log position that the pieces must pass through.
+    pub(crate) joint: Option<Position>,
+    /// The pieces whose record of etcd's passwords may apply to this data.
+    pub(crate) with_users: Vec<Step>,
+}
+
+impl RestorePlan {
+    /// The backup without the change log.
+    pub(crate) fn alone(target: Target, archive: ArchivePath, committed: Committed) -> Self {
+        let Committed { manifest, digest } = committed;
+        Self {
+            target,
+            archive,
+            digest,
+            revision: manifest.revision,
+            time: Some(manifest.id.start()),
+            manifest,
+            is_marked: false,
+            inexact: None,
+            lacks_only_log: false,
+            warnings: Vec::new(),
+            coded_warnings: Vec::new(),
+            later: Vec::new(),
+            namesakes: BTreeMap::new(),
+            pieces: Vec::new(),
+            joint: None,
+            with_users: Vec::new(),
+        }
+    }
+
+    /// Adds a warning.
+    pub fn warn(&mut self, code: Code, text: String) {
+        self.extend([Warning::new(code, text)]);
+    }
+
+    /// The kinds of its warnings, and whether it is inexact.
+    pub fn warning_codes(&self) -> BTreeSet<Code> {
+        let codes = self.coded_warnings.iter().map(|warning| warning.code);
+        codes.chain(self.inexact.is_some().then_some(Code::Inexact)).collect()
+    }
+
+    /// Ends the plan at an earlier revision because of damage.
+    pub(crate) fn cut(&mut self, revision: u64, problem: &str) {
+        let is_alone = revision == self.manifest.revision;
+        self.pieces.retain(|step| !is_alone && step.piece.first <= revision);
+        let marked = self.pieces.last().map(|step| step.piece.time);
+        (self.revision, self.time) = (revision, marked.or(Some(self.manifest.id.start())));
+        self.inexact = Some(missing_after(revision, problem));
+    }
+}
+
+impl Extend<Warning> for RestorePlan {
+    fn extend<T: IntoIterator<Item = Warning>>(&mut self, warnings: T) {
+        for warning in warnings {
+            self.warnings.push(warning.text.clone());
+            self.later.extend(warning.later.clone());
+            self.coded_warnings.push(warning);
+        }
+    }
+}
+
+pub(crate) fn missing_after(revision: u64, problem: &str) -> String {
+    format!("changes after revision {revision} are missing: {problem}")
+}
+
+/// `revision 812345 as of 2026-11-24T03:00:00Z, from backup … and the change log`.
+impl fmt::Display for RestorePlan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let id = self.manifest.id;
+        write!(f, "revision {} ", self.revision)?;
+        if let Some(file) = self.manifest.file() {
+            write!(f, "of the file {:?}{}", file.name, file.entry_note())?;
+            let is_stored = !self.manifest.stored.encodings.is_empty();
+            return if is_stored { write!(f, ", imported as backup {id}") } else { Ok(()) };
+        }
+        match self.time {
+            Some(time) => write!(f, "as of {}", seconds(time))?,
+            None if self.pieces.is_empty() => write!(f, "from some time before {}", id.start())?,
+            None => write!(f, "from some time after {}", id.start())?,
+        }
+        let log = if self.pieces.is_empty() { "" } else { " and the change log" };
+        write!(f, ", from backup {id}{log}")
+    }
+}
+
+impl Held {
+    /// What a plan restores.
+    pub fn of_plan(plan: &RestorePlan) -> Self {
+        Self {
+            archive: plan.archive.clone(),
+            backup: Some(plan.manifest.id),
+            revision: plan.revision,
+            time: plan.time.or(Some(plan.manifest.id.start())),
+            follows: plan.manifest.follows(),
+            lineage: plan.manifest.lineage(),
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! What users should know about the selected data, in a form that programs can act on.
+
+use serde::{Deserialize, Serialize};
+
+use crate::inventory::later_data::{Later, LaterKind};
+
+/// The kind of a warning. `--json` shows these names, so they never change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Code {
+    /// The data is not exactly that of the requested moment.
+    Inexact,
+    /// The store has later data.
+    LaterData,
+    /// The store has a part of later data, which cannot be restored.
+    IncompleteData,
+    /// The data is from an etcd that is not known to succeed the earlier one of its name.
+    UnrelatedEtcd,
+    /// Several etcd clusters ran under the name at that time.
+    SeveralHistories,
+    /// A backup was passed over, because it is damaged or cannot be read.
+    SkippedBackup,
+    /// The times of the backups contradict their order.
+    WrongClock,
+    /// The store did not answer a check.
+    Unchecked,
+    /// A snapshot file has a limit or a flaw.
+    SnapshotFile,
+    /// Retention could not be kept away from the backup.
+    Unpinned,
+    /// Clients may have seen higher revisions than the restored etcd will have.
+    LowRevision,
+    /// The file has an alarm, so the restored etcd will refuse writes.
+    Alarm,
+    /// Locks or leader keys go to another holder.
+    LeasedKeys,
+    /// The restored etcd has the cluster ID of an earlier one, but its Raft term starts again.
+    SameClusterId,
+    /// The API server probably cannot decrypt or convert an object that `put-back` writes.
+    UnreadableObject,
+    /// `put-back` may not undo the whole deletion.
+    PartlyUndone,
+}
+
+/// One warning.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Warning {
+    /// Its kind.
+    pub code: Code,
+    /// The sentence.
+    pub text: String,
+    /// The later data that it names.
+    pub later: Option<Later>,
+}
+
+impl Warning {
+    /// A warning that names no [`Later`] data.
+    pub fn new(code: Code, text: String) -> Self {
+        Self { code, text, later: None }
+    }
+
+    /// Whether the user may mean other data.
+    pub fn is_doubt(&self) -> bool {
+        matches!(self.code, Code::LaterData | Code::UnrelatedEtcd | Code::SeveralHistories)
+    }
+}
+
+impl From<Later> for Warning {
+    fn from(later: Later) -> Self {
+        let code = match later.kind {
+            LaterKind::Incomplete(_) | LaterKind::LogWithoutBackup => Code::IncompleteData,
+            LaterKind::Concurrent(_) => Code::SeveralHistories,
+            _ => Code::LaterData,
+        };
+        Self { code, text: later.to_string(), later: Some(later) }
+    }
+}

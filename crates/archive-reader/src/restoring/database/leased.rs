@@ -1,0 +1,164 @@
+//! Compares the restored keys that have leases with the later changes, or leaves them out.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::Duration;
+
+use archive::log::{self, Entry, Step};
+use archive::timeline::{Log, Moment, Pieces, Snapshot, Timeline};
+use snapshot::{Database, build};
+use tokio::time::timeout;
+
+use super::destination::{Destination, create};
+use super::file::DatabaseFile;
+use super::holders::Holders;
+use super::rebuild::{Counted, read_watched};
+use crate::base::cluster_name::is_namesake;
+use crate::base::error::{Error, Result, blocking};
+use crate::listing::reader::Reader;
+use crate::planning::restore_plan::RestorePlan;
+
+/// A restore does not wait for a day's change log, so it stops after this many stored bytes, or this many pieces.
+const MAX_LOG_BYTES: u64 = 16 << 20;
+const MAX_PIECES: usize = 500;
+/// For the listings, and again for the pieces.
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What is stored beyond a plan and its backup.
+struct LaterChanges {
+    /// The first pieces of the change log.
+    pieces: Vec<Step>,
+    last_revision: u64,
+}
+
+/// Replaces the database by one without leases and their keys.
+pub(super) async fn skip(
+    revision: u64,
+    to: &Destination<'_>,
+    file: &mut DatabaseFile,
+) -> Result<()> {
+    let (path, rebuilt) = (file.path.clone(), to.folder.join(Destination::REBUILT));
+    let copying = read_watched(open(&path)?, to, move |database| {
+        let copied = build::without_leases(database, revision, create(&rebuilt)?)?;
+        fs::rename(rebuilt, path)?;
+        Ok(copied)
+    });
+    let (checked, keys) = copying.await?;
+    (file.size, file.unknown_leases, file.skipped_leased) = (checked.size, 0, Some(keys));
+    Ok(())
+}
+
+pub(super) fn open(path: &Path) -> Result<File> {
+    File::open(path).map_err(Error::disk(format!("reading {}", path.display())))
+}
+
+impl Reader {
+    /// See [`DatabaseFile::moved_locks`]. `uncut` is the backup's database, if that goes beyond the plan. Only the disk
+    /// can make this fail.
+    pub(super) async fn moved_locks(
+        &self,
+        plan: &RestorePlan,
+        to: &Destination<'_>,
+        file: &DatabaseFile,
+        uncut: Option<File>,
+    ) -> Result<Option<String>> {
+        if plan.target.is_latest() && plan.inexact.is_none() && plan.later.is_empty() {
+            return Ok(None);
+        }
+        if !read_watched(open(&file.path)?, to, |database| Ok(database.has_leases()?)).await? {
+            return Ok(None);
+        }
+        let restored = plan.revision;
+        let mut seen = restored.max(plan.manifest.revision);
+        let later = match timeout(STORE_TIMEOUT, self.later_changes(plan, seen)).await {
+            Ok(Ok(later)) => later,
+            _ => LaterChanges { pieces: Vec::new(), last_revision: u64::MAX },
+        };
+        if later.last_revision == restored {
+            return Ok(None);
+        }
+        let mut holders = read_watched(open(&file.path)?, to, holders_in).await?;
+        if holders.is_empty() {
+            return Ok(None);
+        }
+        if let Some(uncut) = uncut {
+            let reading = read_watched(uncut, to, move |database| {
+                database.records(|record| {
+                    if record.mod_revision > restored {
+                        holders.add_later(&record);
+                    }
+                })?;
+                Ok(holders)
+            });
+            holders = reading.await?;
+        }
+        let folder = tempfile::tempdir_in(to.folder);
+        let folder = folder.map_err(Error::disk(format!("writing in {}", to.folder.display())))?;
+        let (log, etcd) = (self.source.log(&plan.archive), plan.manifest.cluster.etcd_cluster_id);
+        let download = Pieces::download(&*log, later.pieces.clone(), folder.path(), etcd);
+        let pieces = timeout(STORE_TIMEOUT, download).await;
+        blocking(move || {
+            if let Ok(Ok(pieces)) = pieces {
+                for step in &later.pieces {
+                    let Some(last) = add_piece(&mut holders, &pieces, step, seen) else { break };
+                    seen = last;
+                }
+            }
+            holders.warning((seen < later.last_revision).then_some(seen))
+        })
+        .await
+    }
+
+    async fn later_changes(&self, plan: &RestorePlan, after: u64) -> archive::Result<LaterChanges> {
+        let (source, uid) = (self.source.log(&plan.archive), plan.archive.uid().to_owned());
+        let (log, backups) =
+            tokio::try_join!(Log::read(&*source, uid, Moment::Latest), self.source.list())?;
+        let timeline =
+            Timeline { snapshots: vec![Snapshot::from(&plan.manifest)], logs: vec![log] };
+        let newer = backups.iter().filter(|it| {
+            is_namesake(it.archive(), &plan.archive) && it.id().start() >= plan.manifest.id.start()
+        });
+        let mut last_revision = newer.map(|it| it.id().revision()).fold(after, u64::max);
+        let (mut pieces, mut bytes) = (Vec::new(), 0);
+        if let Ok(latest) = timeline.choose(Moment::Latest) {
+            let end = timeline.behind_hole(&latest).unwrap_or(latest.revision);
+            last_revision = last_revision.max(end);
+            for step in latest.pieces.iter().filter(|it| it.piece.last > after).take(MAX_PIECES) {
+                if bytes >= MAX_LOG_BYTES {
+                    break;
+                }
+                bytes += stored_size(&timeline, step);
+                pieces.push(*step);
+            }
+        }
+        Ok(LaterChanges { pieces, last_revision })
+    }
+}
+
+fn holders_in(database: &Database<Counted<'_>>) -> build::Result<Holders> {
+    let mut holders = Holders::default();
+    database.record_leases(|key, value, lease| holders.add_restored(key, value, lease))?;
+    holders.find_queues();
+    Ok(holders)
+}
+
+fn stored_size(timeline: &Timeline, step: &Step) -> u64 {
+    let runs = timeline.logs.iter().flat_map(|log| &log.runs).filter(|run| run.id == step.run);
+    runs.flat_map(|run| &run.pieces).find(|it| it.name == step.piece).map_or(0, |it| it.size)
+}
+
+/// Adds the changes after a revision. Returns the piece's last revision, or `None` if it is damaged.
+fn add_piece(holders: &mut Holders, pieces: &Pieces, step: &Step, after: u64) -> Option<u64> {
+    let mut reader = pieces.open(step).ok()?;
+    while let Some(entry) = reader.next().ok()? {
+        if let Entry::Change(log::Change { revision, rows, .. }) = entry
+            && revision > after
+        {
+            for log::Row { deletes, value } in rows {
+                let change = build::Change { revision, sub: 0, deletes, value: value.into() };
+                holders.add_later(&change.record()?);
+            }
+        }
+    }
+    Some(step.piece.last)
+}
