@@ -3,5 +3,7 @@
 pub(crate) mod inexact;
 mod later_data;
 pub(super) mod other_etcd;
+pub(super) mod skipped_backups;
+pub(super) mod snapshot_file;
 pub(super) mod unreadable_folders;
 pub(super) mod wrong_clock;

@@ -1,4 +1,4 @@
-//! Names the later data of other UIDs for a sidecar, which has no listing that would show it.
+//! Names the stored data that is later than a plan for `latest`.
 
 use std::sync::Arc;
 
@@ -7,11 +7,30 @@ use crate::inventory::catalog::Catalog;
 use crate::inventory::later_data::{Held, LaterKind};
 use crate::listing::newest_backup::not_searched;
 use crate::listing::reader::Reader;
-use crate::planning::restore_plan::RestorePlan;
+use crate::planning::restore_plan::{RestorePlan, missing_after};
 use crate::planning::warning::{Code, Warning};
 
 impl Reader {
-    /// Adds warnings to a plan for `latest`. The operator names a backup, and reports later data in the status.
+    /// Later changes in the plan's own log make it inexact. All other later data is a warning.
+    pub(crate) fn note_later(
+        &self,
+        plan: &mut RestorePlan,
+        overview: &Inventory,
+        skipped: &Catalog,
+    ) {
+        for later in self.unmentioned(&Held::of_plan(plan), overview, skipped) {
+            let is_chosen = plan.target.backup.is_some();
+            if later.is_log_of(&plan.archive) {
+                let why = missing_after(plan.revision, &later.to_string());
+                plan.inexact.get_or_insert(why);
+            } else if !(is_chosen && matches!(later.kind, LaterKind::Concurrent(_))) {
+                plan.extend([later.into()]);
+            }
+        }
+    }
+
+    /// Names the later data of other UIDs for a sidecar, which has no listing that would show it. The operator names a
+    /// backup, and reports later data in the status.
     pub(crate) async fn note_namesakes(&self, plan: &mut RestorePlan) {
         if plan.target.backup.is_some() {
             return;

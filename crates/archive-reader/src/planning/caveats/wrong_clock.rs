@@ -13,18 +13,24 @@ use crate::base::time::seconds;
 use crate::inventory::backup::Backup;
 use crate::inventory::catalog::Catalog;
 use crate::planning::restore_plan::RestorePlan;
+use crate::planning::warning::Code;
 
 /// A running log has a mark at least once a minute.
 const MARK_INTERVAL: SignedDuration = SignedDuration::from_mins(2);
 /// IDs that collide are dated a second later each, so a smaller disorder is not blamed on a clock.
 const ID_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
+/// A contradiction makes the plan inexact. If the plan already is, the contradiction becomes a warning.
+pub(crate) fn note(plan: &mut RestorePlan, catalog: &Catalog, timeline: &Timeline) {
+    match contradiction(catalog, timeline, plan) {
+        Some(why) if plan.inexact.is_some() => plan.warn(Code::WrongClock, why),
+        Some(why) => plan.inexact = Some(why),
+        None => {}
+    }
+}
+
 /// Why the dates of the backups cannot show that this plan is the state at its time. `catalog` has all backups.
-pub(crate) fn contradiction(
-    catalog: &Catalog,
-    timeline: &Timeline,
-    plan: &RestorePlan,
-) -> Option<String> {
+fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> Option<String> {
     let Some(Moment::Time(wanted)) = plan.target.moment else { return None };
     let is_before = |one: &Arc<Backup>| one.is_good() && one.id.start() <= wanted;
     let first_before = catalog.backups.iter().position(is_before);

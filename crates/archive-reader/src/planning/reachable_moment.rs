@@ -1,0 +1,66 @@
+//! Decides whether a plan goes to the requested moment, falls back to an earlier one, or is refused.
+
+use archive::timeline::{Choice, Moment, Refusal, Timeline};
+
+use crate::base::error::{Error, Result};
+use crate::base::time::{now, seconds};
+use crate::listing::reader::Reader;
+use crate::planning::caveats::inexact;
+use crate::planning::restore_plan::{Target, missing_after};
+
+/// Revisions in this range are probably Unix times: they span the years 2020 to 2033.
+const UNIX_TIMES: std::ops::Range<u64> = 1_577_836_800..2_000_000_000;
+
+/// A moment that the stored data can restore.
+pub(super) struct Reached<'a> {
+    /// The backup and the pieces that lead to `moment`.
+    pub choice: Choice<'a>,
+    pub moment: Moment,
+    pub fit: Fit,
+}
+
+/// Whether the reached moment is the requested one.
+pub(super) enum Fit {
+    AsRequested,
+    Fallback { why: String },
+}
+
+/// A time in the future falls back to the latest state. Any other fallback needs [`Target::or_earlier`].
+pub(super) fn reach(
+    timeline: &Timeline,
+    target: Target,
+    moment: Moment,
+) -> Result<Reached<'_>, Refusal> {
+    let choice = timeline.choose(moment);
+    let (instead, why) = match (moment, &choice) {
+        // The writer's clock may be ahead of this one, so a time that the log covers is never in the future.
+        (Moment::Time(time), _)
+            if time > now()
+                && !choice.as_ref().is_ok_and(|it| inexact::time(timeline, it, time).1) =>
+        {
+            let (time, now) = (seconds(time), seconds(now()));
+            (Moment::Latest, format!("{time} is in the future; it is {now} now"))
+        }
+        (_, Err(Refusal::Revision { wanted, before: Some(before), .. })) if target.or_earlier => {
+            let why = format!("no backup or change log has revision {wanted}");
+            (Moment::Revision(*before), missing_after(*before, &why))
+        }
+        (_, Err(Refusal::NoMark { wanted, last })) if target.or_earlier => {
+            (Moment::Time(*last), inexact::uncovered(*wanted, *last))
+        }
+        _ => return Ok(Reached { choice: choice?, moment, fit: Fit::AsRequested }),
+    };
+    Ok(Reached { choice: timeline.choose(instead)?, moment: instead, fit: Fit::Fallback { why } })
+}
+
+impl Reader {
+    pub(super) fn refused(&self, refusal: &Refusal) -> Error {
+        let hint = match refusal {
+            Refusal::Revision { wanted, after: None, .. } if UNIX_TIMES.contains(wanted) => {
+                format!(" (for a Unix time, write @{wanted})")
+            }
+            _ => String::new(),
+        };
+        Error::NoBackup(format!("{}{hint}: {refusal}", self.source.name()))
+    }
+}
