@@ -8,7 +8,6 @@
     reason = "a test stops where it fails"
 )]
 
-#[path = "layers/imports.rs"]
 mod imports;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,7 +87,17 @@ const ARCHIVE: &[&str] = &[
     "public",
 ];
 
-const ARCHIVE_READER: &[&str] = &["base", "inventory", "sources", "listing", "planning", "restoring", "queries", "input", "compat"];
+const ARCHIVE_READER: &[&str] = &[
+    "base",
+    "inventory",
+    "sources",
+    "listing",
+    "planning",
+    "restoring",
+    "queries",
+    "input",
+    "compat",
+];
 
 const LAYERS: [(&str, &[&str]); 5] = [
     ("operator/src/main.rs", OPERATOR),
@@ -104,7 +113,7 @@ const PLANNER: &str = "crates/planner/src/lib.rs";
 /// This is one test because parsing takes most of the time, and nextest runs each test in its own process.
 #[test]
 fn every_crate_keeps_its_layers_and_has_no_import_cycle() {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
     let mut crates = BTreeMap::new();
     for root in crate_roots(workspace) {
         let name = root.strip_prefix(workspace).unwrap().display().to_string();
