@@ -37,29 +37,40 @@ pub(super) struct FailedPart {
     pub(super) may_lack_feature: bool,
 }
 
+/// An answer of the store after which the same request is not sent again.
+enum Answer {
+    Stored(Box<CompletedPart>),
+    /// The store has refused the part, and may accept it without a checksum.
+    MayLackFeature(Error),
+}
+
 impl Part {
+    /// Retries while the store is throttling.
     pub(super) async fn send(self) -> Result<CompletedPart, Box<FailedPart>> {
         let send = || async {
             match self.send_once().await {
-                Err(Failed { error, may_lack_feature: true }) => Ok(Err(error)),
-                sent => sent.map(Ok).map_err(|failed| failed.error),
+                Ok(stored) => Ok(Answer::Stored(Box::new(stored))),
+                Err(Failed { error, may_lack_feature: true }) => Ok(Answer::MayLackFeature(error)),
+                Err(Failed { error, may_lack_feature: false }) => Err(error),
             }
         };
-        let (error, may_lack_feature) =
-            match retry_throttled(self.store.timeouts.throttled(), send).await {
-                Ok(Ok(stored)) => return Ok(stored),
-                Ok(Err(error)) => (error, true),
-                Err(error) => (error, false),
-            };
-        Err(Box::new(FailedPart { part: self, error, may_lack_feature }))
+        let answer = retry_throttled(self.store.timeouts.throttled(), send).await;
+        match answer {
+            Ok(Answer::Stored(stored)) => Ok(*stored),
+            Ok(Answer::MayLackFeature(error)) => {
+                Err(Box::new(FailedPart { part: self, error, may_lack_feature: true }))
+            }
+            Err(error) => Err(Box::new(FailedPart { part: self, error, may_lack_feature: false })),
+        }
     }
 
     async fn send_once(&self) -> Result<CompletedPart, Failed> {
         let Self { store, key, upload, number, bytes, sent, has_checksum } = self;
         let what = || format!("uploading {key}");
         // On its own thread: hashing takes some milliseconds, and other tasks should not wait for it.
-        let (to_hash, sum) = (bytes.clone(), if *has_checksum { checksum } else { md5 });
-        let hashing = spawn_blocking(move || sum(&to_hash)).await;
+        let to_hash = bytes.clone();
+        let hash = if *has_checksum { checksum } else { md5 };
+        let hashing = spawn_blocking(move || hash(&to_hash)).await;
         let internal = |error: JoinError| Error::Other { what: what(), detail: error.to_string() };
         let sum = hashing.map_err(internal)?;
         let (sha256, md5) = if *has_checksum { (Some(sum), None) } else { (None, Some(sum)) };
