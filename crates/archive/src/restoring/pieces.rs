@@ -1,8 +1,6 @@
 //! Downloads pieces of a change log into a folder, and converts their entries to database rows.
 
-use std::cell::Cell;
 use std::fs::File;
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,7 +9,7 @@ use snapshot::build::{self, LogError};
 use tokio::io::AsyncWriteExt;
 
 use super::{
-    prefetch::{Entries, prefetch},
+    prefetch::{Entries, Outbox, Stop, prefetch},
     users::Noted,
 };
 use crate::{
@@ -64,15 +62,17 @@ impl Pieces {
     /// The last revision before the first damaged piece, or `until` if no piece is damaged. A damaged piece is ignored
     /// completely, because a piece is verified only at its end.
     pub fn sound_until(&self, until: u64) -> u64 {
-        let (sound, mut before) = (Cell::new(0), 0);
+        let mut unread = self.steps.iter();
+        let files = unread.by_ref().map(|step| open(&self.folder, step));
+        if Reader::new(files, self.after(until), None, until).all(|entry| entry.is_ok()) {
+            return until;
+        }
         // The reader opens the next piece only after it has verified the previous one.
-        let opened = self.steps.iter().map(|step| {
-            sound.set(std::mem::replace(&mut before, step.piece.last));
-            open(&self.folder, step)
-        });
-        let is_sound =
-            Reader::new(opened, self.after(until), None, until).all(|entry| entry.is_ok());
-        if is_sound { until } else { sound.get() }
+        let opened = self.steps.len() - unread.len();
+        match self.steps.get(..opened) {
+            Some([.., verified, _failed]) => verified.piece.last,
+            _ => 0,
+        }
     }
 
     /// The revision to suggest if `wanted` cannot be rebuilt from the backup at revision `backup`. This is the last
@@ -101,63 +101,64 @@ impl Pieces {
     /// All entries up to `until`, from the start of the first piece. Changes that the backup also has are included for
     /// comparison. The log's authentication states are recorded in `users`.
     pub(super) fn entries(&self, until: u64, users: Arc<Mutex<Noted>>) -> Entries {
-        let (pieces, mut rows) = (self.clone(), Rows::default());
-        prefetch(move |threads| {
-            let (after, Self { folder, steps, etcd_cluster, joint }) =
-                (pieces.after(until), pieces);
-            let opened = steps.into_iter().map(move |step| open(&folder, &step));
-            let mut reader = Reader::new(opened, after, None, until).through(joint).on(threads);
-            let checked = std::iter::from_fn(move || {
-                let entry = reader.next()?.map_err(LogError::from);
-                let is_other = reader.etcd_cluster() != etcd_cluster.map(|id| id.0);
-                Some(match entry {
-                    Ok(_) if is_other => {
-                        Err("it belongs to a different etcd cluster than the backup".into())
-                    }
-                    Ok(entry @ (Entry::Mark(_) | Entry::Auth(_))) => {
-                        users.lock().unwrap_or_else(PoisonError::into_inner).add(&entry, until);
-                        Ok(entry)
-                    }
-                    entry => entry,
-                })
-            });
-            checked.flat_map(move |entry| rows.of(entry))
-        })
+        let pieces = self.clone();
+        prefetch(move |threads, outbox| pieces.read_checked(until, &users, threads, outbox))
     }
 
     /// The same changes, after [`Self::entries`] has read all of them without an error.
     pub(super) fn entries_again(&self, until: u64) -> Entries {
-        let (Self { folder, steps, .. }, mut last) = (self.clone(), self.after(until));
-        // Pieces may overlap.
-        let wanted = steps.into_iter().map_while(move |step| {
-            let first = last.saturating_add(1);
-            last = last.max(step.piece.last);
-            (first <= until).then_some((step, first..=until))
-        });
-        let mut rows = Rows::default();
-        prefetch(move |threads| {
-            let all =
-                wanted.flat_map(move |(step, wanted)| read_again(&folder, &step, wanted, threads));
-            all.flat_map(move |entry| rows.of(entry.map_err(LogError::from)))
-        })
+        let pieces = self.clone();
+        prefetch(move |threads, outbox| pieces.read_unchecked(until, threads, outbox))
     }
-}
 
-/// The entries of a piece, without changes of other revisions.
-fn read_again(
-    folder: &Path,
-    step: &Step,
-    wanted: RangeInclusive<u64>,
-    threads: Threads,
-) -> Box<dyn Iterator<Item = log::Result<Entry>>> {
-    match open(folder, step) {
-        Ok(Opened { run, name, bytes }) => {
-            let entries = log::read_again(threads, format!("{run}/{name}"), bytes);
-            Box::new(entries.filter(move |entry| {
-                !matches!(entry, Ok(Entry::Change(change)) if !wanted.contains(&change.revision))
-            }))
+    fn read_checked(
+        &self,
+        until: u64,
+        users: &Mutex<Noted>,
+        threads: Threads,
+        outbox: &mut Outbox,
+    ) -> Result<(), Stop> {
+        let files = self.steps.iter().map(|step| open(&self.folder, step));
+        let mut reader =
+            Reader::new(files, self.after(until), None, until).through(self.joint).on(threads);
+        let mut rows = Rows::default();
+        while let Some(entry) = reader.next().transpose()? {
+            if reader.etcd_cluster() != self.etcd_cluster.map(|id| id.0) {
+                let problem = "it belongs to a different etcd cluster than the backup";
+                return Err(Stop::Failed(problem.into()));
+            }
+            if matches!(entry, Entry::Mark(_) | Entry::Auth(_)) {
+                users.lock().unwrap_or_else(PoisonError::into_inner).add(&entry, until);
+            }
+            rows.send(entry, outbox)?;
         }
-        Err(error) => Box::new(std::iter::once(Err(error))),
+        Ok(())
+    }
+
+    fn read_unchecked(
+        &self,
+        until: u64,
+        threads: Threads,
+        outbox: &mut Outbox,
+    ) -> Result<(), Stop> {
+        let mut rows = Rows::default();
+        let mut last_read = self.after(until);
+        for step in &self.steps {
+            // Pieces may overlap.
+            let wanted = last_read.saturating_add(1)..=until;
+            if wanted.is_empty() {
+                break;
+            }
+            let Opened { run, name, bytes } = open(&self.folder, step)?;
+            for entry in log::read_again(threads, format!("{run}/{name}"), bytes) {
+                match entry? {
+                    Entry::Change(change) if !wanted.contains(&change.revision) => {}
+                    entry => rows.send(entry, outbox)?,
+                }
+            }
+            last_read = last_read.max(step.piece.last);
+        }
+        Ok(())
     }
 }
 
@@ -188,32 +189,37 @@ async fn fetch(source: &dyn Source, step: &Step, path: &Path) -> Result<()> {
     file.flush().await.map_err(failed)
 }
 
-/// Counts rows within their revision.
+/// Converts entries to database rows, which are numbered within their revision.
 #[derive(Default)]
 struct Rows {
+    /// The revision of the last change.
     revision: u64,
+    /// The number of the next row in that revision.
     sub: u64,
 }
 
 impl Rows {
-    fn of(&mut self, entry: Result<Entry, LogError>) -> Vec<Result<build::Entry, LogError>> {
-        let change = match entry {
-            Ok(Entry::Change(change)) => change,
-            Ok(Entry::Lease(log::Lease { id, ttl })) => {
-                return vec![Ok(build::Entry::Lease { id, ttl })];
-            }
-            Ok(Entry::Mark(_) | Entry::Auth(_)) => return Vec::new(),
-            Err(error) => return vec![Err(error)],
-        };
-        if change.revision != self.revision {
-            (self.revision, self.sub) = (change.revision, 0);
+    fn send(&mut self, entry: Entry, outbox: &mut Outbox) -> Result<(), Stop> {
+        match entry {
+            Entry::Change(change) => self.send_change(change, outbox),
+            Entry::Lease(log::Lease { id, ttl }) => outbox.push(build::Entry::Lease { id, ttl }),
+            Entry::Mark(_) | Entry::Auth(_) => Ok(()),
         }
-        let row = |row: log::Row| {
-            let (revision, sub) = (self.revision, self.sub);
+    }
+
+    fn send_change(&mut self, change: log::Change, outbox: &mut Outbox) -> Result<(), Stop> {
+        if change.revision != self.revision {
+            *self = Self { revision: change.revision, sub: 0 };
+        }
+        for row in change.rows {
+            outbox.push(build::Entry::Change(build::Change {
+                revision: self.revision,
+                sub: self.sub,
+                deletes: row.deletes,
+                value: row.value.to_vec(),
+            }))?;
             self.sub += 1;
-            let (deletes, value) = (row.deletes, row.value.to_vec());
-            Ok(build::Entry::Change(build::Change { revision, sub, deletes, value }))
-        };
-        change.rows.into_iter().map(row).collect()
+        }
+        Ok(())
     }
 }

@@ -5,7 +5,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use snapshot::build::{Entry, LogError};
 use tokio::runtime::Handle;
 
-use crate::formats::log::Threads;
+use crate::formats::log::{self, Threads};
 
 /// The bytes of values after which a batch is handed over. One batch waits, and each of the two threads has one.
 const BATCH: usize = 256 << 10;
@@ -21,43 +21,78 @@ pub(super) struct Entries {
     batches: Option<Receiver<Vec<Item>>>,
 }
 
-/// The entries end after their first error.
-pub(super) fn prefetch<I: Iterator<Item = Item>>(
-    entries: impl FnOnce(Threads) -> I + Send + 'static,
+/// Why the reading thread stops before the end of the log.
+pub(super) enum Stop {
+    /// The caller gets this error after the entries so far.
+    Failed(LogError),
+    /// The caller has dropped its [`Entries`].
+    Cancelled,
+}
+
+impl From<log::Error> for Stop {
+    fn from(error: log::Error) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+/// Runs `read` on a new thread, and returns the entries that it pushes.
+pub(super) fn prefetch(
+    read: impl FnOnce(Threads, &mut Outbox) -> Result<(), Stop> + Send + 'static,
 ) -> Entries {
     let (send, batches) = sync_channel(1);
     let thread = std::thread::Builder::new().name("log".into());
     let runtime = Handle::try_current().ok();
-    let read = move || {
+    let run = move || {
         let entered = runtime.as_ref().map(Handle::enter);
-        send_all(entries(if entered.is_some() { Threads::Several } else { Threads::One }), &send)
+        let threads = if entered.is_some() { Threads::Several } else { Threads::One };
+        let mut outbox = Outbox { batch: Vec::new(), size: 0, send };
+        match read(threads, &mut outbox) {
+            Ok(()) => {}
+            Err(Stop::Failed(error)) => outbox.batch.push(Err(error)),
+            Err(Stop::Cancelled) => return Err(Stop::Cancelled),
+        }
+        outbox.close()
     };
-    match thread.spawn(read) {
+    match thread.spawn(run) {
         Ok(_) => Entries { batch: Vec::new().into_iter(), batches: Some(batches) },
         Err(error) => Entries { batch: vec![Err(error.into())].into_iter(), batches: None },
     }
 }
 
-/// Returns `None` if the caller has stopped reading.
-fn send_all(entries: impl Iterator<Item = Item>, send: &SyncSender<Vec<Item>>) -> Option<()> {
-    let (mut batch, mut size) = (Vec::new(), 0);
-    for entry in entries {
-        let is_last = entry.is_err();
-        size +=
-            OVERHEAD + if let Ok(Entry::Change(change)) = &entry { change.value.len() } else { 0 };
-        batch.push(entry);
-        if is_last {
-            break;
+/// Collects the reading thread's entries, and hands them over in batches.
+pub(super) struct Outbox {
+    batch: Vec<Item>,
+    /// The bytes counted for `batch`.
+    size: usize,
+    send: SyncSender<Vec<Item>>,
+}
+
+impl Outbox {
+    /// Blocks while the caller is behind.
+    pub(super) fn push(&mut self, entry: Entry) -> Result<(), Stop> {
+        self.size += OVERHEAD;
+        if let Entry::Change(change) = &entry {
+            self.size += change.value.len();
         }
-        if size >= BATCH {
-            send.send(std::mem::take(&mut batch)).ok()?;
-            size = 0;
+        self.batch.push(Ok(entry));
+        if self.size >= BATCH {
+            self.hand_over()?;
         }
+        Ok(())
     }
-    if !batch.is_empty() {
-        send.send(batch).ok()?;
+
+    fn hand_over(&mut self) -> Result<(), Stop> {
+        self.size = 0;
+        self.send.send(std::mem::take(&mut self.batch)).map_err(|_| Stop::Cancelled)
     }
-    send.send(Vec::new()).ok()
+
+    fn close(mut self) -> Result<(), Stop> {
+        if !self.batch.is_empty() {
+            self.hand_over()?;
+        }
+        // An empty batch marks the end.
+        self.hand_over()
+    }
 }
 
 impl Iterator for Entries {
@@ -83,24 +118,27 @@ impl Iterator for Entries {
 mod tests {
     use super::*;
 
-    fn leases(count: i64) -> impl Iterator<Item = Item> {
-        (0..count).map(|id| Ok(Entry::Lease { id, ttl: 1 }))
+    fn leases(count: i64) -> impl Iterator<Item = Entry> {
+        (0..count).map(|id| Entry::Lease { id, ttl: 1 })
     }
 
     #[test]
     fn all_entries_come_in_their_order_up_to_the_first_error() {
         for count in [0, 1, 4096, 10_000] {
-            assert!(
-                prefetch(move |_| leases(count)).map(Result::unwrap).eq(leases(count).flatten())
-            );
+            let entries =
+                prefetch(move |_, outbox| leases(count).try_for_each(|lease| outbox.push(lease)));
+            assert!(entries.map(Result::unwrap).eq(leases(count)));
         }
-        let failing = prefetch(|_| leases(2).chain([Err("damaged".into())]).chain(leases(2)));
+        let failing = prefetch(|_, outbox| {
+            leases(2).try_for_each(|lease| outbox.push(lease))?;
+            Err(Stop::Failed("damaged".into()))
+        });
         assert!(failing.map(|entry| entry.is_ok()).eq([true, true, false]));
     }
 
     #[test]
     fn a_thread_that_ends_early_is_no_end_of_the_log() {
-        let mut entries = prefetch(|_| leases(1).inspect(|_| panic!("on purpose")));
+        let mut entries = prefetch(|_, _| panic!("on purpose"));
         assert!(entries.next().unwrap().is_err());
     }
 }
