@@ -4,6 +4,6 @@ pub mod compatibility;
 pub(crate) mod marks;
 pub(crate) mod moment;
 pub(crate) mod newest;
-pub(crate) mod read;
+mod read;
 pub(crate) mod refusal;
 pub(crate) mod timeline;

@@ -4,5 +4,5 @@ pub mod abandoned;
 pub mod hidden;
 pub mod keep;
 pub(crate) mod log;
-pub mod prune;
-pub mod retention;
+pub(crate) mod prune;
+pub(crate) mod retention;

@@ -18,6 +18,7 @@
 //!
 //! The layers are private, so code can move between them without changing a public path. This file and `public.rs`
 //! define those paths. For the same reason, each log event names its `target`, which users select with `--log`.
+//! `compat` holds what only programs written for earlier releases need, and no layer imports it.
 //!
 //! # Where a change goes
 //!
@@ -48,6 +49,7 @@
 
 mod base;
 mod choosing;
+mod compat;
 mod deleting;
 pub mod error;
 mod formats;
@@ -59,12 +61,11 @@ mod writing;
 
 pub use base::{digest, key};
 pub use choosing::compatibility;
-pub use deleting::{abandoned, hidden, keep, prune, retention};
+pub use deleting::{abandoned, hidden, keep};
 pub use error::{Error, Result};
 pub use formats::{authenticity, encoding, gzip, layout, lineage, manifest, verification};
 pub use listing::inventory;
-pub use public::{attachments, catalogue, log, store, timeline};
-pub use restoring::download;
+pub use public::{attachments, catalogue, download, log, prune, retention, store, timeline};
 pub use stores::location;
 pub use writing::attempt;
 

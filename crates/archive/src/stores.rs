@@ -9,7 +9,7 @@
 
 mod ca_bundle;
 pub mod cloud;
-mod environment;
+pub(crate) mod environment;
 pub mod files;
 mod interface;
 mod limits;
@@ -21,8 +21,6 @@ mod reading;
 pub mod s3;
 mod scattered;
 
-#[expect(deprecated, reason = "released names stay")]
-pub use interface::Patience;
 pub use interface::{
     Entry, Hidden, PART, PARTS_IN_FLIGHT, Put, Span, Store, Timeouts, Unfinished, Upload, Uploaded,
 };

@@ -15,21 +15,10 @@ pub(crate) const PAUSES: [Duration; 6] = [
 ];
 
 /// How many of the pauses a small call uses. After a longer outage the whole program is run again.
-const CALL_PAUSES: usize = 4;
+pub(crate) const CALL_PAUSES: usize = 4;
 
 /// Retries a small call, for instance to the server of an [`Origin`](crate::download::Origin).
 /// Returns at once if the error is not retryable.
-pub async fn persist<T>(mut ask: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    for pause in PAUSES.into_iter().take(CALL_PAUSES) {
-        match ask().await {
-            Err(error) if error.is_retryable() => tokio::time::sleep(pause).await,
-            answer => return answer,
-        }
-    }
-    ask().await
-}
-
-/// Like [`persist`], for futures that must be `Send`, which the compiler cannot prove for an async closure.
 pub async fn retry<T, F: Future<Output = Result<T>>>(mut ask: impl FnMut() -> F) -> Result<T> {
     for pause in PAUSES.into_iter().take(CALL_PAUSES) {
         match ask().await {

@@ -1,12 +1,10 @@
-//! Chooses one of the listed backups: the newest, or the one with an ID.
+//! Chooses the newest of the listed backups.
 //!
 //! Within an archive the revision decides: it only grows, while clocks may go back. Between archives, such as those of
 //! a cluster before and after a restore, revisions cannot be compared, and a listing shows only times.
 //! `archive_reader` corrects this order with what the manifests record, see [`crate::manifest::Follows`].
 
 use std::collections::BTreeMap;
-
-use jiff::Timestamp;
 
 use crate::{
     error::{Error, Result},
@@ -54,35 +52,7 @@ pub fn newest(backups: &[Listed]) -> Option<&Listed> {
     newest_of(backups.iter())
 }
 
-/// The newest backup that was begun at this time or before.
-#[deprecated(note = "use `archive_reader::Reader::plan`, which includes the change log")]
-pub fn at_time(backups: &[Listed], time: Timestamp) -> Option<&Listed> {
-    newest_of(backups.iter().filter(|listed| listed.id.start() <= time))
-}
-
-/// The backup with the highest revision up to this one. All backups must be from one archive.
-#[deprecated(note = "use `archive_reader::Reader::plan`, which includes the change log")]
-pub fn at_revision(backups: &[Listed], revision: u64) -> Option<&Listed> {
-    newest_of(backups.iter().filter(|listed| listed.id.revision() <= revision))
-}
-
-/// The backup with this ID. `uid` is needed if several archives have one.
-pub fn by_id<'a>(backups: &'a [Listed], id: BackupId, uid: Option<&str>) -> Result<&'a Listed> {
-    let is_meant =
-        |listed: &&Listed| listed.id == id && uid.is_none_or(|uid| listed.archive.uid() == uid);
-    let mut found = backups.iter().filter(is_meant);
-    match (found.next(), found.next()) {
-        (Some(one), None) => Ok(one),
-        (None, _) => Err(Error::NotFound(format!("the backup {id}"))),
-        (Some(one), Some(other)) => Err(Error::BadInput(format!(
-            "{id} exists under both UID {} and UID {}; specify the UID",
-            one.archive.uid(),
-            other.archive.uid()
-        ))),
-    }
-}
-
-fn newest_of<'a>(backups: impl Iterator<Item = &'a Listed>) -> Option<&'a Listed> {
+pub(crate) fn newest_of<'a>(backups: impl Iterator<Item = &'a Listed>) -> Option<&'a Listed> {
     let mut of_each: BTreeMap<&ArchivePath, &Listed> = BTreeMap::new();
     for listed in backups {
         let newest = of_each.entry(&listed.archive).or_insert(listed);

@@ -7,13 +7,10 @@
 //! Many backups are deleted in groups: each is listed once more, then all manifests of the group are deleted, and
 //! then the other objects.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 
-use super::{keep, retention};
 use crate::{
     base::key::Key,
     error::{Error, Result},
@@ -68,23 +65,6 @@ pub async fn is_one_store(
 /// The store's current time. May write an object into the folder of this backup to read the store's clock.
 pub async fn now(store: &dyn Store, backup: &Listed, local: Timestamp) -> Result<Timestamp> {
     clock::now(store, &backup.archive.backup(backup.id.start())?, local).await
-}
-
-/// The pinned backups, see [`retention::pinned`]. Uses the store's clock, because the local clock may be a day ahead.
-/// May write an object into the store to read that clock. Renews the markers of backups that are kept indefinitely.
-#[deprecated(note = "use `archive_reader::Inventory::decide`")]
-pub async fn pinned(
-    store: &dyn Store,
-    backups: &[Listed],
-    now: Timestamp,
-) -> Result<BTreeSet<BackupId>> {
-    let read = backups.iter().find(|one| one.is_kept || one.wanted.is_some());
-    let Some(read) = read else { return Ok(BTreeSet::new()) };
-    let now = self::now(store, read, now).await?;
-    for one in backups.iter().filter(|one| one.is_kept) {
-        keep::hold(store, one, true, now).await?;
-    }
-    Ok(retention::pinned(backups, now))
 }
 
 /// Deletes one backup durably. After [`Error::Locked`] the backup is still complete. After another error the backup is

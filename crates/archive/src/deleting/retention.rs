@@ -16,11 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp, civil::Date, tz::TimeZone};
 
-use crate::{
-    error::{Error, Result},
-    formats::layout::BackupId,
-    listing::catalogue::{Committed, Listed},
-};
+use crate::{formats::layout::BackupId, listing::catalogue::Listed};
 
 pub use crate::formats::layout::PIN;
 
@@ -58,19 +54,6 @@ pub struct Candidate {
     pub locked_until: Option<Timestamp>,
 }
 
-impl Candidate {
-    /// Builds a candidate from the listing and the manifest.
-    pub fn of(listed: &Listed, committed: &Result<Committed>) -> Self {
-        let manifest = committed.as_ref().ok().map(|committed| &committed.manifest);
-        let flaw = listed.flaw(manifest.map(|manifest| manifest.stored.size));
-        Self {
-            id: listed.id,
-            is_damaged: flaw.is_some() || matches!(committed, Err(Error::Damaged { .. })),
-            locked_until: manifest.and_then(|manifest| manifest.locked_until),
-        }
-    }
-}
-
 /// The pinned backups: those that a client has read within [`PIN`] or that are kept indefinitely. `now` is the store's
 /// current time.
 pub fn pinned(backups: &[Listed], now: Timestamp) -> BTreeSet<BackupId> {
@@ -100,31 +83,8 @@ pub enum Fate {
     Later,
 }
 
-/// Judges all backups of one archive; the verdicts come newest first.
-pub fn judge(
-    backups: &[Candidate],
-    policy: &Policy,
-    pinned: &BTreeSet<BackupId>,
-    now: Timestamp,
-) -> Vec<Verdict> {
-    let backups = backups.iter().map(|one| ((), *one)).collect();
-    judge_together(backups, policy, pinned, now).into_iter().map(|((), verdict)| verdict).collect()
-}
-
-/// Judges all backups of several archives. `A` identifies the archive.
-pub fn judge_together<A: Copy + Ord>(
-    mut backups: Vec<(A, Candidate)>,
-    policy: &Policy,
-    pinned: &BTreeSet<BackupId>,
-    now: Timestamp,
-) -> Vec<(A, Verdict)> {
-    backups.sort_by_key(|(_, one)| Reverse(rank(one.id, now)));
-    let newest = backups.first().map(|(archive, _)| *archive);
-    judge_in_order(&backups, newest, policy, pinned, now)
-}
-
-/// Like [`judge_together`], for a caller that knows better than the clocks how the archives follow each other.
-/// `newest_first` has that order, and `newest` is the archive with the newest backup of the cluster's name.
+/// Judges all backups of several archives. `A` identifies the archive, and `newest` is the archive with the newest
+/// backup of the cluster's name. The caller orders the backups, because clocks do not show how archives follow each other.
 pub fn judge_in_order<A: Copy + Ord>(
     newest_first: &[(A, Candidate)],
     newest: Option<A>,
@@ -158,22 +118,6 @@ fn ranked<A: Copy + Ord>(newest_first: &[(A, Candidate)], now: Timestamp) -> Vec
         places.filter_map(|archive| Some((archive, of_each.get_mut(&archive)?.pop()?))).collect();
     ranked.sort_by_key(|(_, one)| is_ahead(one.id, now));
     ranked
-}
-
-/// Also keeps these backups, because a change log starts from them.
-#[deprecated(note = "use `archive_reader::Inventory::decide`")]
-pub fn keep_for_log<A: Copy + Ord>(
-    verdicts: &mut [(A, Verdict)],
-    begins: &BTreeSet<(A, BackupId)>,
-) {
-    for (_, verdict) in verdicts.iter_mut().filter(|(of, one)| begins.contains(&(*of, one.id))) {
-        let why = "the change log begins with it";
-        verdict.why = match verdict.fate {
-            Fate::Keep => format!("{}, {why}", verdict.why),
-            Fate::Delete | Fate::Later => why.to_owned(),
-        };
-        verdict.fate = Fate::Keep;
-    }
 }
 
 fn deletion(one: &Candidate, now: Timestamp) -> (Fate, String) {
@@ -246,7 +190,7 @@ fn newest_of_each<'a, A: Copy + Ord>(
 }
 
 /// The sort key: by time, but backups from the future count as the oldest.
-fn rank(id: BackupId, now: Timestamp) -> (bool, (Timestamp, u64)) {
+pub(crate) fn rank(id: BackupId, now: Timestamp) -> (bool, (Timestamp, u64)) {
     (!is_ahead(id, now), age(id))
 }
 

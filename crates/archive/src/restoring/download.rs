@@ -40,7 +40,7 @@ use check::{Decoding, Digests, Expected};
 use decrypt::Decryption;
 use inbox::Inbox;
 
-pub use crate::base::retry::{persist, retry};
+pub use crate::base::retry::retry;
 pub use origin::Origin;
 
 /// Pieces that wait in each channel. Pieces of a store have at most 1 MiB, those of the decoder 256 KiB.

@@ -236,10 +236,6 @@ pub struct Timeouts {
     pub attempt: Duration,
 }
 
-/// The former name of [`Timeouts`].
-#[deprecated(note = "use `Timeouts`")]
-pub type Patience = Timeouts;
-
 impl Timeouts {
     /// How long a call is retried while the store is throttling: a minute and a half by default.
     pub fn throttled(self) -> Duration {

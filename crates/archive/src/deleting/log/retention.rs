@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::formats::{
-    layout::BackupId,
-    log::{Listed, PieceName, Run, RunId, Step, lineage, origin, reach},
-};
+use crate::formats::log::{Listed, PieceName, Run, RunId, Step, lineage, origin, reach};
 
 mod base;
 mod stretches;
@@ -95,20 +92,6 @@ pub fn needed(bases: &[Base], now: Timestamp, keep: SignedDuration) -> Vec<Base>
         last = *base;
     }
     needed
-}
-
-/// The backups that the log needs to reach every revision in the retention time, and every revision that it reaches
-/// now. `now` is the store's current time.
-#[deprecated(note = "use `archive_reader::Inventory::needed_by_log`, which tells histories apart")]
-pub fn staying(
-    runs: &[Run],
-    bases: &[Base],
-    now: Timestamp,
-    keep: SignedDuration,
-) -> BTreeSet<BackupId> {
-    let begins = stretches::find(runs, bases).into_iter().flat_map(|stretch| stretch.begins);
-    let all = begins.chain(needed(bases, now, keep));
-    all.map(|base| BackupId::new(base.revision, base.start)).collect()
 }
 
 /// Expires the whole log if nothing was written for a day, no restore is reading the log, and a sound backup has its

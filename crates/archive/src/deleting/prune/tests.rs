@@ -135,7 +135,8 @@ async fn a_recent_read_is_judged_by_the_clock_of_the_store_and_not_by_that_of_th
 
     // According to their names both notes are old at one of the times and new at the other.
     for now in [ahead, asked] {
-        assert_eq!(pinned(&store, &listed(&store).await, now).await, Ok([read].into()), "{now}");
+        let pinned = crate::prune::pinned(&store, &listed(&store).await, now).await;
+        assert_eq!(pinned, Ok([read].into()), "{now}");
     }
     assert_eq!(objects(&store).await, before, "the note for the time is gone");
 }

@@ -3,6 +3,11 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::{
+    Error,
+    catalogue::Committed,
+    compat::retention::{judge, judge_together},
+};
 
 fn one(start: &str) -> Candidate {
     let start: Timestamp = start.parse().unwrap();

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::*;
 use crate::{
     choosing::newest::*,
+    compat::catalogue::*,
     fixture::{self, *},
     store::objects::Objects,
 };

@@ -6,6 +6,7 @@ use std::time::Duration;
 use flate2::{Compression, write::GzEncoder};
 
 use super::*;
+use crate::compat::download::persist;
 use crate::manifest::{ENCRYPTED_FORMAT, ENCRYPTION};
 use crate::{digest::Digest, fixture, layout::ENCRYPTED_DATA, store::objects::Objects};
 

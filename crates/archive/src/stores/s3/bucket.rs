@@ -45,11 +45,7 @@ pub struct S3 {
 }
 
 impl S3 {
-    /// Reads the same variables and files as the tools of AWS. If they are wrong, every later call fails.
-    pub async fn open(settings: &Settings, timeouts: Timeouts) -> Self {
-        Self::open_in(settings, &Environment::default(), timeouts).await
-    }
-
+    /// If the credentials or the endpoint in `env` are wrong, every later call fails.
     pub(crate) async fn open_in(
         settings: &Settings,
         env: &Environment,

@@ -2,12 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::{
-    deleting::retention::Candidate,
-    error::Result,
-    formats::log::UsersChanged,
-    listing::catalogue::{self, Committed},
-};
+use crate::formats::log::UsersChanged;
 
 /// The maximum number of log revisions that a restore should have to read.
 pub const LONGEST: u64 = 5_000_000;
@@ -40,22 +35,6 @@ pub struct Base {
 }
 
 impl Base {
-    /// Builds a base from the listing and the manifest, with `is_read` false.
-    pub fn of(listed: &catalogue::Listed, committed: &Result<Committed>) -> Self {
-        let (revision, manifest) = (listed.id.revision(), committed.as_ref().ok());
-        Self {
-            revision,
-            compacted: manifest.map_or(revision, |read| read.manifest.compact_revision),
-            start: listed.id.start(),
-            committed: listed.committed,
-            is_sound: manifest.is_some() && !Candidate::of(listed, committed).is_damaged,
-            auth_enabled: manifest.is_some_and(|read| read.manifest.auth_enabled),
-            users_changed: manifest
-                .and_then(|read| UsersChanged::of_order(read.manifest.request.as_deref()?)),
-            is_read: false,
-        }
-    }
-
     /// Whether authentication is off in this backup and on in `later`. A restore from this backup is refused for
     /// revisions after authentication was enabled.
     pub(super) fn is_closed_by(&self, later: &Self) -> bool {
