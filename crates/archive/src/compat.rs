@@ -5,6 +5,7 @@
 pub(crate) mod catalogue;
 pub(crate) mod download;
 pub(crate) mod log;
+mod manifest;
 pub(crate) mod prune;
 pub(crate) mod retention;
 pub(crate) mod store;

@@ -24,8 +24,8 @@
 //!
 //! - **A kind of store** is a module in `stores/` that implements [`store::Store`]. `stores/location/` parses its URL
 //!   and opens it, and `tests/conformance` checks it. No higher layer changes.
-//! - **A field of the manifest** goes into `formats/manifest.rs`. The released struct cannot grow, so add accessors
-//!   like [`manifest::Manifest::lineage`].
+//! - **A field of the manifest** goes into `Extensions` in `formats/manifest/extensions.rs`, because the released
+//!   [`manifest::Manifest`] cannot grow.
 //! - **A retention rule** goes into `deleting/retention.rs` for backups, or `deleting/log/retention.rs` for the change
 //!   log. Both only decide, and call no store.
 //!
@@ -53,6 +53,8 @@ mod compat;
 mod deleting;
 pub mod error;
 mod formats;
+#[doc(hidden)]
+pub mod internal;
 mod listing;
 mod public;
 mod restoring;

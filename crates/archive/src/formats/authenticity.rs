@@ -2,7 +2,10 @@
 
 use encryption::Keys;
 
-use super::{manifest::Manifest, signature::is_signed};
+use super::{
+    manifest::{Manifest, extensions::Extensions},
+    signature::is_signed,
+};
 use crate::error::{Error, Result};
 
 pub use super::signature::NOT_AUTHENTIC;
@@ -13,7 +16,8 @@ pub fn check_manifest(keys: &Keys, what: &str, manifest: &Manifest, bytes: &[u8]
     if keys.is_empty() {
         return Ok(());
     }
-    let id = manifest.encryption().ok_or_else(|| Error::not_encrypted(what))?.key;
+    let encryption = Extensions::of(manifest).encryption;
+    let id = encryption.valid().ok_or_else(|| Error::not_encrypted(what))?.key;
     if !keys.contains(id) {
         return Err(Error::key_missing(what, id));
     }

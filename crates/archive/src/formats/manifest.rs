@@ -13,9 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::{
-    attachments::Attached,
     layout::{ArchivePath, BackupId},
-    lineage::Lineage,
     log::Place,
 };
 use crate::{
@@ -23,7 +21,9 @@ use crate::{
     error::{Error, Result},
 };
 
+pub(crate) mod extensions;
 pub(crate) mod follows;
+mod parse;
 
 pub use super::cluster::{Cluster, EtcdId};
 pub use follows::{Follows, Seen};
@@ -37,18 +37,6 @@ pub const ENCRYPTED_FORMAT: u64 = 2;
 pub const GZIP: &str = "gzip";
 /// The encoding that follows gzip in an encrypted backup.
 pub const AGE: &str = "age";
-/// The field of [`Manifest::encryption`]. It lives in [`Manifest::unknown`], so that the struct keeps its fields.
-pub(crate) const ENCRYPTION: &str = "encryption";
-/// The field of [`Manifest::file`], also in [`Manifest::unknown`].
-const FILE: &str = "file";
-/// The field of [`Manifest::follows`], also in [`Manifest::unknown`].
-const FOLLOWS: &str = "follows";
-/// The field of [`Manifest::lineage`], also in [`Manifest::unknown`].
-const LINEAGE: &str = "lineage";
-/// The field of [`Manifest::auth_revision`], also in [`Manifest::unknown`].
-const AUTH_REVISION: &str = "authRevision";
-/// The field of [`Manifest::attachments`], also in [`Manifest::unknown`].
-pub(crate) const ATTACHED: &str = "attachments";
 
 /// Everything known about one backup.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -100,7 +88,7 @@ pub struct Manifest {
     /// The Cluster's spec at the time, without secrets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spec: Option<Value>,
-    /// Fields of later versions.
+    /// The fields that were added after this struct was released, and those of later versions.
     #[serde(flatten)]
     pub unknown: Map<String, Value>,
 }
@@ -306,101 +294,12 @@ impl Manifest {
         ArchivePath::new(&self.cluster.namespace, &self.cluster.name, &self.cluster.uid)
     }
 
-    /// `None` if the backup is not encrypted.
-    pub fn encryption(&self) -> Option<Encryption> {
-        let field = self.unknown.get(ENCRYPTION).filter(|_| self.format == ENCRYPTED_FORMAT)?;
-        Encryption::deserialize(field).ok()
-    }
-
-    /// `None` if no file was to be attached to the backup.
-    pub fn attachments(&self) -> Option<Attached> {
-        Attached::deserialize(self.unknown.get(ATTACHED)?).ok()
-    }
-
-    /// `None` if the backup was taken from a running etcd.
-    pub fn file(&self) -> Option<ImportedFile> {
-        ImportedFile::deserialize(self.unknown.get(FILE)?).ok()
-    }
-
-    /// Records that the backup is made from a file.
-    #[must_use]
-    pub fn with_file(mut self, file: &ImportedFile) -> Self {
-        let mut value = Map::new();
-        value.insert("name".to_owned(), file.name.clone().into());
-        value.insert("hasChecksum".to_owned(), file.has_checksum.into());
-        // Absent if false, so that the manifests of other files keep their digests.
-        if file.has_corrupt_alarm {
-            value.insert("hasCorruptAlarm".to_owned(), true.into());
-        }
-        if let Some(entry) = &file.entry {
-            value.insert("entry".to_owned(), entry.clone().into());
-        }
-        if !file.warnings.is_empty() {
-            value.insert("warnings".to_owned(), file.warnings.clone().into());
-        }
-        self.unknown.insert(FILE.to_owned(), value.into());
-        self
-    }
-
-    /// `None` if an earlier release wrote the backup, or if its writer could not list the store.
-    pub fn follows(&self) -> Option<Follows> {
-        Follows::deserialize(self.unknown.get(FOLLOWS)?).ok()
-    }
-
-    /// Records what was stored under the cluster's name when the backup began.
-    pub fn set_follows(&mut self, follows: &Follows) {
-        if let Ok(value) = serde_json::to_value(follows) {
-            self.unknown.insert(FOLLOWS.to_owned(), value);
-        }
-    }
-
-    /// `None` for an import, if an earlier release wrote the backup, or if its writer could not list the store.
-    pub fn lineage(&self) -> Option<Lineage> {
-        Lineage::deserialize(self.unknown.get(LINEAGE)?).ok()
-    }
-
-    /// Records which history the backup belongs to.
-    pub fn set_lineage(&mut self, lineage: &Lineage) {
-        if let Ok(value) = serde_json::to_value(lineage) {
-            self.unknown.insert(LINEAGE.to_owned(), value);
-        }
-    }
-
-    /// The revision of the users and roles. `None` without authentication, for an import, or from an earlier release.
-    pub fn auth_revision(&self) -> Option<u64> {
-        self.unknown.get(AUTH_REVISION)?.as_u64()
-    }
-
-    /// Records the revision of the users and roles.
-    pub fn set_auth_revision(&mut self, revision: u64) {
-        self.unknown.insert(AUTH_REVISION.to_owned(), revision.into());
-    }
-
     /// The manifest's bytes, ending in a line feed.
     pub fn to_bytes(&self) -> Result<Bytes> {
         let mut bytes = serde_json::to_vec_pretty(self)
             .map_err(|error| Error::BadInput(format!("the manifest of {}: {error}", self.id)))?;
         bytes.push(b'\n');
         Ok(bytes.into())
-    }
-
-    /// Reads a manifest. `what` is the backup's name in errors.
-    pub fn from_bytes(what: &str, bytes: &[u8]) -> Result<Self> {
-        let value: Value = serde_json::from_slice(bytes).map_err(|error| {
-            Error::damaged(what, format!("its manifest is not valid JSON: {error}"))
-        })?;
-        let is_encrypted = value.get("format") == Some(&ENCRYPTED_FORMAT.into())
-            && value.get(ENCRYPTION).is_some();
-        if !is_encrypted {
-            check_format(what, &value)?;
-        }
-        let manifest: Self = serde_json::from_value(value).map_err(|error| {
-            Error::damaged(what, format!("its manifest is incomplete: {error}"))
-        })?;
-        if is_encrypted && manifest.encryption().is_none() {
-            return Err(Error::damaged(what, "its manifest does not name its key"));
-        }
-        Ok(manifest)
     }
 }
 

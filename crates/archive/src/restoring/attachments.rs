@@ -9,7 +9,7 @@ use crate::{
     formats::{
         attachments::{Attached, Files, MAX_SIZE},
         layout::{ATTACHMENTS, ArchivePath, BackupId},
-        manifest::Manifest,
+        manifest::{Manifest, extensions::Extensions},
         signature::NOT_AUTHENTIC,
     },
     stores::{Span, Store},
@@ -18,7 +18,7 @@ use crate::{
 /// Reads, checks and decrypts the attachments of a backup, without reading its data. `None` if the manifest names
 /// none. Fails like [`read_stored`], or for lack of the key.
 pub async fn read(store: &dyn Store, manifest: &Manifest) -> Result<Option<Files>> {
-    let Some(attached) = manifest.attachments() else { return Ok(None) };
+    let Some(attached) = Extensions::of(manifest).attachments.into_valid() else { return Ok(None) };
     let archive = manifest.archive()?;
     let stored = read_stored(store, &archive, manifest.id, &attached).await?;
     let key = archive.object(manifest.id, ATTACHMENTS)?;

@@ -23,7 +23,10 @@ use crate::{
         layout::{
             ATTACHMENTS, ATTEMPT, ArchivePath, BackupId, DATA, ENCRYPTED_DATA, ESCROWED_KEYS,
         },
-        manifest::{ATTACHED, ENCRYPTED_FORMAT, ENCRYPTION, Encryption, Escrowed, Manifest},
+        manifest::{
+            ENCRYPTED_FORMAT, Encryption, Escrowed, Manifest,
+            extensions::{Extensions, Field},
+        },
         signature,
     },
     listing::catalogue,
@@ -111,10 +114,8 @@ impl Attempt {
             let recipients = keys.escrow().iter().map(encryption::Escrow::hash).collect();
             encryption.escrow = Some(Escrowed { recipients, sha256: Digest::of(&bytes) });
         }
-        let encryption = serde_json::to_value(encryption).map_err(|error| {
-            Error::BadInput(format!("the manifest of {}: {error}", manifest.id))
-        })?;
-        manifest.unknown.insert(ENCRYPTION.to_owned(), encryption);
+        let encryption = Field::Valid(encryption);
+        Extensions { encryption, ..Extensions::default() }.add_to(manifest);
         manifest.format = ENCRYPTED_FORMAT;
         ENCRYPTED_DATA.clone_into(&mut manifest.stored.object);
         manifest.stored.encodings = Encoding { is_encrypted: true }.names();
@@ -138,10 +139,8 @@ impl Attempt {
         if retry(put).await? == Put::AlreadyThere {
             return Err(Error::AlreadyExists(path.to_string()));
         }
-        let attached = serde_json::to_value(files.describe(&bytes, &keys)).map_err(|error| {
-            Error::BadInput(format!("the manifest of {}: {error}", manifest.id))
-        })?;
-        manifest.unknown.insert(ATTACHED.to_owned(), attached);
+        let attachments = Field::Valid(files.describe(&bytes, &keys));
+        Extensions { attachments, ..Extensions::default() }.add_to(manifest);
         Ok(())
     }
 
@@ -168,7 +167,7 @@ impl Attempt {
         let data = self.archive.object(manifest.id, &manifest.stored.object)?;
         self.check_data(&data, manifest).await?;
         let (key, mut bytes) = (self.archive.manifest(manifest.id)?, manifest.to_bytes()?);
-        if let Some(encryption) = manifest.encryption() {
+        if let Some(encryption) = Extensions::of(manifest).encryption.valid() {
             bytes = signature::sign(&self.store.keys(), encryption.key, &key, &bytes)?;
         }
         // With retries, because a failure of this small call loses the whole backup. A second put of the same bytes

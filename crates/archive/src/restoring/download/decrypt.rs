@@ -9,7 +9,10 @@ use super::inbox::Inbox;
 use crate::{
     base::key::Key,
     error::{Error, Result},
-    formats::{manifest::Manifest, signature::NOT_AUTHENTIC},
+    formats::{
+        manifest::{Manifest, extensions::Extensions},
+        signature::NOT_AUTHENTIC,
+    },
 };
 
 /// The size of a chunk in the age format.
@@ -25,7 +28,8 @@ impl Decryption {
     /// Fails if the backup's key is missing.
     pub(super) fn of(what: &str, keys: Keys, manifest: &Manifest) -> Result<Self> {
         let unnamed = || Error::Unsupported(format!("{what}, which does not name its key"));
-        let id = manifest.encryption().ok_or_else(unnamed)?.key;
+        let encryption = Extensions::of(manifest).encryption;
+        let id = encryption.valid().ok_or_else(unnamed)?.key;
         if !keys.contains(id) {
             return Err(Error::key_missing(what, id));
         }

@@ -7,7 +7,7 @@ use flate2::{Compression, write::GzEncoder};
 
 use super::*;
 use crate::compat::download::persist;
-use crate::manifest::{ENCRYPTED_FORMAT, ENCRYPTION};
+use crate::manifest::ENCRYPTED_FORMAT;
 use crate::{digest::Digest, fixture, layout::ENCRYPTED_DATA, store::objects::Objects};
 
 /// A store that sends small pieces and breaks connections after the given numbers of bytes, last first.
@@ -114,7 +114,7 @@ async fn an_encrypted_download_resumes_in_the_header_in_a_chunk_and_at_its_end()
     let mut manifest = manifest(&raw, &stored);
     (manifest.format, manifest.stored.object) = (ENCRYPTED_FORMAT, ENCRYPTED_DATA.to_owned());
     manifest.stored.encodings = Encoding { is_encrypted: true }.names();
-    manifest.unknown.insert(ENCRYPTION.to_owned(), serde_json::json!({"key": key}));
+    manifest.unknown.insert("encryption".to_owned(), serde_json::json!({"key": key}));
 
     let header = stored.len() - plain.len() - TAG * plain.len().div_ceil(1 << 16);
     let cuts = [0, 50, header + 100, header + (1 << 16) + TAG, stored.len() - 1];

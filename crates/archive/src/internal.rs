@@ -1,0 +1,3 @@
+//! What only our own crates share. It may change in any release.
+
+pub use crate::formats::manifest::extensions::{Extensions, Field};
