@@ -127,7 +127,7 @@ fn build(
             )
         })?;
         let version = Some(plan.manifest.source.etcd_version.as_str());
-        let version = version.filter(|_| plan.manifest.file().is_none());
+        let version = version.filter(|_| !plan.extensions.is_from_file());
         let spec = restored::spec(saved.spec.clone(), version, &restore)?;
         notes.extend(references::missing(&spec, &manifests.secret_names()));
         if args.trust_store {

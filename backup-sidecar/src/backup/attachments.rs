@@ -142,16 +142,16 @@ pub(super) fn with_spec(files: &Files, spec: Option<&Value>) -> Files {
 pub(super) async fn are_stored(
     store: &dyn Store,
     backup: &Manifest,
+    attached: Option<&Attached>,
     files: &Files,
     needs_spec: bool,
 ) -> bool {
     if files.names().next().is_none() && !needs_spec {
         return true;
     }
-    let attached = backup.attachments();
     let has_spec = |it: &Attached| it.files.contains_key(SPEC) || it.missing.contains_key(SPEC);
-    let lacks_spec = needs_spec && !attached.as_ref().is_some_and(has_spec);
-    if lacks_spec || files.differ_from(attached.as_ref(), &store.keys()) {
+    let lacks_spec = needs_spec && !attached.is_some_and(has_spec);
+    if lacks_spec || files.differ_from(attached, &store.keys()) {
         return false;
     }
     attachments::read(store, backup).await.is_ok()

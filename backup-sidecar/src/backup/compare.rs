@@ -11,6 +11,7 @@ use std::time::Duration;
 use api::internal::Progress;
 use archive::{
     catalogue,
+    internal::Extensions,
     inventory::Usability,
     layout::ArchivePath,
     log,
@@ -102,7 +103,7 @@ async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> archive:
     }
     match catalogue::read(store, &backup.archive, backup.id).await {
         Err(error) if error.reason() == "KeyMissing" => Ok(true),
-        read => Ok(readable(read)?.is_some_and(|it| it.manifest.encryption().is_some())),
+        read => Ok(readable(read)?.is_some_and(|it| Extensions::of(&it.manifest).is_encrypted())),
     }
 }
 
@@ -115,7 +116,10 @@ async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
         ),
         Ok(committed)
             if store.keys().escrow().is_empty()
-                && committed.manifest.encryption().is_some_and(|it| it.escrow.is_some()) =>
+                && Extensions::of(&committed.manifest)
+                    .encryption
+                    .valid()
+                    .is_some_and(|it| it.escrow.is_some()) =>
         {
             tracing::warn!(
                 "the newest backup has an escrow key, but new ones will have none; pass --escrow"

@@ -7,6 +7,7 @@ use anyhow::Result;
 use api::internal::Progress;
 use archive::{
     digest::Digest,
+    internal::Extensions,
     layout::{ArchivePath, OUTSIDE_KUBERNETES},
     log::RunInfo,
     manifest::{Manifest, Reason},
@@ -51,11 +52,12 @@ impl NewBackup<'_> {
     }
 
     pub(super) async fn continues(&self, previous: &Manifest, stored: &Inventory) -> Result<bool> {
+        let extensions = Extensions::of(previous);
         let has_broken = !self.has_id_of(previous)
             || !self.is_managed() && has_lost_majority(&voters(previous), &voters(self.manifest))
             || self.is_behind(previous).await?
-            || self.has_other_keys_than(previous).await?;
-        Ok(!has_broken && !self.has_log_restarted_since(previous, stored).await?)
+            || self.has_other_keys_than(previous, &extensions).await?;
+        Ok(!has_broken && !self.has_log_restarted_since(previous, &extensions, stored).await?)
     }
 
     /// Asks etcd again, because another process may have taken `previous` during this backup.
@@ -75,11 +77,15 @@ impl NewBackup<'_> {
     }
 
     /// Notices an etcd with the same IDs that has already passed the earlier one's revision.
-    async fn has_other_keys_than(&self, previous: &Manifest) -> Result<bool> {
-        let Some(stored) = previous.lineage().and_then(|lineage| lineage.sample) else {
+    async fn has_other_keys_than(
+        &self,
+        previous: &Manifest,
+        extensions: &Extensions,
+    ) -> Result<bool> {
+        let Some(stored) = extensions.lineage.valid().and_then(|lineage| lineage.sample) else {
             return Ok(false);
         };
-        let key = previous.encryption().map(|encryption| encryption.key);
+        let key = extensions.encryption.valid().map(|encryption| encryption.key);
         Ok(self.sample(previous.revision, key).await?.is_some_and(|live| live != stored))
     }
 
@@ -87,14 +93,12 @@ impl NewBackup<'_> {
     async fn has_log_restarted_since(
         &self,
         previous: &Manifest,
+        extensions: &Extensions,
         stored: &Inventory,
     ) -> Result<bool> {
+        let seen = extensions.follows.valid().and_then(|it| it.seen(self.archive.uid())?.log);
+        let known = seen.map(|end| end.run).or(previous.log.as_ref().map(|place| place.run));
         for run in stored.runs_of(self.archive).iter().map(|stored| stored.run.id) {
-            let seen = previous
-                .follows()
-                .and_then(|it| it.seen(self.archive.uid())?.log)
-                .map(|end| end.run);
-            let known = seen.or(previous.log.as_ref().map(|place| place.run));
             if known.map_or(run.start() < previous.id.start(), |known| run <= known) {
                 continue;
             }

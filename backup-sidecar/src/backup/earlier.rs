@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use archive::{
     Error, Result,
+    internal::Extensions,
     inventory::{self, Listing, Usability},
     layout::ArchivePath,
     lineage::Lineage,
@@ -161,7 +162,7 @@ fn warnings(before: &Inventory, archive: &ArchivePath, stored: Option<&Manifest>
 
 /// Leaves out the files that could not be read, which are reported with the reason.
 fn dropped_files(previous: &Backup, stored: &Manifest) -> Option<String> {
-    let attached = stored.attachments();
+    let attached = Extensions::of(stored).attachments.into_valid();
     let mut dropped: Vec<_> = previous.attachments.as_ref()?.names().collect();
     if let Some(now) = &attached {
         dropped.retain(|name| !now.files.contains_key(*name) && !now.missing.contains_key(*name));

@@ -6,6 +6,7 @@ use anyhow::bail;
 use archive::{
     attempt::Attempt,
     catalogue,
+    internal::{Extensions, Field},
     layout::ArchivePath,
     manifest::{Follows, Manifest},
     store::Store,
@@ -49,7 +50,8 @@ pub(crate) async fn run(
     }
     let before = search.finish().await;
     if let Some(before) = &before {
-        manifest.set_follows(&Follows::of(before));
+        let follows = Field::Valid(Follows::of(before));
+        Extensions { follows, ..Extensions::default() }.add_to(&mut manifest);
     }
     manifest.finished = now().max(manifest.started);
     attempt.seal(&mut manifest).await?;

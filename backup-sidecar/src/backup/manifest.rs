@@ -5,6 +5,7 @@ use std::time::Duration;
 use archive::{
     Error,
     attempt::Attempt,
+    internal::{Extensions, Field},
     layout::ArchivePath,
     log::{self, Place},
     manifest::{EtcdId, Manifest, Source},
@@ -51,7 +52,8 @@ pub(super) fn build(parts: Parts<'_>) -> Manifest {
     };
     streamed.record(&mut manifest);
     if let Some(revision) = streamed.auth_revision.filter(|_| manifest.auth_enabled) {
-        manifest.set_auth_revision(revision);
+        let auth_revision = Field::Valid(revision);
+        Extensions { auth_revision, ..Extensions::default() }.add_to(&mut manifest);
     }
     manifest
 }

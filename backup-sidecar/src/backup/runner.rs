@@ -8,6 +8,7 @@ use archive::{
     attempt::Attempt,
     catalogue,
     digest::Digest,
+    internal::{Extensions, Field},
     inventory::Listing,
     keep,
     layout::ArchivePath,
@@ -232,14 +233,15 @@ impl EtcdBackup {
         all: &[ReachableMember],
         files: &Files,
     ) -> bool {
-        let has_current_encryption =
-            Encryption::is_current(newest.encryption().as_ref(), &store.keys());
-        let is_provisional = newest.lineage().is_some_and(|lineage| lineage.is_provisional);
+        let Extensions { attachments: attached, encryption, lineage, .. } = Extensions::of(newest);
+        let has_current_encryption = Encryption::is_current(encryption.valid(), &store.keys());
+        let is_provisional = lineage.valid().is_some_and(|lineage| lineage.is_provisional);
         if !has_current_encryption || is_provisional || !compare::is_unchanged(newest, all) {
             return false;
         }
         let needs_spec = self.attached_spec(store).await.is_some();
-        if !Box::pin(attachments::are_stored(store, newest, files, needs_spec)).await {
+        let attached = attached.valid();
+        if !Box::pin(attachments::are_stored(store, newest, attached, files, needs_spec)).await {
             return false;
         }
         if Box::pin(self.has_other_settings(store, newest)).await {
@@ -368,11 +370,15 @@ impl EtcdBackup {
             has_operator: self.has_operator(),
         };
         let lineage = Box::pin(new.lineage(before.as_ref())).await;
-        if let Some(before) = &before {
-            let follows = earlier::follows(archive, before, self.copy.as_deref(), &lineage);
-            manifest.set_follows(&Box::pin(follows).await);
-        }
-        manifest.set_lineage(&lineage);
+        let follows = match &before {
+            Some(before) => {
+                let follows = earlier::follows(archive, before, self.copy.as_deref(), &lineage);
+                Field::Valid(Box::pin(follows).await)
+            }
+            None => Field::Absent,
+        };
+        Extensions { follows, lineage: Field::Valid(lineage), ..Extensions::default() }
+            .add_to(&mut manifest);
         let files = attachments::with_spec(files, self.attached_spec(&*store).await.as_ref());
         attempt.attach(&mut manifest, &files).await?;
         attempt.seal(&mut manifest).await?;

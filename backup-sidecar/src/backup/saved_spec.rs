@@ -1,7 +1,7 @@
 //! The spec that a backup holds. A rebuild uses it, and must not undo a change of TLS or of the volumes.
 
 use api::saved::SPEC;
-use archive::{attachments, manifest::Manifest, store::Store};
+use archive::{attachments, internal::Extensions, manifest::Manifest, store::Store};
 use serde_json::{Value, json};
 
 /// The settings whose change needs a backup, even of an idle cluster.
@@ -21,7 +21,8 @@ impl MemberSettings {
         store: &dyn Store,
         backup: &Manifest,
     ) -> archive::Result<bool> {
-        let saved = if backup.attachments().is_some_and(|it| it.files.contains_key(SPEC)) {
+        let attached = Extensions::of(backup).attachments;
+        let saved = if attached.valid().is_some_and(|it| it.files.contains_key(SPEC)) {
             let files = attachments::read(store, backup).await?.unwrap_or_default();
             let spec = files.contents().find(|(name, _)| name.to_string() == SPEC);
             spec.and_then(|(_, file)| serde_json::from_slice(file).ok())

@@ -13,6 +13,7 @@ use anyhow::Context;
 use api::standalone::UNRELATED_ETCD;
 use archive::{
     catalogue,
+    internal::Extensions,
     layout::{ArchivePath, OUTSIDE_KUBERNETES},
     lineage::{Marker, Verdict},
     manifest::Manifest,
@@ -40,7 +41,7 @@ pub(crate) struct Review<'a> {
 
 /// Whether a history that this backup has not succeeded may be left.
 pub(crate) fn needs_review(manifest: &Manifest) -> bool {
-    manifest.lineage().is_some_and(|lineage| !lineage.is_settled())
+    Extensions::of(manifest).lineage.valid().is_some_and(|lineage| !lineage.is_settled())
 }
 
 impl Review<'_> {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{
+    internal::Extensions,
     layout::ArchivePath,
     manifest::{Encryption, Reason},
     retention::Policy,
@@ -208,7 +209,8 @@ impl Backups {
         let _turn = turn.lock().await;
         // Without a readable backup, the log orders one.
         let newest = compare::newest(&*self.store, &self.archive).await?;
-        let Some(used) = newest.and_then(|manifest| manifest.encryption()) else { return Ok(()) };
+        let used = newest.and_then(|manifest| Extensions::of(&manifest).encryption.into_valid());
+        let Some(used) = used else { return Ok(()) };
         let is_same = Some(used.key) == keys.current() && keys.escrow().is_empty();
         if is_same || Encryption::is_current(Some(&used), &keys) {
             return Ok(());

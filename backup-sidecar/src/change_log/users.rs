@@ -7,6 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use archive::{
     catalogue, compatibility,
+    internal::Extensions,
     inventory::Usability,
     layout::ArchivePath,
     log::{Auth, UsersChanged},
@@ -181,7 +182,7 @@ impl Observed {
             return Some(UsersChanged { revision: backup.revision }.order(now()));
         }
         let is_same_etcd = backup.cluster.etcd_cluster_id.0 == self.cluster.0;
-        let is_outdated = backup.auth_revision()? < self.auth.revision;
+        let is_outdated = Extensions::of(backup).auth_revision.into_valid()? < self.auth.revision;
         (is_same_etcd && is_outdated).then(|| UsersChanged { revision: self.revision }.order(now()))
     }
 

@@ -6,8 +6,9 @@ use archive::{
     Error, Result, catalogue,
     digest::Digest,
     download::{self, Origin},
+    internal::Extensions,
     layout::{ArchivePath, BackupId, ESCROWED_KEYS},
-    manifest::Manifest,
+    manifest::{Encryption, Manifest},
     store::{Span, Store, Upload},
     verification::{Depth, Verification},
 };
@@ -45,8 +46,9 @@ pub(super) async fn copy(
     }
     let (committed, bytes) = catalogue::read_with_bytes(&from.store, archive, id).await?;
     let (manifest, lock) = (&committed.manifest, to.lock_until(id.start()));
+    let Extensions { attachments: attached, encryption, .. } = Extensions::of(manifest);
     // No mark: the cluster's key still restores the backup.
-    let escrowed = match escrowed(&from.store, archive, manifest).await {
+    let escrowed = match escrowed(&from.store, archive, id, encryption.valid()).await {
         Err(error @ Error::Damaged { .. }) => return Ok(Some(error.to_string())),
         read => read?,
     };
@@ -56,7 +58,7 @@ pub(super) async fn copy(
         if let Some(escrowed) = escrowed {
             put(to, &archive.object(id, ESCROWED_KEYS)?, escrowed, lock).await?;
         }
-        attachments::copy(from, to, archive, id, manifest.attachments()).await?;
+        attachments::copy(from, to, archive, id, attached.into_valid()).await?;
         put(to, &archive.manifest(id)?, bytes, lock).await
     };
     let copied = Box::pin(copying).await;
@@ -72,11 +74,12 @@ pub(super) async fn check(
 ) -> Result<Option<String>> {
     let committed = catalogue::read(&side.store, archive, id).await?;
     let manifest = &committed.manifest;
-    match escrowed(&side.store, archive, manifest).await {
+    let encryption = Extensions::of(manifest).encryption;
+    match escrowed(&side.store, archive, id, encryption.valid()).await {
         Err(error @ Error::Damaged { .. }) => return Ok(Some(error.to_string())),
         read => drop(read?),
     }
-    let checked = if manifest.encryption().is_some() && side.store.keys().is_empty() {
+    let checked = if encryption.valid().is_some() && side.store.keys().is_empty() {
         read(side, archive, manifest, None).await
     } else {
         match Box::pin(side.reader.verify(archive, id, None, &|_, _| {})).await.0 {
@@ -115,14 +118,15 @@ async fn mark_if_damaged(
 pub(crate) async fn escrowed(
     store: &dyn Store,
     archive: &ArchivePath,
-    manifest: &Manifest,
+    id: BackupId,
+    encryption: Option<&Encryption>,
 ) -> Result<Option<Bytes>> {
-    let Some(escrowed) = manifest.encryption().and_then(|it| it.escrow) else { return Ok(None) };
-    let key = archive.object(manifest.id, ESCROWED_KEYS)?;
+    let Some(escrowed) = encryption.and_then(|it| it.escrow.as_ref()) else { return Ok(None) };
+    let key = archive.object(id, ESCROWED_KEYS)?;
     let bytes = match store.get(&key, Span::ALL).await {
         // Unless the whole backup is gone.
         Err(Error::NotFound(_)) => {
-            store.head(&archive.manifest(manifest.id)?).await?;
+            store.head(&archive.manifest(id)?).await?;
             return Err(Error::damaged(key, "it is missing"));
         }
         reading => reading?.bytes(MAX_ESCROWED_SIZE).await?,

@@ -67,7 +67,7 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     let store = search.keyed(keys.clone());
     let reader = Reader::new(search.source(store.clone(), Some(archive.uid())));
     let mut plan = reader.plan(target).await?;
-    if keys.is_empty() && plan.manifest.encryption().is_some() {
+    if keys.is_empty() && plan.extensions.is_encrypted() {
         bail!("backup {} is encrypted; pass --escrow-key or --key-file", plan.manifest.id);
     }
     if args.wants_cluster() {

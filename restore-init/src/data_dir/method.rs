@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use archive::manifest::Manifest;
+use archive_reader::RestorePlan;
 
 use super::etcdutl::{Bump, Etcdutl, is_3_4};
 use super::program;
@@ -46,10 +46,10 @@ impl Method {
     }
 
     /// Without any program, the data is restored for the version that it came from.
-    pub(crate) fn of_backup(manifest: &Manifest) -> Result<Self, RestoreError> {
-        let version = &manifest.source.etcd_version;
+    pub(crate) fn of_backup(plan: &RestorePlan) -> Result<Self, RestoreError> {
+        let version = &plan.manifest.source.etcd_version;
         // A snapshot file records only the minor version, with 0 as its patch.
-        if !(is_known(version) || (manifest.file().is_some() && version == "3.5.0")) {
+        if !(is_known(version) || (plan.extensions.is_from_file() && version == "3.5.0")) {
             return Err(needs_etcdutl(version));
         }
         print(format_args!(

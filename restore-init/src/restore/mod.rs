@@ -188,7 +188,7 @@ async fn prepare(
         Box::pin(reader.settle_backup(&mut plan)).await?;
         report.waits.store += start.elapsed();
     }
-    let method = method.map_or_else(|| Method::of_backup(&plan.manifest), Ok)?;
+    let method = method.map_or_else(|| Method::of_backup(&plan), Ok)?;
     plan.extend(source::left_out(config, &reader).await);
     let by = match config.bump {
         Some(jump) => Some(jump.distance(&reader, &plan).await?),

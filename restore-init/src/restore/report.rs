@@ -52,7 +52,9 @@ impl Report {
     /// Prints the plan's new warnings, and adds them to the remarks.
     pub(crate) fn warn(&mut self, plan: &RestorePlan) {
         self.warning_codes = Some(plan.warning_codes());
-        for warning in &plan.warnings {
+        // `archive` logs these, but this program prints no log events.
+        let of_manifest = plan.extensions.warnings(&format!("backup {}", plan.manifest.id));
+        for warning in plan.warnings.iter().chain(&of_manifest) {
             if self.warned.contains(warning) {
                 continue;
             }
@@ -78,7 +80,7 @@ impl Report {
         self.bump = bump.by;
         self.remarks.extend(bump.remark.map(str::to_owned));
         self.warn(plan);
-        if plan.manifest.file().is_none() {
+        if !plan.extensions.is_from_file() {
             announce(plan);
         }
         self.set_revision(plan)
@@ -173,7 +175,8 @@ fn announce(plan: &RestorePlan) {
         None if plan.target.is_latest() => "the newest",
         None => "the closest to that moment",
     };
-    let key = plan.manifest.encryption().map(|it| format!(", encrypted with key {}", it.key));
+    let key =
+        plan.extensions.encryption.valid().map(|it| format!(", encrypted with key {}", it.key));
     let [raw, stored] = [raw.size, stored.size].map(progress::size);
     print(format_args!(
         "restoring backup {id} ({how}) of {}/{} (UID {}), taken at {started} from etcd {}: {raw}, {stored} \

@@ -85,6 +85,7 @@ const ARCHIVE: &[&str] = &[
     "restoring",
     "writing",
     "deleting",
+    "internal",
     "public",
 ];
 

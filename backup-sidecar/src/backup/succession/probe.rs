@@ -4,7 +4,7 @@ use std::slice;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use archive::manifest::Manifest;
+use archive::{internal::Extensions, manifest::Manifest};
 use etcd::{ClusterId, Error};
 use futures::future::join_all;
 use tokio::{net::TcpStream, time::timeout};
@@ -21,8 +21,9 @@ pub(super) async fn is_still_served(
     earlier: &Manifest,
     newcomer: &Manifest,
 ) -> Result<bool> {
+    let extensions = Extensions::of(earlier);
     // The members of an imported file may be anywhere, and its cluster ID is unknown.
-    if earlier.file().is_some() {
+    if extensions.is_from_file() {
         return Ok(false);
     }
     let cluster = earlier.cluster.etcd_cluster_id;
@@ -37,7 +38,7 @@ pub(super) async fn is_still_served(
     };
     let tls = connection.tls.as_ref().map(TlsFiles::read).transpose()?;
     // Anybody who can write to the store can forge the addresses in a manifest without a MAC.
-    let user = connection.user()?.filter(|_| earlier.encryption().is_some());
+    let user = connection.user()?.filter(|_| extensions.is_encrypted());
     let (tls, user, others) = (tls.as_ref(), user.as_ref(), Some(Duration::ZERO));
     let options = ConnectOptions { tls, user, others, ..ConnectOptions::default() };
     let left = earlier.members.iter().filter(|member| !has_stayed(member.id.0));

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::pin::pin;
 
 use anyhow::bail;
-use archive::{layout::ArchivePath, manifest::ImportedFile};
+use archive::{internal::Extensions, layout::ArchivePath, manifest::ImportedFile};
 use archive_reader::{ArchiveSource, FileOptions};
 
 use crate::backup::{compare::refuse_unencrypted, import, job::Progress};
@@ -67,11 +67,13 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<()> {
     let storing = import::run(&opened.store, &archive, &file, opened.location.lock(), &counts);
     let transferred = || [counts.received(), counts.expected(), counts.sent()];
     let manifest = pin!(Bar::new("import", opened.is_quiet).follow(transferred, storing)).await?;
-    if let Some(entry) = manifest.file().and_then(|file| file.entry) {
+    let extensions = Extensions::of(&manifest);
+    let imported = extensions.file.valid();
+    if let Some(entry) = imported.and_then(|file| file.entry.as_ref()) {
         output::note(format!("using the entry {entry:?}"));
     }
-    manifest.file().as_ref().and_then(ImportedFile::caveat).iter().for_each(output::warn);
-    super::once::print_result(&opened, &manifest, args.store.json)
+    imported.and_then(ImportedFile::caveat).iter().for_each(output::warn);
+    super::once::print_result(&opened, &manifest, &extensions, args.store.json)
 }
 
 /// With these variables, the other commands would not find the imported backup.

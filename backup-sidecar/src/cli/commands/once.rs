@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
 use archive::{
-    abandoned, keep,
+    abandoned,
+    attachments::Attached,
+    internal::Extensions,
+    keep,
     manifest::{Manifest, Reason},
 };
 use tokio::time::timeout;
@@ -134,9 +137,10 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
             backup.attachments.read().await.problem()
         }
         BackupOutcome::Stored { manifest, .. } => {
-            print_result(&opened, &manifest, args.store.json)?;
+            let extensions = Extensions::of(&manifest);
+            print_result(&opened, &manifest, &extensions, args.store.json)?;
             if args.reason == ReasonArg::Scheduled {
-                warn_if_first(&opened, &manifest);
+                warn_if_first(&opened, &manifest, &extensions);
             }
             if args.keep {
                 let kept = keep::begin(&*opened.store, &manifest.archive()?, manifest.id).await;
@@ -144,9 +148,10 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
             }
             remove_abandoned(&opened, &manifest).await;
             if needs_review(&manifest) {
-                Box::pin(review(&opened, &backup, &manifest, accepted.as_deref())).await?;
+                Box::pin(review(&opened, &backup, &manifest, &extensions, accepted.as_deref()))
+                    .await?;
             }
-            manifest.attachments().and_then(|attached| attached.problem())
+            extensions.attachments.valid().and_then(Attached::problem)
         }
     };
     backup.members.warn_of_v2_keys().await;
@@ -157,8 +162,8 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
 }
 
 /// The folder of a missing mount, or a mistyped prefix, looks like a new store.
-fn warn_if_first(opened: &OpenStore, manifest: &Manifest) {
-    if manifest.follows().is_some_and(|earlier| earlier.last_started().is_none()) {
+fn warn_if_first(opened: &OpenStore, manifest: &Manifest, extensions: &Extensions) {
+    if extensions.follows.valid().is_some_and(|earlier| earlier.last_started().is_none()) {
         output::warn(format!(
             "this is the first backup of {} in {}; if you expected earlier ones, check the store's URL, and that its \
              volume is mounted",
@@ -173,6 +178,7 @@ async fn review(
     opened: &OpenStore,
     backup: &EtcdBackup,
     manifest: &Manifest,
+    extensions: &Extensions,
     accepted: Option<&str>,
 ) -> anyhow::Result<()> {
     let archive = &manifest.archive()?;
@@ -182,7 +188,7 @@ async fn review(
         () = interrupted() => None,
     };
     // Clusters with UIDs of the user's choice may share a name on purpose, and cron would send a mail for each backup.
-    let is_first = manifest.lineage().is_some_and(|lineage| lineage.began == manifest.id);
+    let is_first = extensions.lineage.valid().is_some_and(|lineage| lineage.began == manifest.id);
     if is_first || matches!(backup.owner, Owner::ByEtcd { .. }) {
         problem.iter().for_each(output::warn);
     }
@@ -228,18 +234,20 @@ async fn remove_abandoned(opened: &OpenStore, manifest: &Manifest) {
 pub(super) fn print_result(
     opened: &OpenStore,
     manifest: &Manifest,
+    extensions: &Extensions,
     is_json: bool,
 ) -> anyhow::Result<()> {
     if is_json {
         return output::json(manifest);
     }
     let data = manifest.archive()?.object(manifest.id, &manifest.stored.object)?;
-    let key = manifest.encryption().map(|it| format!(", encrypted with key {}", it.key));
+    let key = extensions.encryption.valid().map(|it| format!(", encrypted with key {}", it.key));
     output::remark(format!(
         "stored revision {} of {}: {} as {} at {}{}",
         manifest.revision,
-        manifest
-            .file()
+        extensions
+            .file
+            .valid()
             .map_or_else(|| manifest.source.member.clone(), |it| format!("{:?}", it.name)),
         output::bytes(manifest.raw.size),
         output::bytes(manifest.stored.size),

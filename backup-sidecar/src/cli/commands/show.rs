@@ -2,9 +2,10 @@
 
 use anyhow::ensure;
 use archive::{
+    internal::Extensions,
     layout::LATEST,
     log::Place,
-    manifest::Manifest,
+    manifest::{ImportedFile, Manifest},
     store::{Span, Store},
     timeline::Moment,
     verification::Verification,
@@ -59,14 +60,16 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
     let backup = opened.backup(args.id.as_deref().unwrap_or(LATEST)).await?;
     let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
     let manifest = &committed.manifest;
-    manifest.file().and_then(|file| file.caveat()).iter().for_each(output::warn);
+    let extensions = Extensions::of(manifest);
+    let file = extensions.file.valid();
+    file.and_then(ImportedFile::caveat).iter().for_each(output::warn);
     let source = opened.reader.source();
     source.warnings().iter().chain(&source.inexact()).for_each(output::warn);
     let Some(store) = &opened.store else {
         if args.store.json {
             return output::json(&serde_json::json!({"manifest": manifest}));
         }
-        return print(content(manifest), manifest);
+        return print(content(manifest, file), manifest);
     };
     let data = backup.archive.object(backup.id, &manifest.stored.object)?;
     let data = object_url(opened.reader.source().url(), &data);
@@ -81,18 +84,18 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
         (_, Some(time)) => format!("found good {}", output::time(time)),
         _ => "not yet".to_owned(),
     };
-    let facts = facts(manifest).into_iter().chain([
+    let facts = facts(manifest, file).into_iter().chain([
         ("manifest digest", committed.digest.to_string()),
         ("read back", found),
         ("kept for good", if backup.stored.is_kept { "yes" } else { "no" }.to_owned()),
         ("etcdutl's hash", hash.map_or_else(unhashed, |hash| format!("{hash:x}"))),
         ("data", data),
     ]);
-    let facts = facts.chain(manifest.encryption().map(|it| {
-        let escrow = it.escrow.map_or(0, |escrow| escrow.recipients.len());
+    let facts = facts.chain(extensions.encryption.valid().map(|it| {
+        let escrow = it.escrow.as_ref().map_or(0, |escrow| escrow.recipients.len());
         ("encrypted", format!("with key {}; escrow recipients: {escrow}", it.key))
     }));
-    let facts = facts.chain(manifest.attachments().map(|it| {
+    let facts = facts.chain(extensions.attachments.valid().map(|it| {
         let names = it.names().collect::<Vec<_>>().join(", ");
         let parts = Some(names).filter(|names| !names.is_empty()).into_iter().chain(it.problem());
         ("attachments", parts.collect::<Vec<_>>().join("; "))
@@ -174,12 +177,12 @@ async fn hash(store: &dyn Store, backup: &Backup) -> Option<u32> {
 }
 
 /// What the database itself says, and where it is from.
-fn content(manifest: &Manifest) -> Vec<Fact> {
+fn content(manifest: &Manifest, file: Option<&ImportedFile>) -> Vec<Fact> {
     let Manifest { source, raw, counts, .. } = manifest;
     let version =
         |version: &Option<String>| version.clone().unwrap_or_else(|| "unknown".to_owned());
     let keys = counts.live_keys.map_or_else(|| "not counted".to_owned(), |keys| keys.to_string());
-    let from = match manifest.file() {
+    let from = match file {
         Some(file) => format!("the file {:?}{}", file.name, file.entry_note()),
         None => format!("{} ({})", source.member, String::from(source.member_id)),
     };
@@ -196,9 +199,9 @@ fn content(manifest: &Manifest) -> Vec<Fact> {
     ]
 }
 
-fn facts(manifest: &Manifest) -> Vec<Fact> {
+fn facts(manifest: &Manifest, file: Option<&ImportedFile>) -> Vec<Fact> {
     let Manifest { cluster, stored, .. } = manifest;
-    let etcd_cluster = match manifest.file() {
+    let etcd_cluster = match file {
         Some(_) => "unknown".to_owned(),
         None => String::from(cluster.etcd_cluster_id),
     };
@@ -210,7 +213,7 @@ fn facts(manifest: &Manifest) -> Vec<Fact> {
         ("started", output::time(manifest.started)),
         ("finished", output::time(manifest.finished)),
     ];
-    facts.extend(content(manifest));
+    facts.extend(content(manifest, file));
     facts.push(("stored", format!("{} bytes, SHA-256 {}", stored.size, stored.sha256)));
     facts.push(("encodings", stored.encodings.join(", ")));
     let place =

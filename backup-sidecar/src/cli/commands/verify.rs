@@ -6,7 +6,7 @@ mod unrecorded;
 use std::collections::BTreeMap;
 
 use anyhow::{Context, bail, ensure};
-use archive::attachments;
+use archive::{attachments, internal::Extensions};
 use archive_reader::{Backup, FileSource, Finding, Target};
 use serde_json::json;
 
@@ -151,7 +151,8 @@ async fn warn_of_file(opened: &OpenStore, backup: &Backup) {
     }
     match opened.reader.source().manifest(&backup.archive, backup.id).await {
         Ok(committed) => {
-            committed.manifest.file().and_then(|file| file.caveat()).iter().for_each(output::warn);
+            let file = Extensions::of(&committed.manifest).file.into_valid();
+            file.and_then(|file| file.caveat()).iter().for_each(output::warn);
         }
         Err(error) => {
             output::warn(format!("cannot read the manifest of {} again: {error}", backup.id));
@@ -165,7 +166,10 @@ async fn check_escrow(opened: &OpenStore, backup: &Backup) -> archive::Result<()
         return Ok(());
     }
     let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
-    crate::copy::escrowed(&*opened.store, &backup.archive, &committed.manifest).await.map(drop)
+    let encryption = Extensions::of(&committed.manifest).encryption;
+    crate::copy::escrowed(&*opened.store, &backup.archive, backup.id, encryption.valid())
+        .await
+        .map(drop)
 }
 
 struct AttachmentProblem {
@@ -207,7 +211,7 @@ async fn verify_file(args: &VerifyArgs) -> anyhow::Result<()> {
         },
     };
     plan.warnings.iter().for_each(output::warn);
-    if let Some(entry) = plan.manifest.file().and_then(|file| file.entry) {
+    if let Some(entry) = plan.extensions.file.valid().and_then(|file| file.entry.as_ref()) {
         output::note(format!("using the entry {entry:?}"));
     }
     let (file, revision) = (reader.source().name(), plan.revision);

@@ -6,6 +6,7 @@ use archive::{
     attachments::Attached,
     authenticity::is_not_authentic,
     catalogue::{Committed, Listed},
+    internal::Extensions,
     inventory::{Obstacle, Usability},
     key::Key,
     layout::{ArchivePath, BackupId},
@@ -81,6 +82,7 @@ impl Backup {
             revision: signed(manifest.revision),
             ..named(store_url, archive, manifest.id)
         };
+        let extensions = Extensions::of(manifest);
         let (locked_until, snapshot) = (manifest.locked_until, Some(manifest.into()));
         Self {
             archive: archive.clone(),
@@ -88,10 +90,10 @@ impl Backup {
             stored,
             source_member: Some(manifest.source.member_id),
             listed: None,
-            encryption: manifest.encryption(),
-            attachments: manifest.attachments(),
-            follows: manifest.follows(),
-            lineage: manifest.lineage(),
+            encryption: extensions.encryption.into_valid(),
+            attachments: extensions.attachments.into_valid(),
+            follows: extensions.follows.into_valid(),
+            lineage: extensions.lineage.into_valid(),
             locked_until,
             live_keys: manifest.counts.live_keys,
             unreadable: None,

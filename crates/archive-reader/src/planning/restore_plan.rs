@@ -6,6 +6,7 @@ use std::fmt;
 use archive::{
     catalogue::Committed,
     digest::Digest,
+    internal::Extensions,
     layout::{ArchivePath, BackupId},
     log::{Position, Step},
     manifest::Manifest,
@@ -51,6 +52,9 @@ pub struct RestorePlan {
     pub archive: ArchivePath,
     /// The backup's manifest.
     pub manifest: Manifest,
+    /// Parsed from `manifest`, and replaced with it. Only for our own crates. Boxed, because many futures hold a plan.
+    #[doc(hidden)]
+    pub extensions: Box<Extensions>,
     /// The SHA-256 of the manifest's bytes.
     pub digest: Digest,
     /// The last revision that is restored. Later revisions in the backup are left out.
@@ -89,6 +93,7 @@ impl RestorePlan {
             digest,
             revision: manifest.revision,
             time: Some(manifest.id.start()),
+            extensions: Box::new(Extensions::of(&manifest)),
             manifest,
             is_marked: false,
             inexact: None,
@@ -143,7 +148,7 @@ impl fmt::Display for RestorePlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let id = self.manifest.id;
         write!(f, "revision {} ", self.revision)?;
-        if let Some(file) = self.manifest.file() {
+        if let Some(file) = self.extensions.file.valid() {
             write!(f, "of the file {:?}{}", file.name, file.entry_note())?;
             let is_stored = !self.manifest.stored.encodings.is_empty();
             return if is_stored { write!(f, ", imported as backup {id}") } else { Ok(()) };
@@ -166,8 +171,8 @@ impl Held {
             backup: Some(plan.manifest.id),
             revision: plan.revision,
             time: plan.time.or(Some(plan.manifest.id.start())),
-            follows: plan.manifest.follows(),
-            lineage: plan.manifest.lineage(),
+            follows: plan.extensions.follows.valid().cloned(),
+            lineage: plan.extensions.lineage.valid().cloned(),
         }
     }
 }

@@ -23,7 +23,7 @@ impl Reader {
             Moment::Latest => {
                 let time = inexact::end_time(choice, &timeline.since(choice.snapshot));
                 plan.time = Some(time);
-                inexact::latest(timeline, choice, time, plan.manifest.follows().as_ref())
+                inexact::latest(timeline, choice, time, plan.extensions.follows.valid())
             }
             Moment::Time(wanted) => {
                 let (seen, is_exact) = inexact::time(timeline, choice, wanted);

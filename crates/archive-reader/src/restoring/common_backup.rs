@@ -5,6 +5,7 @@
 
 use archive::{
     catalogue::Committed,
+    internal::Extensions,
     layout::{ArchivePath, BackupId},
     manifest::Manifest,
     timeline::{self, Choice, Moment, Snapshot},
@@ -22,7 +23,7 @@ impl Reader {
         let newest = &plan.manifest;
         if plan.target.backup.is_some()
             || plan.revision != newest.revision
-            || newest.file().is_some()
+            || plan.extensions.is_from_file()
             || has_users(newest)
         {
             return Ok(());
@@ -37,6 +38,7 @@ impl Reader {
         for way in ways {
             let usable = self.usable(&plan.archive, &way, newest, &all).await?;
             let Some(committed) = usable else { continue };
+            *plan.extensions = Extensions::of(&committed.manifest);
             plan.manifest = committed.manifest;
             plan.digest = committed.digest;
             plan.pieces = way.pieces;
@@ -90,7 +92,8 @@ impl Reader {
 
 /// Whether a clock that went back has sorted this backup before one that was already stored.
 fn is_backdated(manifest: &Manifest, all: &[BackupId]) -> bool {
-    let seen = manifest.follows().and_then(|follows| follows.seen(&manifest.cluster.uid)?.backup);
+    let follows = Extensions::of(manifest).follows;
+    let seen = follows.valid().and_then(|follows| follows.seen(&manifest.cluster.uid)?.backup);
     seen.is_some_and(|seen| seen > manifest.id && all.contains(&seen))
 }
 

@@ -21,9 +21,10 @@ use archive::{
     catalogue::Committed,
     digest::Digest,
     download::Origin,
+    internal::{Extensions, Field},
     layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES},
     log::{Run, Step},
-    manifest::{EtcdId, Manifest, Source},
+    manifest::{EtcdId, ImportedFile, Manifest, Source},
     timeline,
 };
 use async_trait::async_trait;
@@ -64,7 +65,7 @@ impl FileSource {
         let sha256 = Digest::from(file.found.checked.sha256).to_string();
         let uid = format!("{}{sha256:.16}", Self::UID_PREFIX);
         let archive = ArchivePath::new(OUTSIDE_KUBERNETES, "file", &uid)?;
-        let manifest = manifest(&file, &archive, file.modified);
+        let manifest = manifest(&file, file.description(), &archive, file.modified);
         let committed = Committed { digest: Digest::of(&manifest.to_bytes()?), manifest };
         Ok(Self { file, archive, committed })
     }
@@ -85,7 +86,7 @@ impl FileSource {
     pub fn manifest_in(&self, archive: &ArchivePath, started: Timestamp) -> Manifest {
         let mut file = self.file.description();
         file.warnings = self.file.inexact().into_iter().chain(self.file.warnings()).collect();
-        manifest(&self.file, archive, started).with_file(&file)
+        manifest(&self.file, file, archive, started)
     }
 
     /// The database as `etcdctl snapshot save` would have written it.
@@ -95,7 +96,12 @@ impl FileSource {
 }
 
 /// A database records neither its cluster's ID nor the member that it is from.
-fn manifest(file: &SnapshotFile, archive: &ArchivePath, started: Timestamp) -> Manifest {
+fn manifest(
+    file: &SnapshotFile,
+    description: ImportedFile,
+    archive: &ArchivePath,
+    started: Timestamp,
+) -> Manifest {
     let contents = &file.found.checked.contents;
     let version = contents.cluster_version.as_ref().or(contents.storage_version.as_ref());
     let source = Source {
@@ -107,8 +113,9 @@ fn manifest(file: &SnapshotFile, archive: &ArchivePath, started: Timestamp) -> M
         unknown: Map::new(),
     };
     let started = seconds(started);
-    describe(file.found.checked.clone(), archive, EtcdId(0), source, started)
-        .with_file(&file.description())
+    let mut manifest = describe(file.found.checked.clone(), archive, EtcdId(0), source, started);
+    Extensions { file: Field::Valid(description), ..Extensions::default() }.add_to(&mut manifest);
+    manifest
 }
 
 #[async_trait]

@@ -8,6 +8,7 @@ use archive::{
     catalogue::Committed,
     digest::Digest,
     download::{Origin, retry},
+    internal::Extensions,
     layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES},
     log::{Run, Step},
     manifest::Manifest,
@@ -107,7 +108,8 @@ impl ArchiveSource for SidecarSource {
             let mut backup = Backup::served(path(&stored.cluster_uid)?, stored)?;
             // Without the manifest, which may need another key, clocks and revisions decide.
             let committed = other.manifest(&backup.archive, backup.id).await.ok();
-            backup.follows = committed.and_then(|it| it.manifest.follows());
+            backup.follows =
+                committed.and_then(|it| Extensions::of(&it.manifest).follows.into_valid());
             newest.push(backup);
         }
         Ok(newest)

@@ -55,7 +55,7 @@ impl Reader {
     pub(crate) async fn note_unsettled(&self, plan: &mut RestorePlan) {
         let is_chosen =
             plan.target.backup.is_some() || matches!(plan.target.moment, Some(Moment::Revision(_)));
-        let Some(lineage) = plan.manifest.lineage() else { return };
+        let Some(lineage) = plan.extensions.lineage.valid().cloned() else { return };
         if is_chosen || lineage.is_settled() {
             return;
         }
@@ -85,7 +85,7 @@ impl Reader {
 
 fn note_unsettled(plan: &mut RestorePlan, inventory: &Inventory) {
     // A later backup of the history repeats the verdicts, which a copy of the store may lack.
-    let began = plan.manifest.lineage().map(|lineage| lineage.began);
+    let began = plan.extensions.lineage.valid().map(|lineage| lineage.began);
     let archive = plan.archive.clone();
     let mut backups = inventory.backups_of(&archive);
     let Some(last) = backups.find(|it| it.lineage.as_ref().map(|it| it.began) == began) else {

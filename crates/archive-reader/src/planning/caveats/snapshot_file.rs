@@ -9,7 +9,7 @@ use crate::sources::ArchiveSource;
 
 /// A backup of a file is dated by the import or by the file's modification, and the data may be much older.
 pub(crate) fn note(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
-    let Some(file) = plan.manifest.file() else { return };
+    let Some(file) = plan.extensions.file.valid() else { return };
     plan.time = None;
     for text in file.caveat().into_iter().chain(source.warnings()) {
         plan.warn(Code::SnapshotFile, text);
