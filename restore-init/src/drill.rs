@@ -107,7 +107,7 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
     let live = Live::of_members(&args.live)?.or(sidecar.map(Live::Sidecar));
     let plan = Box::pin(plan(&config, stored)).await?;
     report.backup = Some(plan.manifest.id.to_string());
-    if live.is_some() && plan.manifest.file().is_some() {
+    if live.is_some() && plan.extensions.is_from_file() {
         let why = "a snapshot file does not record its cluster, so it cannot be compared; omit --endpoints";
         return Err(Failure::Usage(why.to_owned()));
     }
