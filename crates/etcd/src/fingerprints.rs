@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep};
 
 use crate::{client::MemberClient, error::Error, kv::KeyValue};
@@ -37,8 +37,11 @@ pub struct Fingerprint {
 impl From<KeyValue> for Fingerprint {
     fn from(one: KeyValue) -> Self {
         let numbers = [one.create_revision, one.version, one.lease].map(i64::to_be_bytes);
-        let hash = Sha256::new().chain_update(numbers.as_flattened()).chain_update(&one.value);
-        Self { key: one.key, mod_revision: one.mod_revision, hash: hash.finalize().to_vec() }
+        // Without SHA instructions, aws-lc is twice as fast as sha2.
+        let mut hash = Context::new(&SHA256);
+        hash.update(numbers.as_flattened());
+        hash.update(&one.value);
+        Self { key: one.key, mod_revision: one.mod_revision, hash: hash.finish().as_ref().to_vec() }
     }
 }
 
@@ -104,4 +107,21 @@ fn to_base64<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Err
 
 fn from_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
     BASE64_STANDARD.decode(String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+}
+
+#[cfg(test)]
+mod tests {
+    use sha2::{Digest, Sha256};
+
+    use super::*;
+
+    /// A drill compares its own fingerprints with those of a sidecar, which may be of another release.
+    #[test]
+    fn the_hash_is_the_one_that_earlier_releases_compute() {
+        let (key, value) = (b"fruit".to_vec(), b"pear".to_vec());
+        let stored =
+            KeyValue { key, value, create_revision: 2, mod_revision: 9, version: 3, lease: 4 };
+        let hashed = b"\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x04pear";
+        assert_eq!(Fingerprint::from(stored).hash, Sha256::digest(hashed).as_slice());
+    }
 }

@@ -82,6 +82,9 @@ impl Server {
             "--enable-grpc-gateway=false".to_owned(),
             "--log-level=warn".to_owned(),
         ]);
+        // This etcd compacts its history during the comparison, and each sync would hold up a member on the same disk.
+        // Its data is thrown away. Versions without this setting ignore the variable, but would refuse the flag.
+        command.env("ETCD_UNSAFE_NO_FSYNC", "true");
         for prefix in ["--", "--peer-"] {
             command.arg(format!("{prefix}client-cert-auth"));
             command.arg(format!("{prefix}trusted-ca-file")).arg(&certificates.ca);
