@@ -30,6 +30,8 @@ mod error;
 mod facts;
 mod file;
 mod hasher;
+#[doc(hidden)]
+pub mod internal;
 mod layout;
 mod meta;
 mod revision;
