@@ -6,6 +6,7 @@ use std::ffi::OsString;
 use std::sync::Arc;
 
 use anyhow::Context;
+use archive_reader::internal::ValueHasher;
 use archive_reader::{KeyRow, Keyspace, Rows, Selection, Sorted, Sorter, show_key};
 use etcd::MemberClient;
 
@@ -92,12 +93,13 @@ pub(super) async fn find(
 ) -> anyhow::Result<Comparison> {
     let (selection, sorting) =
         (request.selection.clone(), Bar::new("sorting keys", request.is_quiet));
-    let (then, has_objects) = blocking(move || {
+    let (then, has_objects, hasher) = blocking(move || {
+        let hasher = ValueHasher::new()?;
         let mut has_objects = false;
-        let rows = keyspace.rows_seeing(&selection, true, |record| {
+        let rows = hasher.rows(&keyspace, &selection, |record| {
             has_objects = has_objects || kube_objects::is_object(&record.value);
         })?;
-        Ok((rows, has_objects))
+        Ok((rows, has_objects, hasher))
     })
     .await?;
     drop(sorting);
@@ -106,6 +108,7 @@ pub(super) async fn find(
         selection: request.selection.clone(),
         revision: request.live.cast_signed(),
         has_objects,
+        hasher,
     });
     let bar = Bar::keys("comparing", None, request.is_quiet);
     let mut join = Join {
@@ -124,7 +127,7 @@ pub(super) async fn find(
         if is_prefix {
             join.add_prefix(Parts::new(source.clone(), start), start, &bar).await?;
         } else if let Some(now) = client.get_at(start, source.revision).await.map_err(unreadable)? {
-            join.add(LiveKey::new(now, has_objects)).await?;
+            join.add(LiveKey::new(now, &source)?).await?;
         }
     }
     join.missing_before(None).await?;
@@ -218,7 +221,7 @@ impl Join<'_> {
         self.missing_before(Some(&now.key)).await?;
         self.matched(&now.key);
         let then = if self.then.next_key() == Some(&now.key) { self.next_row()? } else { None };
-        let has_value = |then: &KeyRow| then.digest.as_ref() == Some(now.digest.as_bytes());
+        let has_value = |then: &KeyRow| then.digest == Some(now.digest);
         let same_value = then.as_ref().filter(|then| has_value(then));
         // Whatever etcd wrote up to the moment and has not changed since must be in the backup.
         let is_known = same_value

@@ -7,8 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::digest::Digest;
-use archive_reader::Selection;
+use archive_reader::{Selection, internal::ValueHasher};
 use etcd::{KeyValue, MemberClient};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -26,7 +25,8 @@ const PART_SIZE: usize = 1 << 20;
 /// A key of the running etcd, without its value.
 pub(super) struct LiveKey {
     pub key: Vec<u8>,
-    pub digest: Digest,
+    /// By [`Source::hasher`].
+    pub digest: [u8; 32],
     pub create_revision: i64,
     pub mod_revision: i64,
     pub lease: i64,
@@ -35,22 +35,23 @@ pub(super) struct LiveKey {
 }
 
 impl LiveKey {
-    pub fn new(found: KeyValue, has_objects: bool) -> Self {
+    pub fn new(found: KeyValue, source: &Source) -> anyhow::Result<Self> {
         let KeyValue { key, value, create_revision, mod_revision, lease, .. } = found;
-        let is_terminating = has_objects && kube_objects::is_being_deleted(&value);
+        let is_terminating = source.has_objects && kube_objects::is_being_deleted(&value);
         let is_object = kube_objects::is_object(&value);
-        let digest = Digest::of(&value);
-        Self { key, digest, create_revision, mod_revision, lease, is_object, is_terminating }
+        let digest = source.hasher.digest(&value)?;
+        Ok(Self { key, digest, create_revision, mod_revision, lease, is_object, is_terminating })
     }
 }
 
 /// What is read.
-#[derive(Clone)]
 pub(super) struct Source {
     pub client: MemberClient,
     pub selection: Selection,
     pub revision: i64,
     pub has_objects: bool,
+    /// The one that has hashed the values of the moment.
+    pub hasher: ValueHasher,
 }
 
 /// What [`Parts::next`] returns, in the order of the keys.
@@ -63,7 +64,7 @@ pub(super) enum Read {
 struct Part {
     pages: mpsc::Receiver<Vec<LiveKey>>,
     /// Returns the mean size of a key with its value.
-    task: JoinHandle<Result<usize, etcd::Error>>,
+    task: JoinHandle<anyhow::Result<usize>>,
     until: Option<Vec<u8>>,
 }
 
@@ -109,7 +110,7 @@ impl Parts {
             self.started.push_front(part);
             return Ok(Some(Read::Keys(keys)));
         }
-        let size = part.task.await?.map_err(unreadable)?;
+        let size = part.task.await??;
         let fitting = u16::try_from(PART_SIZE / size.max(1)).unwrap_or(u16::MAX);
         self.count = fitting.clamp(1, MOST_KEYS);
         Ok(part.until.map(Read::Before))
@@ -127,15 +128,15 @@ async fn read(
     Range { prefix, from, until }: Range,
     count: u16,
     send: mpsc::Sender<Vec<LiveKey>>,
-) -> Result<usize, etcd::Error> {
+) -> anyhow::Result<usize> {
     let pages = source.client.pages(&prefix, source.revision);
     let mut pages = pages.between(&from, until.as_deref(), count);
     let (mut keys, mut bytes) = (0_usize, 0_usize);
-    while let Some(page) = pages.next().await? {
+    while let Some(page) = pages.next().await.map_err(unreadable)? {
         keys += page.len();
         bytes += page.iter().map(|it| it.key.len() + it.value.len()).sum::<usize>();
         let selected = page.into_iter().filter(|it| source.selection.contains(&it.key));
-        let selected: Vec<_> = selected.map(|it| LiveKey::new(it, source.has_objects)).collect();
+        let selected = selected.map(|it| LiveKey::new(it, &source)).collect::<Result<_, _>>()?;
         if send.send(selected).await.is_err() {
             break;
         }

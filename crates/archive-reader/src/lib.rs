@@ -45,6 +45,8 @@
 mod base;
 mod compat;
 pub mod input;
+#[doc(hidden)]
+pub mod internal;
 mod inventory;
 mod listing;
 mod planning;

@@ -13,5 +13,6 @@ pub(crate) mod prefixes;
 mod scan;
 mod succession_sample;
 pub(crate) mod usage;
+pub(crate) mod value_hasher;
 pub(crate) mod values;
 pub(crate) mod versions;

@@ -89,8 +89,17 @@ const ARCHIVE: &[&str] = &[
     "public",
 ];
 
-const ARCHIVE_READER: &[&str] =
-    &["base", "inventory", "sources", "listing", "planning", "restoring", "queries", "input"];
+const ARCHIVE_READER: &[&str] = &[
+    "base",
+    "inventory",
+    "sources",
+    "listing",
+    "planning",
+    "restoring",
+    "queries",
+    "input",
+    "internal",
+];
 
 const LAYERS: [(&str, &[&str]); 5] = [
     ("operator/src/main.rs", OPERATOR),

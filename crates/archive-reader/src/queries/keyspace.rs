@@ -91,11 +91,21 @@ impl Keyspace {
         with_digests: bool,
         mut see: impl FnMut(&Record),
     ) -> Result<Rows> {
+        self.rows_by(selection, |record| {
+            see(record);
+            Ok(with_digests.then(|| *Digest::of(&record.value).as_bytes()))
+        })
+    }
+
+    /// Like [`Self::rows`], with the digests that `digest_of` computes.
+    pub(super) fn rows_by(
+        &self,
+        selection: &Selection,
+        mut digest_of: impl FnMut(&Record) -> Result<Option<[u8; 32]>>,
+    ) -> Result<Rows> {
         let mut sorter = Sorter::default();
         self.records(selection, |record| {
-            see(&record);
-            let digest = with_digests.then(|| *Digest::of(&record.value).as_bytes());
-            sorter.push(&record.key, &encode(&record, digest))
+            sorter.push(&record.key, &encode(&record, digest_of(&record)?))
         })?;
         Rows::of(&mut sorter.finish()?)
     }

@@ -1,0 +1,3 @@
+//! What only the crates of this workspace use. It may change in any release.
+
+pub use crate::queries::value_hasher::ValueHasher;
