@@ -65,7 +65,7 @@ spec:
                 properties:
                   auto:
                     description: |-
-                      Certificates that the operator generates and renews: set auto: {}. The client certificate is in the Secret CLUSTER-client-tls, as ca.crt, tls.crt and tls.key.
+                      Certificates that the operator generates and renews: set auto: {}. The client certificate is in the Secret CLUSTER-connection, as ca.crt, tls.crt and tls.key. CLUSTER-client-tls has the same files.
 
                       The other Secrets are CLUSTER-peer-ca and CLUSTER-client-ca (the CAs, each with its successor), CLUSTER-peer-tls and CLUSTER-server-tls (the members), and CLUSTER-operator-tls (etcd's user root). The server certificate names the Service, the members, service.names, localhost, 127.0.0.1 and ::1. Certificates last a year, and CAs ten years. Both are replaced after two thirds of that time. Members that do not trust a new CA yet get new pods first.
                     type: object
