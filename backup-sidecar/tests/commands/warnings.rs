@@ -46,3 +46,18 @@ async fn once_prints_log_lines_only_on_request() {
         assert_eq!(run.stderr.contains(" WARN "), is_log, "{run:?}");
     }
 }
+
+#[tokio::test]
+async fn a_backup_with_an_invalid_lineage_is_listed_with_a_warning() {
+    let archive = Archive::golden();
+    let file = archive.file("manifest-0000000000000007");
+    let manifest = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(file, manifest.replacen('{', r#"{"lineage": "plum","#, 1)).unwrap();
+
+    let run = archive.run(&["list"]).await;
+
+    assert_eq!(run.code, Some(0), "{run:?}");
+    let is_listed = run.stdout.lines().any(|row| row.contains(SECOND) && row.ends_with("stored"));
+    assert!(is_listed, "{run:?}");
+    assert!(run.stderr.contains("warning: ignoring the invalid field lineage"), "{run:?}");
+}

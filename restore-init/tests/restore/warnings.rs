@@ -109,3 +109,18 @@ async fn strict_refuses_an_unrelated_etcd_before_it_writes_anything() {
     let repeated = Program::new(&backup, &target, V).args(["--strict"]).run().await;
     assert!(repeated.restored().already_restored);
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_with_an_invalid_lineage_is_restored_with_one_warning() {
+    let (snapshot, target) = (Original::start(V).await.snapshot(), Target::new());
+    let backup = Stored::of_bytes(&snapshot, "3.6.0", |manifest| {
+        manifest.unknown.insert("lineage".to_owned(), "plum".into());
+    })
+    .await;
+
+    let ended = Program::new(&backup, &target, V).run().await;
+
+    assert_eq!(ended.stderr.matches("ignoring the invalid field lineage").count(), 1, "{ended:?}");
+    assert_eq!(ended.restored().revision, Some(backup.manifest.revision));
+}
