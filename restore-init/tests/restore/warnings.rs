@@ -121,6 +121,7 @@ async fn a_backup_with_an_invalid_lineage_is_restored_with_one_warning() {
 
     let ended = Program::new(&backup, &target, V).run().await;
 
-    assert_eq!(ended.stderr.matches("ignoring the invalid field lineage").count(), 1, "{ended:?}");
+    let warning = "warning: ignoring the invalid field lineage";
+    assert_eq!(ended.stderr.matches(warning).count(), 1, "{ended:?}");
     assert_eq!(ended.restored().revision, Some(backup.manifest.revision));
 }
