@@ -137,6 +137,19 @@ fn children(schema: &mut JSONSchemaProps) -> impl Iterator<Item = &mut JSONSchem
 mod tests {
     use super::*;
 
+    #[test]
+    fn an_optional_enum_has_the_description_of_its_field() {
+        let text = serde_json::to_string(&cluster()).unwrap();
+        for words in [
+            "Default: Refuse.",
+            "A wrong prefix looks like",
+            "Default: Periodic.",
+            "Default: ClusterIP",
+        ] {
+            assert!(text.contains(words), "{words}");
+        }
+    }
+
     fn count(schema: &mut JSONSchemaProps, is_hit: fn(&JSONSchemaProps) -> bool) -> usize {
         let below: usize = children(schema).map(|child| count(child, is_hit)).sum();
         below + usize::from(is_hit(schema))

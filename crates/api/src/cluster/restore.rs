@@ -76,6 +76,8 @@ pub struct RestorePolicy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[non_exhaustive]
+// In the CRD, this description would replace that of the field.
+#[cfg_attr(feature = "crd", schemars(description = ""))]
 pub enum IfNoBackup {
     /// It starts without data.
     StartEmpty,

@@ -46,6 +46,8 @@ pub struct TlsPolicy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[non_exhaustive]
+// In the CRD, this description would replace that of the field.
+#[cfg_attr(feature = "crd", schemars(description = ""))]
 pub enum PlainClients {
     /// It serves HTTP and HTTPS.
     Allow,

@@ -21,8 +21,8 @@ pub struct AuthPolicy {
     pub enabled: Option<bool>,
 
     /// Secret of type kubernetes.io/basic-auth with the name and password of etcd's user root. Not needed with
-    /// TLS.auto, whose certificates log in as root. With enabled, the operator creates a missing Secret, and the
-    /// default name is CLUSTER-root.
+    /// TLS.auto, whose certificates log in as root. With enabled, the operator creates a missing Secret, unless both
+    /// this field and restore.ifNoBackup are set. The default name is CLUSTER-root.
     ///
     /// An existing password is used, and the Secret outlives the cluster. Without TLS.auto, keep this field until
     /// authentication is off. A restored etcd has the passwords of its backup, so the operator orders a backup once

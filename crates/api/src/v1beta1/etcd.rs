@@ -60,6 +60,8 @@ pub struct EtcdPolicy {
 /// The unit of autoCompactionRetention: Periodic (a duration) or Revision (a number of revisions). Default: Periodic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+// In the CRD, this description would replace that of the field.
+#[cfg_attr(feature = "crd", schemars(description = ""))]
 pub enum CompactionMode {
     /// Time.
     #[default]

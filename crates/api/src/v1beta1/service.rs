@@ -41,6 +41,8 @@ pub struct ServicePolicy {
 /// Types of the Service for clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+// In the CRD, this description would replace that of the field.
+#[cfg_attr(feature = "crd", schemars(description = ""))]
 pub enum ServiceType {
     /// An address that only pods reach.
     ClusterIP,

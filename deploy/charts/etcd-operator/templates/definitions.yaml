@@ -75,7 +75,10 @@ spec:
                       The other Secrets are CLUSTER-peer-ca and CLUSTER-client-ca (the CAs, each with its successor), CLUSTER-peer-tls and CLUSTER-server-tls (the members), and CLUSTER-operator-tls (etcd's user root). The server certificate names the Service, the members, service.names, localhost, 127.0.0.1 and ::1. Certificates last a year, and CAs ten years. Both are replaced after two thirds of that time. Members that do not trust a new CA yet get new pods first.
                     type: object
                   plainClients:
-                    description: Whether the client port also serves plain HTTP.
+                    description: |-
+                      Whether the client port also serves plain HTTP: Allow or Refuse. Default: Refuse. Set Allow to add TLS to a running cluster, move the clients to TLS, and then set Refuse, which replaces the members one at a time.
+
+                      Allow is only for migrating: plain clients need no certificate, and members talk to each other without TLS. Once all members refuse plain clients, Allow takes effect only if you also set the annotation etcd.coreos.com/allow-plain-clients to the Cluster's UID.
                     enum:
                     - Allow
                     - Refuse
@@ -236,7 +239,7 @@ spec:
                     type: boolean
                   rootSecret:
                     description: |-
-                      Secret of type kubernetes.io/basic-auth with the name and password of etcd's user root. Not needed with TLS.auto, whose certificates log in as root. With enabled, the operator creates a missing Secret, and the default name is CLUSTER-root.
+                      Secret of type kubernetes.io/basic-auth with the name and password of etcd's user root. Not needed with TLS.auto, whose certificates log in as root. With enabled, the operator creates a missing Secret, unless both this field and restore.ifNoBackup are set. The default name is CLUSTER-root.
 
                       An existing password is used, and the Secret outlives the cluster. Without TLS.auto, keep this field until authentication is off. A restored etcd has the passwords of its backup, so the operator orders a backup once etcd accepts a new password in the Secret that it logs in with. While backups are suspended, take one yourself.
                     maxLength: 253
@@ -992,7 +995,7 @@ spec:
                   most clusters.
                 properties:
                   autoCompactionMode:
-                    description: "The unit of autoCompactionRetention: Periodic (a duration) or Revision (a number of revisions). Default: Periodic."
+                    description: "The unit of autoCompactionRetention: a duration or a number of revisions. Default: Periodic."
                     enum:
                     - Periodic
                     - Revision
@@ -2591,7 +2594,12 @@ spec:
                         restore, such as kv-store
                       rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
                   ifNoBackup:
-                    description: What a new cluster does if its stores hold nothing under its name.
+                    description: |-
+                      What a new cluster does if no store holds anything under its name: StartEmpty or Wait. With either value, spec.restore can stay in Git, and restores the latest data whenever the Cluster is recreated.
+
+                      The cluster waits while a store fails, a key is missing, kept volumes may be newer, or the original may still be running. A wrong prefix looks like a first installation, so change the value to Wait after the first backup.
+
+                      backupClusterName must be the cluster's own name. Cannot be combined with target, keepRevisions or backup.cleanupBackupsOnClusterDelete. StartEmpty needs a bucket, as the store or as its copy.
                     enum:
                     - StartEmpty
                     - Wait
@@ -2911,7 +2919,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   type:
-                    description: Types of the Service for clients.
+                    description: "Type of the Service. Default: ClusterIP, which is only reachable inside Kubernetes."
                     enum:
                     - ClusterIP
                     - NodePort
