@@ -123,7 +123,11 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
         {
             why
         }
-        ended => return ended.map(|summary| [&[summary], &*plan.warnings].concat().join("; ")),
+        Err(failure) => return Err(failure),
+        Ok(summary) => {
+            let of_manifest = plan.extensions.warnings(&format!("backup {}", plan.manifest.id));
+            return Ok([&[summary], &*plan.warnings, &*of_manifest].concat().join("; "));
+        }
     };
     print("trying the backup without its change log");
     let (first, last) = (plan.manifest.revision + 1, report.revision.unwrap_or_default());
