@@ -36,9 +36,9 @@
 //!
 //! - **A warning** about the selected data gets a [`Code`] in `planning/warning.rs`, and a function in
 //!   `planning/caveats/` that `planning/target_to_plan.rs` calls. [`Warning::is_doubt`] decides whether `--strict`
-//!   refuses it.
+//!   refuses it. The sidecar's `help.txt` lists the codes.
 //! - **A kind of snapshot file**, such as another compression, goes into `sources/file/`: `format.rs` recognizes it,
-//!   and `packaging.rs` unpacks it. No higher layer changes.
+//!   and `packaging.rs` unpacks it. No higher layer changes, but the sidecar's help and the manual list the formats.
 //! - **A query** is a module in `queries/`, whose result this file exports. It reads the keys of one moment with
 //!   `queries/keyspace.rs`, or the change log with `queries/scan.rs`.
 

@@ -21,6 +21,7 @@ pub struct KeyRow {
     /// Its `value` is empty.
     pub record: Record,
     /// The SHA-256 of the value, if it was asked for.
+    // The rows of a `ValueHasher` have its digest instead.
     pub digest: Option<[u8; 32]>,
 }
 
