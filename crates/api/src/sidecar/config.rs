@@ -18,11 +18,11 @@ pub struct SidecarConfig {
     /// Client URLs to find a first member, such as `http://kv.shop.svc:2379`.
     pub endpoints: Vec<String>,
     /// The name that the certificates of members at `endpoints` must be for, because the URL contains a Service.
-    /// Absent: the host in the URL.
+    /// Default: the host in the URL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_server_name: Option<String>,
     /// The DNS name that the certificate of a client must have, because one CA signs the certificates of all
-    /// clusters. Absent: every client with a certificate of the CA is served.
+    /// clusters. By default, every client with a certificate of the CA is served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_name: Option<String>,
     /// The hexadecimal ID that etcd has for the cluster, if it is known. Members with another ID are not backed up.

@@ -13,7 +13,7 @@ use super::backups::StoredBackup;
 pub struct BackupOrder {
     /// `on-demand`, `before-recovery`, `before-upgrade`, `before-hibernation`, `before-restore` or `final`.
     pub reason: String,
-    /// Client URL of the member to take it from, without quorum too. Absent: chosen.
+    /// Client URL of the member to take it from, without quorum too. By default, the sidecar chooses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
     /// The hexadecimal ID that etcd has for the cluster. It replaces the one in the configuration, which may be
