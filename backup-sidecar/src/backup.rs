@@ -13,6 +13,7 @@ pub(crate) mod compare;
 pub(crate) mod continuity;
 mod earlier;
 pub(crate) mod handling;
+mod history;
 pub(crate) mod import;
 pub(crate) mod job;
 mod lineage;

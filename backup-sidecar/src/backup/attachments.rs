@@ -137,6 +137,11 @@ pub(super) fn with_spec(files: &Files, spec: Option<&Value>) -> Files {
     files
 }
 
+/// Whether the attachments include the Cluster's spec, which the manifest of an encrypted backup omits.
+pub(super) fn include_spec(store: &dyn Store) -> bool {
+    !store.keys().is_empty()
+}
+
 /// Whether the backup has these files intact, so that they need no new one. Any spec will do: most changes of it do
 /// not make an idle cluster write.
 pub(super) async fn are_stored(

@@ -6,13 +6,12 @@ use std::time::Duration;
 use archive::{
     attachments::Files,
     attempt::Attempt,
-    catalogue,
     digest::Digest,
     internal::{Extensions, Field},
     inventory::Listing,
     keep,
     layout::ArchivePath,
-    manifest::{Encryption, Manifest, Reason},
+    manifest::{Manifest, Reason},
     store::Store,
 };
 use async_trait::async_trait;
@@ -24,10 +23,10 @@ use super::attachments::{self, Attachments};
 use super::continuity::NewBackup;
 use super::earlier::{self, Search};
 use super::handling::Handling;
+use super::history::{Comparison, History};
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use super::owner::Owner;
 use super::pipeline::{Rate, StreamError, Streamed};
-use super::saved_spec::MemberSettings;
 use super::{compare, manifest, read_back};
 use crate::clock::now;
 use crate::cluster_archive::both::CopyArchive;
@@ -63,20 +62,6 @@ pub(crate) struct EtcdBackup {
     pub stop: CancellationToken,
 }
 
-/// How etcd relates to what its archive holds. Each text says in what respect etcd is behind.
-enum History {
-    /// Nothing was compared: the job does not need it, there is no readable backup, or the check has failed.
-    Unknown,
-    /// etcd is not behind the archive's newest backup.
-    Continues { newest: Box<Manifest> },
-    /// etcd has a lower revision under a UID that the user chose. A new backup would count as an older one.
-    LowerRevision(String),
-    /// etcd is behind, and only its cluster ID ties it to the archive. Two clusters can have the same ID.
-    MaybeOtherCluster(String),
-    /// etcd is behind, but a UID ties it to the archive, or its data must be stored before a recovery.
-    Behind(String),
-}
-
 /// A backup whose manifest is committed.
 struct Written {
     manifest: Manifest,
@@ -100,14 +85,20 @@ impl BackupRunner for EtcdBackup {
             compare::refuse_unencrypted(&store, &archive).await?;
         }
         let files = self.attachments.read().await;
-        let history = Box::pin(self.history(&*store, &archive, &job, &all)).await?;
-        let is_unchanged = match history {
-            History::Unknown => false,
-            History::Continues { newest } => {
-                job.reason == Reason::Scheduled
-                    && Box::pin(self.is_unchanged(&*store, &archive, &job, &newest, &all, &files))
-                        .await
+        let comparison = Comparison {
+            store: &*store,
+            archive: &archive,
+            job: &job,
+            members: &all,
+            is_etcd_identified: self.has_operator() || job.member.is_some(),
+            has_derived_uid: matches!(self.owner, Owner::ByEtcd { .. }),
+        };
+        let is_unchanged = match Box::pin(comparison.history()).await? {
+            History::Continues { newest } if job.reason == Reason::Scheduled => {
+                let spec = self.cluster_info.read().await.spec;
+                Box::pin(comparison.is_unchanged(&newest, &files, spec.as_ref())).await
             }
+            History::Continues { .. } | History::Unknown => false,
             History::LowerRevision(why) => {
                 let advice = "was it restored from an earlier backup? Pass a new --uid NAME, so that its backups count \
                               as the newer ones";
@@ -170,100 +161,6 @@ impl BackupRunner for EtcdBackup {
 impl EtcdBackup {
     fn has_operator(&self) -> bool {
         !matches!(self.cluster_info, ClusterInfoSource::None)
-    }
-
-    /// Whether an operator or the job says which etcd is meant. Otherwise it is whichever answers at the endpoints.
-    fn is_etcd_identified(&self, job: &BackupJob) -> bool {
-        self.has_operator() || job.member.is_some()
-    }
-
-    /// Whether the archive's UID is made from etcd's cluster ID.
-    fn has_derived_uid(&self) -> bool {
-        matches!(self.owner, Owner::ByEtcd { .. })
-    }
-
-    /// Compares etcd with the newest backup and with the end of the change log.
-    async fn history(
-        &self,
-        store: &dyn Store,
-        archive: &ArchivePath,
-        job: &BackupJob,
-        all: &[ReachableMember],
-    ) -> Result<History, BackupError> {
-        let is_identified = self.is_etcd_identified(job);
-        // Such a backup is neither skipped nor refused.
-        if job.reason != Reason::Scheduled && is_identified && !self.has_derived_uid() {
-            return Ok(History::Unknown);
-        }
-        let listed = catalogue::list(store, archive).await?;
-        let newest = compare::retried(|| compare::newest_in(store, &listed)).await;
-        let Some(newest) = newest.flatten() else { return Ok(History::Unknown) };
-        if !is_identified
-            && !self.has_derived_uid()
-            && let Some(why) = compare::why_lower_revision(&newest, all)
-        {
-            return Ok(History::LowerRevision(why));
-        }
-        let mut why_behind = compare::why_other_cluster(&newest, all);
-        if why_behind.is_none()
-            && !is_identified
-            && !job.is_for_log()
-            && let Some(member) = all.first()
-        {
-            let checked = compare::retried(|| compare::why_behind_log(store, archive, member));
-            let Some(why) = checked.await else { return Ok(History::Unknown) };
-            why_behind = why;
-        }
-        Ok(match why_behind {
-            None => History::Continues { newest: Box::new(newest) },
-            Some(why) if self.has_derived_uid() && job.reason != Reason::BeforeRecovery => {
-                History::MaybeOtherCluster(why)
-            }
-            Some(why) => History::Behind(why),
-        })
-    }
-
-    /// Whether a new backup would add nothing to the `newest` one. The checks that need no request come first.
-    async fn is_unchanged(
-        &self,
-        store: &dyn Store,
-        archive: &ArchivePath,
-        job: &BackupJob,
-        newest: &Manifest,
-        all: &[ReachableMember],
-        files: &Files,
-    ) -> bool {
-        let Extensions { attachments: attached, encryption, lineage, .. } = Extensions::of(newest);
-        let has_current_encryption = Encryption::is_current(encryption.valid(), &store.keys());
-        let is_provisional = lineage.valid().is_some_and(|lineage| lineage.is_provisional);
-        if !has_current_encryption || is_provisional || !compare::is_unchanged(newest, all) {
-            return false;
-        }
-        let needs_spec = self.attached_spec(store).await.is_some();
-        let attached = attached.valid();
-        if !Box::pin(attachments::are_stored(store, newest, attached, files, needs_spec)).await {
-            return false;
-        }
-        if Box::pin(self.has_other_settings(store, newest)).await {
-            return false;
-        }
-        // A service checks between its backups that the store returns the data.
-        let checks_store = !self.is_etcd_identified(job) && job.cluster.is_none();
-        if checks_store && compare::is_withheld(store, archive, newest).await {
-            return false;
-        }
-        // Another cluster with the same ID can also have the same revision and Raft index.
-        !self.has_derived_uid() || compare::has_same_keys(newest, all).await
-    }
-
-    async fn has_other_settings(&self, store: &dyn Store, newest: &Manifest) -> bool {
-        let Some(spec) = self.cluster_info.read().await.spec else { return false };
-        MemberSettings::of(&spec).differ_from(store, newest).await.unwrap_or(true)
-    }
-
-    /// The manifest of an encrypted backup omits the spec, so it is attached.
-    async fn attached_spec(&self, store: &dyn Store) -> Option<serde_json::Value> {
-        self.cluster_info.read().await.spec.filter(|_| !store.keys().is_empty())
     }
 
     /// The ID of the etcd cluster that the snapshot must be from, if it is known. The ID in the order comes first.
@@ -379,7 +276,9 @@ impl EtcdBackup {
         };
         Extensions { follows, lineage: Field::Valid(lineage), ..Extensions::default() }
             .add_to(&mut manifest);
-        let files = attachments::with_spec(files, self.attached_spec(&*store).await.as_ref());
+        let spec = self.cluster_info.read().await.spec;
+        let attached_spec = spec.filter(|_| attachments::include_spec(&*store));
+        let files = attachments::with_spec(files, attached_spec.as_ref());
         attempt.attach(&mut manifest, &files).await?;
         attempt.seal(&mut manifest).await?;
         // Write the hold before the manifest, so that an earlier release never lists the log's first backup without its

@@ -1,0 +1,121 @@
+//! Answers two questions before a backup: does etcd continue its archive, and has anything changed since?
+//!
+//! The single checks are in [`compare`]. This module chooses the ones that a job needs.
+
+use archive::{
+    attachments::Files,
+    catalogue,
+    internal::Extensions,
+    layout::ArchivePath,
+    manifest::{Encryption, Manifest, Reason},
+    store::Store,
+};
+
+use super::job::BackupJob;
+use super::saved_spec::MemberSettings;
+use super::{attachments, compare};
+use crate::error::BackupError;
+use crate::members::source::ReachableMember;
+
+/// How etcd relates to what its archive holds. Each text says in what respect etcd is behind.
+pub(super) enum History {
+    /// Nothing was compared: the job does not need it, there is no readable backup, or the check has failed.
+    Unknown,
+    /// etcd is not behind the archive's newest backup.
+    Continues { newest: Box<Manifest> },
+    /// etcd has a lower revision under a UID that the user chose. A new backup would count as an older one.
+    LowerRevision(String),
+    /// etcd is behind, and only its cluster ID ties it to the archive. Two clusters can have the same ID.
+    MaybeOtherCluster(String),
+    /// etcd is behind, but a UID ties it to the archive, or its data must be stored before a recovery.
+    Behind(String),
+}
+
+/// An etcd, and the archive that a job would back it up to.
+pub(super) struct Comparison<'a> {
+    pub store: &'a dyn Store,
+    pub archive: &'a ArchivePath,
+    pub job: &'a BackupJob,
+    /// All members that answer.
+    pub members: &'a [ReachableMember],
+    /// Whether an operator or the job says which etcd is meant. Otherwise it is whichever answers at the endpoints.
+    pub is_etcd_identified: bool,
+    /// Whether the archive's UID is made from etcd's cluster ID.
+    pub has_derived_uid: bool,
+}
+
+impl Comparison<'_> {
+    /// Compares etcd with the newest backup and with the end of the change log.
+    pub(super) async fn history(&self) -> Result<History, BackupError> {
+        let Self { store, archive, job, members, is_etcd_identified, has_derived_uid } = *self;
+        // Such a backup is neither skipped nor refused.
+        if job.reason != Reason::Scheduled && is_etcd_identified && !has_derived_uid {
+            return Ok(History::Unknown);
+        }
+        let listed = catalogue::list(store, archive).await?;
+        let newest = compare::retried(|| compare::newest_in(store, &listed)).await;
+        let Some(newest) = newest.flatten() else { return Ok(History::Unknown) };
+        if !is_etcd_identified
+            && !has_derived_uid
+            && let Some(why) = compare::why_lower_revision(&newest, members)
+        {
+            return Ok(History::LowerRevision(why));
+        }
+        if let Some(why) = compare::why_other_cluster(&newest, members) {
+            return Ok(self.behind(why));
+        }
+        if !is_etcd_identified
+            && !job.is_for_log()
+            && let Some(member) = members.first()
+        {
+            let checked = compare::retried(|| compare::why_behind_log(store, archive, member));
+            let Some(why_behind) = checked.await else { return Ok(History::Unknown) };
+            if let Some(why) = why_behind {
+                return Ok(self.behind(why));
+            }
+        }
+        Ok(History::Continues { newest: Box::new(newest) })
+    }
+
+    fn behind(&self, why: String) -> History {
+        if self.has_derived_uid && self.job.reason != Reason::BeforeRecovery {
+            History::MaybeOtherCluster(why)
+        } else {
+            History::Behind(why)
+        }
+    }
+
+    /// Whether a new backup, with these files and the Cluster's spec, would add nothing to the `newest` one.
+    /// The checks that need no request come first.
+    pub(super) async fn is_unchanged(
+        &self,
+        newest: &Manifest,
+        files: &Files,
+        spec: Option<&serde_json::Value>,
+    ) -> bool {
+        let Self { store, archive, job, members, is_etcd_identified, has_derived_uid } = *self;
+        let Extensions { attachments: attached, encryption, lineage, .. } = Extensions::of(newest);
+        let has_current_encryption = Encryption::is_current(encryption.valid(), &store.keys());
+        let is_provisional = lineage.valid().is_some_and(|lineage| lineage.is_provisional);
+        if !has_current_encryption || is_provisional || !compare::is_unchanged(newest, members) {
+            return false;
+        }
+        let needs_spec = spec.is_some() && attachments::include_spec(store);
+        let attached = attached.valid();
+        if !Box::pin(attachments::are_stored(store, newest, attached, files, needs_spec)).await {
+            return false;
+        }
+        if let Some(settings) = spec.map(MemberSettings::of)
+            && Box::pin(settings.differ_from(store, newest)).await.unwrap_or(true)
+        {
+            return false;
+        }
+        // A service checks between its backups that the store returns the data.
+        let checks_store = !is_etcd_identified && job.cluster.is_none();
+        if checks_store && compare::is_withheld(store, archive, newest).await {
+            return false;
+        }
+        // Another cluster with the same ID can also have the same revision and Raft index.
+        !has_derived_uid || compare::has_same_keys(newest, members).await
+    }
+}
