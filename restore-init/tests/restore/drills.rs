@@ -192,3 +192,18 @@ async fn a_hundred_drills_under_writes_leases_and_compaction_raise_no_false_alar
     };
     tokio::select! { () = writing => {}, () = drilling => {} }
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_report_names_an_invalid_field_of_the_manifest() {
+    let original = Original::start(V).await;
+    let backup = Stored::of_bytes(&original.snapshot(), "3.6.0", |manifest| {
+        manifest.unknown.insert("lineage".to_owned(), "plum".into());
+    })
+    .await;
+    let mut drill = command(&backup, &original);
+
+    let report = run(drill.env_remove("ETCDCTL_ENDPOINTS"), DrillResult::Proven).await;
+
+    assert!(report.message.contains("ignoring the invalid field lineage"), "{report:?}");
+}
