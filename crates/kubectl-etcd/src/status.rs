@@ -141,8 +141,9 @@ fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<text:
         ));
     }
     facts.extend(service.copy.as_ref().map(|copy| {
-        let lag = text::lag(copy.behind_since.as_ref().map(|since| since.0), now);
-        ("Copy", format!("{} stored, {lag}", copy.backups))
+        let backups = usize::try_from(copy.backups).unwrap_or_default();
+        let behind_since = copy.behind_since.as_ref().map(|since| since.0);
+        ("Copy", text::copy(backups, behind_since, now))
     }));
     facts.extend(status.drills.iter().map(|row| ("Last drill", text::drill(row, now))));
     if status.drills.is_empty() {

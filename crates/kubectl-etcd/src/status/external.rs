@@ -236,8 +236,6 @@ fn restorable(log: &ChangeLogReport, now: Timestamp) -> String {
 }
 
 fn copy(report: &CopyReport, now: Timestamp) -> String {
-    let stored = |ids: &Vec<String>| {
-        format!("{} stored, {}", ids.len(), text::lag(report.behind_since, now))
-    };
+    let stored = |ids: &Vec<String>| text::copy(ids.len(), report.behind_since, now);
     report.backups.as_ref().map_or_else(|| UNKNOWN.into(), stored)
 }

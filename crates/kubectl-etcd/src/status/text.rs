@@ -62,9 +62,14 @@ pub(super) fn range(
     format!("{unbroken}; earlier history has gaps, most recently {}", holes.join(", and "))
 }
 
-pub(super) fn lag(behind_since: Option<Timestamp>, now: Timestamp) -> String {
-    let behind = |since| format!("{} behind", span(now.duration_since(since)));
-    behind_since.map_or_else(|| "up to date".into(), behind)
+/// The state of the second store. It reports no lag during its first round of copying.
+pub(super) fn copy(backups: usize, behind_since: Option<Timestamp>, now: Timestamp) -> String {
+    let lag = match behind_since {
+        Some(since) => format!("{} behind", span(now.duration_since(since))),
+        None if backups == 0 => "waiting for the first backup".into(),
+        None => "up to date".into(),
+    };
+    format!("{backups} stored, {lag}")
 }
 
 pub(super) fn drill(row: &DrillStatus, now: Timestamp) -> String {
@@ -81,6 +86,14 @@ pub(super) fn drill(row: &DrillStatus, now: Timestamp) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_empty_copy_is_not_up_to_date() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        assert_eq!(copy(0, None, at(50)), "0 stored, waiting for the first backup");
+        assert_eq!(copy(0, Some(at(20)), at(50)), "0 stored, 30s behind");
+        assert_eq!(copy(2, None, at(50)), "2 stored, up to date");
+    }
 
     #[test]
     fn gaps_are_shown_as_part_of_the_earlier_history() {
