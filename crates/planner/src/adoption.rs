@@ -88,16 +88,27 @@ fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> Str
     // Otherwise the new members may hold the only copy of the data.
     let way_back =
         if healthy >= quorum(old_voters) { ", or delete this Cluster to go back" } else { "" };
-    let advice = format!(
-        "all {size} new members are voting alongside {names}: set spec.adopt.removeOldMembers to true to remove the \
-         old ones{way_back}"
-    );
+    let voting = format!("all {size} new members are voting alongside {names}");
+    let removal =
+        format!("set spec.adopt.removeOldMembers to true to remove the old ones{way_back}");
     match quorum_warning(view, old) {
         Some(warning) => {
-            format!("{warning}, or first raise spec.size above {old_voters}; {advice}")
+            format!("{warning}, or first raise spec.size above {old_voters}; {voting}: {removal}")
         }
-        None => advice,
+        // An old member that restarts after its removal can form an empty etcd.
+        None if healthy > 0 => {
+            format!("{voting}: move your clients, stop the old members, and then {removal}")
+        }
+        None => format!("{voting}: {removal}"),
     }
+}
+
+/// Whether the migration has reached the step at which the user stops the old members.
+pub(crate) fn old_members_may_stop(view: &ClusterView<'_>) -> bool {
+    let old: Vec<&Member> = view.all().filter(|member| view.is_old(member)).collect();
+    view.desired.adopts == Some(OldMembers::Stay)
+        && is_complete(view)
+        && quorum_warning(view, &old).is_none()
 }
 
 /// What to check if a learner gets no data from old members. The leader sends its snapshot to the learner's name, and

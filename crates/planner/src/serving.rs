@@ -182,6 +182,9 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
             "{name}: {why}; it will be replaced as soon as the other members have a healthy quorum"
         )),
         MemberHealth::Unmanaged if view.is_old(member) => (!member.healthy).then(|| {
+            if adoption::old_members_may_stop(view) {
+                return format!("{name} does not answer");
+            }
             format!(
                 "{name} does not answer: start it again, or remove it with `etcdctl member remove {:x}`",
                 member.id

@@ -162,6 +162,20 @@ fn the_status_says_while_the_old_members_are_needed_for_a_quorum() {
 }
 
 #[test]
+fn the_status_asks_to_stop_the_old_members_only_if_the_new_ones_have_a_quorum() {
+    for (new, may_stop) in [(3, false), (4, true)] {
+        let mut cluster = led_by(staying(new), id(FIRST));
+        let message = cluster.waits();
+        assert_eq!(message.contains("stop the old members, and then set"), may_stop, "{message}");
+
+        members(&mut cluster).members.last_mut().unwrap().healthy = false;
+        let message = cluster.waits();
+        assert!(message.contains("does not answer"), "{message}");
+        assert_eq!(message.contains("start it again"), !may_stop, "{message}");
+    }
+}
+
+#[test]
 fn deleted_old_members_are_no_way_back_and_a_new_majority_removes_them() {
     let mut cluster = led_by(staying(4), id(FIRST));
     for member in &mut members(&mut cluster).members {
