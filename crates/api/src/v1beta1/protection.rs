@@ -34,7 +34,7 @@ pub struct EncryptionPolicy {
     pub key_secret: Option<String>,
 
     /// Also store the client CA, the connection Secret, root's password and the JWT key in each backup, so that clients
-    /// keep their credentials if the cluster is rebuilt in another Kubernetes. Whoever has the backup key can then
+    /// keep their credentials if the cluster is rebuilt in another Kubernetes. Anyone with the backup key can then
     /// issue certificates for the running cluster. Default: false.
     ///
     /// Entries that you added to the connection Secret are left out, and so is the peer CA, which a rebuilt cluster

@@ -638,7 +638,7 @@ spec:
                           rule: self.all(key, key.size() == 62 && key.startsWith('age1'))
                       includeSecrets:
                         description: |-
-                          Also store the client CA, the connection Secret, root's password and the JWT key in each backup, so that clients keep their credentials if the cluster is rebuilt in another Kubernetes. Whoever has the backup key can then issue certificates for the running cluster. Default: false.
+                          Also store the client CA, the connection Secret, root's password and the JWT key in each backup, so that clients keep their credentials if the cluster is rebuilt in another Kubernetes. Anyone with the backup key can then issue certificates for the running cluster. Default: false.
 
                           Entries that you added to the connection Secret are left out, and so is the peer CA, which a rebuilt cluster does not need. A changed Secret causes a backup even if etcd is idle: at most one in five minutes, and none with suspend. The kubelet takes a minute or two to show the sidecar the change. If a Secret cannot be attached, the backup is stored without it, and BackupHealthy reports SecretsNotSaved.
                         type: boolean
