@@ -3,6 +3,7 @@
 #   bucket-credentials   AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
 #   kv-key               key.txt, from `age-keygen -o key.txt`
 #   kv-password          of type kubernetes.io/basic-auth, with the username root
+# A rebuild generates a new CA and client password, so clients must read them from the Secret kv-connection.
 # docs/rebuild.md has the steps.
 apiVersion: etcd.coreos.com/v1beta1
 kind: Cluster
