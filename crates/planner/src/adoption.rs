@@ -86,8 +86,11 @@ fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> Str
     let old_voters = old.iter().filter(|member| !member.learner).count();
     let healthy = old.iter().filter(|member| !member.learner && member.healthy).count();
     // Otherwise the new members may hold the only copy of the data.
-    let way_back =
-        if healthy >= quorum(old_voters) { ", or delete this Cluster to go back" } else { "" };
+    let way_back = if healthy >= quorum(old_voters) {
+        "; to go back instead, delete this Cluster while the old members still run"
+    } else {
+        ""
+    };
     let voting = format!("all {size} new members are voting alongside {names}");
     let removal =
         format!("set spec.adopt.removeOldMembers to true to remove the old ones{way_back}");

@@ -136,7 +136,8 @@ fn the_old_members_stay_until_a_person_has_looked() {
     let mut cluster = beside(3);
     cluster.desired.adopts = Some(OldMembers::Stay);
     let message = cluster.waits();
-    for words in ["etcd-0", "etcd-2", "removeOldMembers to true", "delete this Cluster"] {
+    let way_back = "delete this Cluster while the old members still run";
+    for words in ["etcd-0", "etcd-2", "removeOldMembers to true", way_back] {
         assert!(message.contains(words), "{message}");
     }
 }
