@@ -91,7 +91,15 @@ impl MemberClient {
         let mut read = Fingerprints::default();
         while !read.more {
             let asked = Instant::now();
-            let Some(page) = pages.next().await? else { break };
+            let page = match pages.next().await {
+                Ok(Some(page)) => page,
+                Ok(None) => break,
+                // The present can be compacted between two pages as well. The caller's next call continues from here.
+                Err(Error::Compacted) if !read.keys.is_empty() => {
+                    return Ok(Fingerprints { more: true, ..read });
+                }
+                Err(error) => return Err(error),
+            };
             sleep(asked.elapsed().min(LONGEST_PAUSE)).await;
             read.bytes += page.iter().map(|one| one.key.len() + one.value.len()).sum::<usize>();
             read.keys.extend(page.into_iter().map(Fingerprint::from));

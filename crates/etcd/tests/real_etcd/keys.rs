@@ -106,3 +106,39 @@ async fn a_prefix_is_read_as_it_was_at_a_revision(version: Version) {
     assert_eq!(pairs, [(&b"/fig"[..], &b"green"[..]), (b"/lime", b"sour")]);
     assert_eq!(read.iter().map(|kv| kv.version).collect::<Vec<_>>(), [1, 1]);
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn fingerprints_cover_all_keys_although_etcd_is_compacted_between_all_pages() {
+    let cluster = Cluster::start(Version::V3_6, 1).await;
+    let client = cluster.client(0).await;
+    let keys: Vec<_> = (0..100).map(|number| format!("/{number:03}").into_bytes()).collect();
+    let mut revision = 0;
+    for key in &keys {
+        revision = client.put(key, b"old").await.unwrap();
+    }
+    let mut reading = Box::pin(async {
+        let mut read: Vec<Vec<u8>> = Vec::new();
+        loop {
+            let from = read.last().map(|last| [&last[..], &[0]].concat()).unwrap_or_default();
+            let page = client.fingerprints_before(&from, None, revision).await.unwrap();
+            read.extend(page.keys.into_iter().map(|it| it.key));
+            if !page.more {
+                return read;
+            }
+        }
+    });
+
+    // Whenever the reader waits, it is held until another compaction has finished.
+    let read = loop {
+        tokio::select! {
+            biased;
+            read = &mut reading => break read,
+            () = std::future::ready(()) => {}
+        }
+        let newest = client.put(&keys[0], b"new").await.unwrap();
+        client.compact(newest, testbed::TIMEOUT).await.unwrap();
+    };
+
+    assert_eq!(read, keys);
+}
