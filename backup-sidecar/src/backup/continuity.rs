@@ -56,7 +56,7 @@ impl NewBackup<'_> {
         let has_broken = !self.has_id_of(previous)
             || !self.is_managed() && has_lost_majority(&voters(previous), &voters(self.manifest))
             || self.is_behind(previous).await?
-            || self.has_other_keys_than(previous, &extensions).await?;
+            || self.is_sampled() && has_other_keys(&**self.store, self.source, previous).await?;
         Ok(!has_broken && !self.has_log_restarted_since(previous, &extensions, stored).await?)
     }
 
@@ -74,19 +74,6 @@ impl NewBackup<'_> {
         let now =
             moment.zip(status).map(|(it, status)| Progress::new(it.revision, status.raft_index));
         Ok(is_lower(now.unwrap_or_else(|| Progress::at(self.manifest.revision))))
-    }
-
-    /// Notices an etcd with the same IDs that has already passed the earlier one's revision.
-    async fn has_other_keys_than(
-        &self,
-        previous: &Manifest,
-        extensions: &Extensions,
-    ) -> Result<bool> {
-        let Some(stored) = extensions.lineage.valid().and_then(|lineage| lineage.sample) else {
-            return Ok(false);
-        };
-        let key = extensions.encryption.valid().map(|encryption| encryption.key);
-        Ok(self.sample(previous.revision, key).await?.is_some_and(|live| live != stored))
     }
 
     /// Whether the change log has found another history.
@@ -111,22 +98,52 @@ impl NewBackup<'_> {
         Ok(false)
     }
 
-    /// A hash of the first keys at a revision. With a key it is a MAC, so that nobody can test a guess against it. `None`
-    /// if etcd has compacted the revision or refuses the read.
-    pub(super) async fn sample(&self, revision: u64, key: Option<KeyId>) -> Result<Option<Digest>> {
-        if self.is_managed() || self.may_lack_quorum() {
+    fn is_sampled(&self) -> bool {
+        !self.is_managed() && !self.may_lack_quorum()
+    }
+
+    /// The [`sample`] for this backup's manifest.
+    pub(super) async fn sample(&self) -> Result<Option<Digest>> {
+        if !self.is_sampled() {
             return Ok(None);
         }
-        let pages = self.source.client.pages(b"", revision.max(1).try_into()?);
-        let first = pages.between(b"", None, SAMPLED_KEYS).next().await;
-        let Some(first) = answer(first)? else { return Ok(None) };
-        let fingerprints = first.into_iter().flatten().map(Fingerprint::from);
-        let bytes: Vec<u8> = fingerprints.flat_map(|it| [it.key, it.hash]).flatten().collect();
-        Ok(match key {
-            Some(key) => self.store.keys().sign(key, "lineage/sample", &bytes).map(Digest::from),
-            None => Some(Digest::of(&bytes)),
-        })
+        let key = self.store.keys().current();
+        sample(&**self.store, self.source, self.manifest.revision, key).await
     }
+}
+
+/// Notices an etcd with the same IDs that has already reached the earlier one's revision.
+pub(super) async fn has_other_keys(
+    store: &dyn Store,
+    member: &ReachableMember,
+    previous: &Manifest,
+) -> Result<bool> {
+    let extensions = Extensions::of(previous);
+    let Some(stored) = extensions.lineage.valid().and_then(|lineage| lineage.sample) else {
+        return Ok(false);
+    };
+    let key = extensions.encryption.valid().map(|encryption| encryption.key);
+    let live = sample(store, member, previous.revision, key).await?;
+    Ok(live.is_some_and(|live| live != stored))
+}
+
+/// A hash of the first keys at a revision. With a key it is a MAC, so that nobody can test a guess against it. `None`
+/// if etcd has compacted the revision or refuses the read.
+async fn sample(
+    store: &dyn Store,
+    member: &ReachableMember,
+    revision: u64,
+    key: Option<KeyId>,
+) -> Result<Option<Digest>> {
+    let pages = member.client.pages(b"", revision.max(1).try_into()?);
+    let first = pages.between(b"", None, SAMPLED_KEYS).next().await;
+    let Some(first) = answer(first)? else { return Ok(None) };
+    let fingerprints = first.into_iter().flatten().map(Fingerprint::from);
+    let bytes: Vec<u8> = fingerprints.flat_map(|it| [it.key, it.hash]).flatten().collect();
+    Ok(match key {
+        Some(key) => store.keys().sign(key, "lineage/sample", &bytes).map(Digest::from),
+        None => Some(Digest::of(&bytes)),
+    })
 }
 
 /// `None` if etcd refuses the read, as it would for the next backup. Fails if it has not answered.

@@ -11,6 +11,7 @@ use archive::{
     store::Store,
 };
 
+use super::continuity::has_other_keys;
 use super::job::BackupJob;
 use super::saved_spec::MemberSettings;
 use super::{attachments, compare};
@@ -116,6 +117,12 @@ impl Comparison<'_> {
             return false;
         }
         // Another cluster with the same ID can also have the same revision and Raft index.
-        !has_derived_uid || compare::has_same_keys(newest, members).await
+        if has_derived_uid {
+            return compare::has_same_keys(newest, members).await;
+        }
+        let Some(member) = members.iter().max_by_key(|one| one.status.raft_applied_index) else {
+            return false;
+        };
+        matches!(Box::pin(has_other_keys(store, member, newest)).await, Ok(false))
     }
 }

@@ -31,7 +31,7 @@ impl NewBackup<'_> {
         let mut lineage = Lineage::first(self.manifest.id);
         let searched = timeout(limit, Box::pin(self.search(before, &mut lineage))).await;
         let searched = searched.context("timed out reading the earlier backups").flatten();
-        let sample = self.sample(self.manifest.revision, self.store.keys().current()).await;
+        let sample = self.sample().await;
         if sample.is_err() && !lineage.is_provisional && lineage.began != self.manifest.id {
             // The next backup appends the record that this one has copied, which would list each history twice.
             lineage = Lineage::first(self.manifest.id);
