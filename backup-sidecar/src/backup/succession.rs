@@ -20,6 +20,7 @@ use archive::{
     store::Store,
     timeline::Moment,
 };
+use archive_reader::internal::succession_of_settled;
 use archive_reader::{Backup, Inventory, Reader, Sample, Target, last_taken, succession};
 use tokio::time::timeout;
 
@@ -104,8 +105,8 @@ impl Review<'_> {
             let verdict = match inventory.last_of(newcomer, &earlier.uid, earlier.backup) {
                 _ if is_accepted => Ok(Verdict::Accepted),
                 Some(last) if earlier.verdict.is_none() => {
-                    let compared =
-                        timeout(COMPARISON_TIMEOUT, Box::pin(self.compare(last, newcomer)));
+                    let comparing = Box::pin(self.compare(last, earlier.is_settled, newcomer));
+                    let compared = timeout(COMPARISON_TIMEOUT, comparing);
                     compared.await.context("timed out reading the backups").flatten()
                 }
                 _ => continue,
@@ -125,14 +126,20 @@ impl Review<'_> {
         Ok(())
     }
 
-    async fn compare(&self, earlier: &Backup, newcomer: &Backup) -> anyhow::Result<Verdict> {
+    async fn compare(
+        &self,
+        earlier: &Backup,
+        is_settled: bool,
+        newcomer: &Backup,
+    ) -> anyhow::Result<Verdict> {
         let old = catalogue::read(&**self.store, &earlier.archive, earlier.id).await?.manifest;
         let new = catalogue::read(&**self.store, &newcomer.archive, newcomer.id).await?.manifest;
         // This comes first, so that a lasting refusal does not cost two downloads at each retry.
         let is_still_served = Box::pin(probe::is_still_served(self.members, &old, &new)).await?;
         let earlier = self.read(earlier, Some(Moment::Latest)).await?;
         let newcomer = self.read(newcomer, None).await?;
-        Ok(succession(&earlier, &newcomer, is_still_served))
+        let decide = if is_settled { succession_of_settled } else { succession };
+        Ok(decide(&earlier, &newcomer, is_still_served))
     }
 
     async fn read(&self, backup: &Backup, moment: Option<Moment>) -> anyhow::Result<Sample> {

@@ -1,3 +1,4 @@
 //! What only the crates of this workspace use. It may change in any release.
 
+pub use crate::inventory::succession::succession_of_settled;
 pub use crate::queries::value_hasher::ValueHasher;

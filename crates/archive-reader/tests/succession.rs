@@ -3,6 +3,7 @@
 use archive::layout::BackupId;
 use archive::lineage::Lineage;
 use archive::lineage::Verdict::{self, Accepted, Concurrent, Empty, Restored, Unrelated};
+use archive_reader::internal::succession_of_settled;
 use archive_reader::{Sample, succession};
 use jiff::Timestamp;
 use proptest::prelude::*;
@@ -107,6 +108,21 @@ fn named_situations() {
     }
     assert_eq!(succession(&present().sample(), &past().raised().sample(), true), Concurrent);
     assert_eq!(succession(&empty().sample(), &past().sample(), true), Empty);
+}
+
+#[test]
+fn a_settled_history_is_succeeded_only_with_a_sign_of_a_restore() {
+    let short = || empty().put(0..20, "first start");
+    let long = || short().put([0; 1000], "busy");
+    for (name, settled, newcomer, expected) in [
+        ("the same first start", short(), short(), Unrelated),
+        ("a raised revision", short(), short().raised(), Restored),
+        ("a reverted volume", long(), long(), Restored),
+        ("nothing to lose", empty(), short(), Empty),
+    ] {
+        let verdict = succession_of_settled(&settled.sample(), &newcomer.sample(), false);
+        assert_eq!(verdict, expected, "{name}");
+    }
 }
 
 fn id(revision: u64) -> BackupId {

@@ -168,6 +168,30 @@ async fn once_notices_an_emptied_etcd_that_has_passed_the_earlier_revision() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn an_etcd_that_is_emptied_twice_with_the_same_first_write_is_reported_both_times() {
+    let mut scene = Scene::new().await;
+    scene.put("real").await;
+    save(&scene);
+    Standalone::start(&scene, WITHOUT_LOG, &[]).await.stop().await;
+    for _ in 0..2 {
+        empty(&mut scene).await;
+        // The first time, this also gives it the revision of the newest backup.
+        scene.put("first start").await;
+        let running = Standalone::start(&scene, WITHOUT_LOG, &[]).await;
+        let message = running.reports("UnrelatedEtcd").await;
+        running.stop().await;
+        assert_eq!(earlier_value(&scene.archive, &message).await, "real", "{message}");
+        fetch_strictly(&scene.archive).await.fails(1);
+
+        restore_saved(&mut scene, &["--bump-revision=1000", "--mark-compacted"]).await;
+        let running = Standalone::start(&scene, WITHOUT_LOG, &[]).await;
+        passes_strictly(&scene.archive).await;
+        running.stop().await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_member_that_founds_a_cluster_of_its_own_is_reported() {
     for keeps_data in [false, true] {
         let version = Version::V3_5;

@@ -99,3 +99,20 @@ pub fn succession(earlier: &Sample, newcomer: &Sample, is_still_served: bool) ->
         (false, _) => Verdict::Unrelated,
     }
 }
+
+/// Like [`succession`], for an earlier history that a later one has already replaced.
+///
+/// Having most of its keys proves nothing here, because it may consist of little more than an application's first
+/// writes. The verdict `Restored` would also settle the histories after it, which have the real data.
+pub fn succession_of_settled(
+    earlier: &Sample,
+    newcomer: &Sample,
+    is_still_served: bool,
+) -> Verdict {
+    let shares_long_history =
+        earlier.last_shared(newcomer).is_some_and(|revision| revision > LONG_HISTORY);
+    match succession(earlier, newcomer, is_still_served) {
+        Verdict::Restored if !newcomer.was_restored && !shares_long_history => Verdict::Unrelated,
+        verdict => verdict,
+    }
+}
