@@ -12,6 +12,7 @@ pub(crate) mod attachments;
 pub(crate) mod compare;
 pub(crate) mod continuity;
 mod earlier;
+mod folder;
 pub(crate) mod handling;
 mod history;
 pub(crate) mod import;

@@ -27,8 +27,11 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// A larger difference between this machine's clock and the store's is reported.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(2);
 
-/// A listing that runs beside the upload, so that a store that cannot be listed does not hold up a backup.
-pub(super) struct Search(JoinSet<Result<Listing>>);
+/// A listing that can continue beside the upload, so that a store that cannot be listed does not prevent a backup.
+pub(super) enum Search {
+    Running(JoinSet<Result<Listing>>),
+    Ended(Box<Result<Listing>>),
+}
 
 impl Search {
     pub(super) fn start(store: &Arc<dyn Store>, archive: &ArchivePath) -> Self {
@@ -36,13 +39,27 @@ impl Search {
         let folder = ArchivePath::folder_of_name(archive.namespace(), archive.cluster());
         let mut task = JoinSet::new();
         task.spawn(async move { inventory::list_names(&*store, &folder?, &|_| true).await });
-        Self(task)
+        Self::Running(task)
+    }
+
+    /// `None` if the listing has failed, or needs longer than `limit`.
+    pub(super) async fn wait(&mut self, limit: Duration) -> Option<&Listing> {
+        if let Self::Running(task) = self
+            && let Ok(Some(Ok(listed))) = timeout(limit, task.join_next()).await
+        {
+            *self = Self::Ended(Box::new(listed));
+        }
+        match self {
+            Self::Ended(listed) => (**listed).as_ref().ok(),
+            Self::Running(_) => None,
+        }
     }
 
     pub(super) async fn finish(mut self) -> Option<Listing> {
-        let listed = match timeout(TIMEOUT, self.0.join_next()).await {
-            Ok(Some(Ok(listed))) => listed,
-            _ => Err(Error::Timeout("listing the earlier backups".into())),
+        self.wait(TIMEOUT).await;
+        let listed = match self {
+            Self::Ended(listed) => *listed,
+            Self::Running(_) => Err(Error::Timeout("listing the earlier backups".into())),
         };
         if let Err(error) = &listed {
             tracing::warn!("only clocks can order this backup among those of other UIDs: {error}");

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use anyhow::bail;
 use archive::{
-    attempt::Attempt,
     catalogue,
     internal::{Extensions, Field},
     layout::ArchivePath,
@@ -17,7 +16,7 @@ use jiff::SignedDuration;
 use tokio_util::sync::CancellationToken;
 
 use super::earlier::{self, Search};
-use super::{job::Progress, pipeline::StreamError, read_back, upload};
+use super::{folder, job::Progress, pipeline::StreamError, read_back, upload};
 use crate::clock::now;
 
 /// Returns the manifest once the backup was read back.
@@ -29,8 +28,8 @@ pub(crate) async fn run(
     progress: &Progress,
 ) -> anyhow::Result<Manifest> {
     let database = file.database().await?.map_err(StreamError::from);
-    let attempt = Attempt::begin(store.clone(), archive.clone(), now()).await?;
-    let search = Search::start(store, archive);
+    let mut search = Search::start(store, archive);
+    let attempt = folder::reserve(store, archive, &mut search).await?;
     let mut manifest = file.manifest_in(archive, attempt.start());
     manifest.locked_until = lock.and_then(|lock| attempt.start().checked_add(lock).ok());
     progress.expect_bytes(manifest.raw.size);

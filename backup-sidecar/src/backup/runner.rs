@@ -27,7 +27,7 @@ use super::history::{Comparison, History};
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use super::owner::Owner;
 use super::pipeline::{Rate, StreamError, Streamed};
-use super::{compare, manifest, read_back};
+use super::{compare, folder, manifest, read_back};
 use crate::clock::now;
 use crate::cluster_archive::both::CopyArchive;
 use crate::error::BackupError;
@@ -223,9 +223,9 @@ impl EtcdBackup {
         files: &Files,
         progress: &Progress,
     ) -> Result<Written, StreamError> {
-        let attempt = Attempt::begin(store.clone(), archive.clone(), now()).await?;
+        let mut search = Search::start(&store, archive);
+        let attempt = folder::reserve(&store, archive, &mut search).await?;
         fault::point("after-attempt");
-        let search = Search::start(&store, archive);
         let lock_until = self.lock.and_then(|lock| attempt.start().checked_add(lock).ok());
         let uploading = self.upload(&attempt, lock_until, source, progress, self.rate(job));
         let streamed = match uploading.await {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use jiff::SignedDuration;
 use testbed::{cluster::Cluster, programs::Version, s3::Server};
 
 use crate::harness::{Archive, fill};
@@ -43,8 +44,6 @@ async fn two_that_prune_and_back_up_at_once_do_each_other_no_harm() {
     let archive = Archive::on(&server, "plums").await;
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let client = cluster.client(0).await;
-    // Each backup has a higher revision than the ones before, so it is newer regardless of the second in its folder's
-    // name.
     for value in ["a", "b", "c", "d"] {
         client.put(b"plum", value.as_bytes()).await.unwrap();
         archive.take(&cluster, &[]).await;
@@ -55,5 +54,38 @@ async fn two_that_prune_and_back_up_at_once_do_each_other_no_harm() {
         tokio::join!(archive.take(&cluster, &[]), archive.run(&prune), archive.run(&prune));
     assert_eq!((one.code, other.code), (Some(0), Some(0)), "{one:?} {other:?}");
     assert_eq!(archive.ids().await[0], taken.id.to_string());
-    assert_eq!(archive.run(&["verify", "--all"]).await.code, Some(0));
+    let verified = archive.run(&["verify", "--all"]).await;
+    assert_eq!(verified.code, Some(0), "{verified:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_deletion_that_arrives_late_does_not_hit_a_new_backup() {
+    let archive = Archive::in_a_folder();
+    let cluster = Cluster::start(Version::V3_6, 1).await;
+    let first = archive.take(&cluster, &[]).await;
+    // These folders stand for a burst of backups, which gets ahead of the clock.
+    let burst: Vec<_> = (1..30)
+        .map(|seconds| first.id.start() + SignedDuration::from_secs(seconds))
+        .map(|start| archive.scratch(first.archive().unwrap().backup(start).unwrap().as_str()))
+        .collect();
+    for folder in &burst {
+        std::fs::create_dir(folder).unwrap();
+        std::fs::write(folder.join("attempt.json"), "{}").unwrap();
+    }
+    archive.take(&cluster, &[]).await;
+    let prune_the_burst = || {
+        let files = burst.iter().flat_map(|it| [it.join("attempt.json"), it.join("data.db.gz")]);
+        for file in files.filter(|file| file.exists()) {
+            std::fs::remove_file(file).unwrap();
+        }
+    };
+
+    prune_the_burst();
+    let taken = archive.take(&cluster, &[]).await;
+    prune_the_burst();
+
+    let verified = archive.run(&["verify", "--all"]).await;
+    assert_eq!(verified.code, Some(0), "{verified:?}");
+    assert_eq!(archive.ids().await[0], taken.id.to_string());
 }

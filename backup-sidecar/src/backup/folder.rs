@@ -1,0 +1,62 @@
+//! Chooses the folder of a new backup.
+//!
+//! Each second has one folder, so backups in quick succession get folders that are ahead of the clock. Retention can
+//! delete such a folder before its second is over. It must not be used again: a slower prune or a retried request may
+//! still delete the same keys, and with them the new backup's data. Retention keeps the newest backup, so the folders
+//! after that one are safe.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::{Result, attempt::Attempt, layout::ArchivePath, store::Store};
+use jiff::{SignedDuration, Timestamp};
+
+use super::earlier::Search;
+use crate::clock::now;
+
+/// If listings are slower than this, so are backups, and their folders do not get ahead of the clock.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
+/// A start that is further ahead comes from a wrong clock, whose time new backups must not inherit.
+const MAX_LEAD: SignedDuration = SignedDuration::from_mins(1);
+
+/// Reserves the first free folder that is neither in the past nor before a recent backup of this archive.
+pub(super) async fn reserve(
+    store: &Arc<dyn Store>,
+    archive: &ArchivePath,
+    search: &mut Search,
+) -> Result<Attempt> {
+    let listing = search.wait(LISTING_TIMEOUT).await;
+    let backups = listing.map(|listing| listing.backups.as_slice()).unwrap_or_default();
+    let own = backups.iter().filter(|backup| backup.archive == *archive);
+    let start = earliest_start(own.map(|backup| backup.id.start()), now());
+    Attempt::begin(store.clone(), archive.clone(), start).await
+}
+
+fn earliest_start(starts: impl Iterator<Item = Timestamp>, now: Timestamp) -> Timestamp {
+    starts
+        .filter(|start| start.duration_since(now) <= MAX_LEAD)
+        .filter_map(|start| start.checked_add(SignedDuration::from_secs(1)).ok())
+        .fold(now, Timestamp::max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_starts_after_the_recent_ones_but_ignores_a_wrong_clock() {
+        let at = |second: i64| Timestamp::from_second(second).unwrap();
+        let cases: [(&[i64], i64); 6] = [
+            (&[], 100),
+            (&[40, 99], 100),
+            (&[100], 101),
+            (&[103, 102], 104),
+            (&[161], 100),
+            (&[700, 102], 103),
+        ];
+        for (starts, expected) in cases {
+            let start = earliest_start(starts.iter().copied().map(at), at(100));
+            assert_eq!(start, at(expected), "{starts:?}");
+        }
+    }
+}
