@@ -26,12 +26,13 @@ use std::path::Path;
 use archive::digest::Digest;
 
 /// The files of releases, with their SHA-256.
-const FROZEN: [(&str, &str); 10] = [
+const FROZEN: [(&str, &str); 11] = [
     ("lists/dbf227e.txt", "33cc2eefaccfa99e1d50d15108ae02903f56d278f612518b240a9708b7b94c10"),
     ("lists/eb27553c.txt", "b7b9333bdebb64ea58ccf2998da705725604f729e46ad99ad826fb9b2956c169"),
     ("lists/dfdbd306.txt", "9c1c46bef73e8b434681bf391e4bafa527e78b03cee6e9977471b3f56a94edea"),
     ("lists/af83306d.txt", "e445b46c90861d814d989d7b0a96bdc75ec28a294b769a81e3b9eb08abcbda93"),
     ("lists/28d06b8e.txt", "792df2298e183731fe60253e0e5a63fbe0851649e7e5521bca82c532c03df1a7"),
+    ("lists/23fa460c.txt", "d5a85e2e3636bc621e3f2127aa67fa52c94587450e8f48c1f9c201e00a1940aa"),
     (
         "tests/programs/dbf227e.rs",
         "d28f46daddbcfa13907df7d7ee81f2334cb6d25d07ff91d7e51554bbac5ad597",
