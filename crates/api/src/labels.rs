@@ -17,6 +17,9 @@ pub const CLUSTER: &str = "etcd_cluster";
 /// Name of the member, on its pod and its volume.
 pub const NODE: &str = "etcd_node";
 
+/// On the pod of a new member that replaces another one: the name of the old member.
+pub const SUCCESSOR_OF: &str = "etcd.coreos.com/successor-of";
+
 /// Recommended label: the program.
 pub const NAME: &str = "app.kubernetes.io/name";
 

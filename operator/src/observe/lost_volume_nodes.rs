@@ -1,4 +1,4 @@
-//! Since when the node of a local volume is gone. A node that does not exist records no time.
+//! Since when the nodes of a local or zonal volume are gone. A node that does not exist records no time.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;

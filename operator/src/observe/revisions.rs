@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::annotations;
+use api::{annotations, labels};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodAffinityTerm};
 use kube::ResourceExt;
 use planner::{ImageChange, ImagePull, MemberRevision, PullState, Refusal, Unschedulable};
 
@@ -94,9 +94,18 @@ fn unschedulable(pod: &Pod) -> Option<Unschedulable> {
     let apart = affinity.and_then(|it| it.pod_anti_affinity.as_ref());
     let apart =
         apart.and_then(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
-    // If the user has added another rule, the message does not say which rule keeps the pod off.
-    let crowded = if apart.is_some_and(|rules| rules.len() == 1) { crowded(&why) } else { 0 };
+    // The message does not say which of several rules keeps the pod off, so all must be about its own cluster.
+    let is_about_members = apart.is_some_and(|rules| {
+        rules.len() == 1 || rules.iter().all(|rule| selects_own_cluster(rule, pod))
+    });
+    let crowded = if is_about_members { crowded(&why) } else { 0 };
     Some(Unschedulable { kept_apart_from: crowded, why, since })
+}
+
+fn selects_own_cluster(rule: &PodAffinityTerm, pod: &Pod) -> bool {
+    let selector = rule.label_selector.as_ref();
+    let cluster = selector.and_then(|it| it.match_labels.as_ref()?.get(labels::CLUSTER));
+    cluster.is_some() && cluster == pod.labels().get(labels::CLUSTER)
 }
 
 /// The number of nodes on which only other pods are in the way, from a message such as
@@ -367,6 +376,25 @@ mod tests {
         );
         assert_eq!(unschedulable("False", "SchedulingGated"), None);
         assert_eq!(unschedulable("True", ""), None);
+    }
+
+    #[test]
+    fn a_second_rule_hides_the_cause_only_if_it_is_about_other_pods() {
+        for (selected, nodes) in [("orders", 3), ("stock", 0)] {
+            let rule = |name| json!({"topologyKey": "zone", "labelSelector": {"matchLabels": {labels::CLUSTER: name}}});
+            let rules = json!({"requiredDuringSchedulingIgnoredDuringExecution": [rule(selected), rule("orders")]});
+            let pod = json!({
+                "metadata": {"labels": {labels::CLUSTER: "orders"}},
+                "spec": {"containers": [], "affinity": {"podAntiAffinity": rules}},
+                "status": {"conditions": [{
+                    "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
+                    "message": "3 node(s) didn't match pod anti-affinity rules",
+                    "lastTransitionTime": "2026-11-24T03:00:09Z",
+                }]},
+            });
+            let found = unschedulable(&serde_json::from_value(pod).unwrap()).unwrap();
+            assert_eq!(found.kept_apart_from, nodes);
+        }
     }
 
     #[test]

@@ -11,15 +11,33 @@ use planner::NodeState;
 
 use crate::observe::nodes;
 
+/// The taints with which Karpenter and cluster-autoscaler drain a node, in place of a cordon.
+const DRAIN_TAINTS: [&str; 2] = ["karpenter.sh/disrupted", "ToBeDeletedByClusterAutoscaler"];
+
 /// Whether the node accepts pods like this one.
 pub fn takes(node: &Node, pod: &Pod) -> bool {
-    let (Some(is), Some(wants)) = (&node.spec, &pod.spec) else { return false };
-    let tolerations = wants.tolerations.as_deref().unwrap_or_default();
-    let mut taints = is.taints.iter().flatten();
     nodes::state(node) == NodeState::Ready
-        && is.unschedulable != Some(true)
-        && taints.all(|taint| is_tolerated(taint, tolerations))
-        && is_wanted(node, wants)
+        && !is_cordoned(node)
+        && !repels(node, pod)
+        && pod.spec.as_ref().is_some_and(|spec| is_wanted(node, spec))
+}
+
+/// Whether the node is cordoned, or an autoscaler drains it.
+pub fn is_cordoned(node: &Node) -> bool {
+    let is_drain =
+        |taint: &Taint| taint.effect == "NoSchedule" && DRAIN_TAINTS.contains(&taint.key.as_str());
+    node.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true))
+        || taints(node).any(is_drain)
+}
+
+/// Whether the node has a taint that keeps this pod off.
+pub fn repels(node: &Node, pod: &Pod) -> bool {
+    let tolerations = pod.spec.as_ref().and_then(|spec| spec.tolerations.as_deref());
+    taints(node).any(|taint| !is_tolerated(taint, tolerations.unwrap_or_default()))
+}
+
+fn taints(node: &Node) -> impl Iterator<Item = &Taint> {
+    node.spec.iter().flat_map(|spec| spec.taints.iter().flatten())
 }
 
 /// Whether the selector selects this node.

@@ -17,7 +17,7 @@ use planner::{Sharing, quorum};
 
 use crate::error::Error;
 use crate::k8s::{is_refused, with_timeout};
-use crate::observe::scheduling::{is_selected, takes};
+use crate::observe::scheduling::{is_cordoned, is_selected, repels, takes};
 use crate::observe::state::ClusterState;
 
 /// A new member that no node accepts for this long has failed. An autoscaler adds a node within
@@ -156,8 +156,28 @@ fn failed_move(pod: &Pod, node: &str) -> Option<Timestamp> {
     noted.or_else(|| Some(pod.creation_timestamp()?.0))
 }
 
+/// The nodes that the pod of this member's successor must exclude by name. Those that a taint closes anyway are left
+/// out, because Karpenter adds no node for a pod that names any, by `matchFields` or by host name.
+pub async fn excluded_nodes(
+    client: &Client,
+    current: &ClusterState,
+    number: u32,
+) -> Result<Vec<String>, Error> {
+    let nodes: Api<Node> = Api::all(client.clone());
+    let mut excluded = Vec::new();
+    for name in crowded(current, number) {
+        let node = with_timeout("reading a node", nodes.get_opt(&name)).await?;
+        let is_closed =
+            node.zip(current.pods.get(&number)).is_some_and(|(node, pod)| repels(&node, pod));
+        if !is_closed {
+            excluded.push(name);
+        }
+    }
+    Ok(excluded)
+}
+
 /// The nodes that a replacement of this member must avoid.
-pub fn crowded(current: &ClusterState, number: u32) -> Vec<String> {
+fn crowded(current: &ClusterState, number: u32) -> Vec<String> {
     let by_node = members_by_node(current);
     let own = by_node.values().find(|there| there.contains(&number)).map_or(0, Vec::len);
     let is_crowded = |(_, there): &(&&str, &Vec<u32>)| {
@@ -200,9 +220,7 @@ fn fullest(nodes: &Nodes<'_>) -> Option<(String, Vec<u32>)> {
 
 /// A member on a node that accepts no pods.
 fn drained(by_node: &Nodes<'_>, nodes: &[Arc<Node>]) -> Option<(String, Vec<u32>)> {
-    let is_closed =
-        |node: &Node| node.spec.as_ref().is_some_and(|it| it.unschedulable == Some(true));
-    let closed = nodes.iter().filter(|node| is_closed(node)).map(|node| node.name_any());
+    let closed = nodes.iter().filter(|node| is_cordoned(node)).map(|node| node.name_any());
     let mut there = closed.filter_map(|name| Some((by_node.get(name.as_str())?.first()?, name)));
     there.next().map(|(number, name)| (name, vec![*number]))
 }
@@ -227,6 +245,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::k8s::fake_api_server::FakeApiServer;
     use crate::observe::etcd::EtcdState;
     use crate::spec::validate;
 
@@ -319,6 +338,25 @@ mod tests {
                 is_tried,
                 "{failed:?}, {has_volume}"
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn an_autoscalers_taint_is_a_drain_and_the_successor_names_no_node() {
+        for (key, effect, is_drain) in [
+            ("karpenter.sh/disrupted", "NoSchedule", true),
+            ("ToBeDeletedByClusterAutoscaler", "NoSchedule", true),
+            ("DeletionCandidateOfClusterAutoscaler", "PreferNoSchedule", false),
+        ] {
+            let node = json!({"metadata": {"name": "b"}, "spec": {"taints": [{"key": key, "effect": effect}]}});
+            let current = current(&json!({}));
+            let nodes = [Arc::new(serde_json::from_value(node.clone()).unwrap())];
+            let moving = drained(&members_by_node(&current), &nodes);
+            assert_eq!(moving, is_drain.then(|| ("b".to_owned(), vec![2])), "{key}");
+
+            let (client, _server) = FakeApiServer::with(&[("/api/v1/nodes/b", node)]).serve();
+            let excluded = excluded_nodes(&client, &current, 2).await.unwrap();
+            assert_eq!(excluded.is_empty(), is_drain, "{key}");
         }
     }
 }

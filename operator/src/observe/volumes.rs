@@ -23,6 +23,7 @@ use crate::k8s::owner::is_owned;
 use crate::k8s::watches::{Caches, ReadFrom};
 use crate::k8s::{is_refused, with_timeout};
 use crate::observe::nodes::Nodes;
+use crate::observe::scheduling::{is_cordoned, is_selected};
 use crate::resources::mounts::DATA_VOLUME;
 use crate::spec::{ValidatedCluster, size};
 
@@ -103,12 +104,12 @@ pub async fn read(
     let mut volumes = BTreeMap::new();
     for (&number, claim) in claims {
         let waits = pods.get(&number).is_some_and(|pod| is_unscheduled(pod));
-        let host = if waits { host(client, caches, claim).await? } else { None };
+        let hosts = if waits { hosts(client, caches, claim).await? } else { None };
         let volume = MemberVolume {
             terminating: claim.metadata.deletion_timestamp.is_some(),
             holds: holds(claim),
-            node_away: host.as_ref().and_then(|host| away(host, nodes)),
-            is_closed: host.as_ref().is_some_and(|host| is_closed(host, nodes)),
+            node_away: hosts.as_ref().and_then(|hosts| away(hosts, nodes)),
+            is_closed: hosts.as_ref().is_some_and(|hosts| are_closed(hosts, nodes)),
         };
         volumes.insert(number, volume);
     }
@@ -154,19 +155,13 @@ pub fn is_on_a_claim(pod: &Pod) -> bool {
         .any(|volume| volume.name == DATA_VOLUME && volume.persistent_volume_claim.is_some())
 }
 
-/// The only node on which a volume can be used.
-struct VolumeNode {
-    /// The node as the cache knows it; none once it is gone.
-    node: Option<Arc<Node>>,
-}
-
-/// The node of a local volume. None for other volumes, and if the operator may not read volumes or
-/// nodes.
-async fn host(
+/// The nodes on which a local or zonal volume can be used. None for other volumes, and if the operator may not read
+/// volumes or nodes.
+async fn hosts(
     client: &Client,
     caches: &Caches,
     claim: &PersistentVolumeClaim,
-) -> Result<Option<VolumeNode>, Error> {
+) -> Result<Option<Vec<Arc<Node>>>, Error> {
     let Some(known) = &caches.nodes else { return Ok(None) };
     let Some(name) = claim.spec.as_ref().and_then(|spec| spec.volume_name.clone()) else {
         return Ok(None);
@@ -177,45 +172,38 @@ async fn host(
         Err(error) if is_refused(&error) => return Ok(None),
         read => read?,
     };
-    let hosts = volume.as_ref().map(hosts).unwrap_or_default();
-    let [name] = hosts.as_slice() else { return Ok(None) };
-    let there = known.state();
-    let node = there.iter().find(|node| node.labels().get(HOSTNAME) == Some(name)).cloned();
-    Ok(Some(VolumeNode { node }))
+    Ok(volume.and_then(|volume| hosts_among(known.state(), &volume)))
 }
 
-/// Since when the node is away. A node that does not exist records no time, so
+fn hosts_among(mut nodes: Vec<Arc<Node>>, volume: &PersistentVolume) -> Option<Vec<Arc<Node>>> {
+    let selector = volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?;
+    nodes.retain(|node| is_selected(node, selector));
+    Some(nodes)
+}
+
+/// Since when all of these nodes are away. A node that does not exist records no time, so
 /// [`crate::observe::lost_volume_nodes`] adds it.
-fn away(host: &VolumeNode, nodes: &Nodes) -> Option<Timestamp> {
-    let node = host.node.as_ref();
-    match node.map_or(NodeState::Gone, |node| nodes.state(&node.name_any())) {
+fn away(hosts: &[Arc<Node>], nodes: &Nodes) -> Option<Timestamp> {
+    let since = |node: &Arc<Node>| match nodes.state(&node.name_any()) {
         NodeState::Away(since) => Some(since),
         NodeState::Gone => Some(Timestamp::MAX),
         NodeState::Ready | NodeState::Unknown => None,
-    }
+    };
+    let times: Vec<Timestamp> = hosts.iter().map(since).collect::<Option<_>>()?;
+    Some(times.into_iter().max().unwrap_or(Timestamp::MAX))
 }
 
-/// Whether the node accepts no pods now, or has only just come back.
-fn is_closed(host: &VolumeNode, nodes: &Nodes) -> bool {
-    let Some(node) = &host.node else { return false };
-    let is_cordoned = node.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true));
-    let back = nodes.ready_since(&node.name_any());
-    is_cordoned || back.is_some_and(|back| clock::now().duration_since(back) < JUST_BACK)
+/// Whether each of these nodes accepts no pods now, or has only just come back.
+fn are_closed(hosts: &[Arc<Node>], nodes: &Nodes) -> bool {
+    let is_closed = |node: &Arc<Node>| {
+        let back = nodes.ready_since(&node.name_any());
+        is_cordoned(node) || back.is_some_and(|back| clock::now().duration_since(back) < JUST_BACK)
+    };
+    !hosts.is_empty() && hosts.iter().all(is_closed)
 }
 
-const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The scheduler tries a pod again within this time.
 const JUST_BACK: SignedDuration = SignedDuration::from_mins(1);
-
-/// The host names to which a volume's node affinity restricts it.
-fn hosts(volume: &PersistentVolume) -> Vec<String> {
-    let affinity = volume.spec.as_ref().and_then(|spec| spec.node_affinity.as_ref());
-    let required = affinity.and_then(|affinity| affinity.required.as_ref());
-    let terms = required.map(|required| required.node_selector_terms.as_slice());
-    let expressions = terms.unwrap_or_default().iter().flat_map(|term| &term.match_expressions);
-    let named = expressions.flatten().filter(|it| it.key == HOSTNAME && it.operator == "In");
-    named.flat_map(|it| it.values.clone().unwrap_or_default()).collect()
-}
 
 /// Whether a `PersistentVolumeClaim` without a volume requests another size than the spec.
 /// Kubernetes rejects a change of such a request.
@@ -286,16 +274,36 @@ mod tests {
     }
 
     #[test]
-    fn a_local_volume_names_its_host_and_one_in_the_network_none() {
-        let volume = |spec| serde_json::from_value(json!({"spec": spec})).unwrap();
-        let expression = |key: &str, values: &[&str]| {
-            json!({"nodeAffinity": {"required": {"nodeSelectorTerms": [
-                {"matchExpressions": [{"key": key, "operator": "In", "values": values}]}
-            ]}}})
+    fn a_volume_is_away_once_all_nodes_that_can_use_it_are() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let node = |(name, zone, ready, since): (&str, &str, &str, i64)| -> Arc<Node> {
+            let ready = json!({"type": "Ready", "status": ready, "lastTransitionTime": at(since)});
+            let metadata = json!({"name": name, "labels": {"host": name, "zone": zone}});
+            let node = json!({"metadata": metadata, "status": {"conditions": [ready]}});
+            Arc::new(serde_json::from_value(node).unwrap())
         };
-        assert_eq!(hosts(&volume(expression(HOSTNAME, &["rack-7"]))), ["rack-7"]);
-        assert_eq!(hosts(&volume(expression("zone", &["a"]))), [""; 0]);
-        assert_eq!(hosts(&volume(json!({}))), [""; 0]);
+        let all = [
+            ("a1", "a", "Unknown", 1),
+            ("a2", "a", "Unknown", 2),
+            ("b1", "b", "Unknown", 3),
+            ("b2", "b", "True", 4),
+        ]
+        .map(node);
+        for (key, value, expected) in [
+            ("zone", "a", Some(at(2))),
+            ("zone", "b", None),
+            ("zone", "deleted", Some(Timestamp::MAX)),
+            ("host", "b1", Some(at(3))),
+            ("host", "b2", None),
+        ] {
+            let terms =
+                json!([{"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}]);
+            let volume =
+                json!({"spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}});
+            let hosts = hosts_among(all.to_vec(), &serde_json::from_value(volume).unwrap());
+            assert_eq!(away(&hosts.unwrap(), &Nodes::of(&all)), expected, "{value}");
+        }
+        assert_eq!(hosts_among(all.to_vec(), &PersistentVolume::default()), None);
     }
 
     #[test]
@@ -306,7 +314,7 @@ mod tests {
                 "spec": {"unschedulable": unschedulable}, "status": {"conditions": [ready]}}))
             .unwrap();
             let nodes = Nodes::of(std::slice::from_ref(&node));
-            is_closed(&VolumeNode { node: Some(Arc::new(node)) }, &nodes)
+            are_closed(&[Arc::new(node)], &nodes)
         };
         let long_ago = "2026-11-24T10:00:00Z".parse().unwrap();
         assert!(!closed(false, long_ago));

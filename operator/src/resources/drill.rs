@@ -10,7 +10,8 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use crate::k8s::containers::DRILL_CONTAINER;
 use crate::resources::mounts::{DATA_MOUNT, DATA_VOLUME, container_security, mount};
-use crate::resources::pod_settings::{HOSTNAME_TOPOLOGY, common_spec, on_supported_nodes};
+use crate::resources::placement::{HOSTNAME_TOPOLOGY, on_supported_nodes};
+use crate::resources::pod_settings::common_spec;
 use crate::resources::{
     RESTORE_INIT, label_selector, merged, metadata, pre_stop, program, restore_container,
 };

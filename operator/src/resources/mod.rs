@@ -10,6 +10,7 @@ pub mod member_start;
 pub mod mounts;
 pub mod node_probe;
 pub mod owner;
+pub mod placement;
 pub mod pod;
 pub mod pod_settings;
 pub mod pre_stop;

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::resources::etcd_container::{ANNOTATIONS_FILE, PODINFO_VOLUME};
 use crate::resources::member_start::MemberStart;
 use crate::resources::mounts::DATA_VOLUME;
+use crate::resources::placement::Placement;
 use crate::resources::{
     certificates, etcd_container, merged, metadata, pod_settings, pre_stop, restore_container,
     token_key,
@@ -40,8 +41,12 @@ pub fn member_pod(
         MemberStart::Seed | MemberStart::Joiner { .. } => labels::of_member,
     };
     let mut meta = metadata(cluster, member.clone());
-    meta.labels =
-        Some(merged(&cluster.pod.labels, labels(&cluster.name.name, &cluster.uid, &member)));
+    let placement = Placement { number, leaving: leaving(start), excluded_nodes: off(start) };
+    let mut own_labels = labels(&cluster.name.name, &cluster.uid, &member);
+    if let Some(old) = placement.leaving {
+        own_labels.insert(labels::SUCCESSOR_OF.to_owned(), cluster.name.member(old));
+    }
+    meta.labels = Some(merged(&cluster.pod.labels, own_labels));
     meta.annotations =
         Some(merged(&cluster.pod.annotations, annotations_of(cluster, number, start, init_image)));
     let mut init = vec![etcd_container::guard(cluster, number, start, init_image)];
@@ -63,7 +68,7 @@ pub fn member_pod(
             volumes: Some(volumes),
             restart_policy: Some("Always".into()),
             termination_grace_period_seconds: Some(pre_stop::grace()),
-            ..pod_settings::pod_spec(cluster, leaving(start), off(start))
+            ..pod_settings::pod_spec(cluster, &placement)
         }),
         status: None,
     }

@@ -1,26 +1,18 @@
 //! The user's settings for pods, with the operator's defaults.
 //!
-//! No other file reads these settings, so the operator can compare a pod with the desired one.
+//! Only this file and `placement` read these settings, so the operator can compare a pod with the desired one.
 
-use api::labels;
 use api::quantity::bytes;
 use api::v1beta1::{AutoCompaction, EtcdSettings, PodPolicy};
 use k8s_openapi::api::core::v1::{
-    Affinity, EnvVar, NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm, Pod,
-    PodAffinityTerm, PodAntiAffinity, PodSecurityContext, PodSpec, SeccompProfile, Toleration,
-    TopologySpreadConstraint, WeightedPodAffinityTerm,
+    EnvVar, Pod, PodSecurityContext, PodSpec, SeccompProfile, Toleration,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 
-use crate::resources::label_selector;
+use crate::resources::placement::Placement;
 use crate::spec::ValidatedCluster;
 
 /// The user of distroless images. Any user except root works.
 const USER: i64 = 65532;
-/// The node label that stands for one machine.
-pub const HOSTNAME_TOPOLOGY: &str = "kubernetes.io/hostname";
-/// The architectures of the operator's image, as in the node label `kubernetes.io/arch`.
-const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
 
 /// The taints of a node that is unreachable or not ready.
 const AWAY: [&str; 2] = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
@@ -39,16 +31,15 @@ pub fn common_spec(policy: &PodPolicy) -> PodSpec {
     }
 }
 
-/// The settings of a member's pod. `leaving` is the member that it replaces and may run beside, and it must not run
-/// on the nodes in `off`.
-pub fn pod_spec(cluster: &ValidatedCluster, leaving: Option<u32>, off: &[String]) -> PodSpec {
+/// The settings of a member's pod.
+pub fn pod_spec(cluster: &ValidatedCluster, placement: &Placement<'_>) -> PodSpec {
     let policy = &cluster.pod;
     let selector = &policy.node_selector;
     PodSpec {
         node_selector: (!selector.is_empty()).then(|| selector.clone()),
-        affinity: Some(on_other_nodes(affinity(cluster, leaving), off)),
+        affinity: Some(placement.affinity(cluster)),
         tolerations: some(&tolerations(cluster)),
-        topology_spread_constraints: some(&spread_constraints(cluster)),
+        topology_spread_constraints: some(&placement.spread_constraints(cluster)),
         priority_class_name: policy.priority_class_name.clone(),
         ..common_spec(policy)
     }
@@ -104,90 +95,6 @@ pub fn without_time_limits(cluster: &ValidatedCluster, pod: &Pod) -> Option<Vec<
         one.toleration_seconds = None;
     }
     Some(all)
-}
-
-/// The user's affinity, and a rule for members on different nodes. With `antiAffinity` the rule is required,
-/// otherwise preferred. It counts only members, while the 2017 operator's rule also counted helper pods. It does not
-/// count the member that is being replaced: otherwise the new member would run beside another member, and stay there
-/// when the old one has left its node empty.
-fn affinity(cluster: &ValidatedCluster, leaving: Option<u32>) -> Affinity {
-    let mut affinity = cluster.pod.affinity.clone().unwrap_or_default();
-    let stays = leaving.map(|number| LabelSelectorRequirement {
-        key: labels::NODE.into(),
-        operator: "NotIn".into(),
-        values: Some(vec![cluster.name.member(number)]),
-    });
-    let members = LabelSelector {
-        match_expressions: stays.map(|stays| vec![stays]),
-        ..label_selector(cluster)
-    };
-    let apart = PodAffinityTerm {
-        label_selector: Some(members),
-        topology_key: HOSTNAME_TOPOLOGY.into(),
-        ..PodAffinityTerm::default()
-    };
-    affinity.node_affinity = Some(on_supported_nodes(affinity.node_affinity));
-    let anti = affinity.pod_anti_affinity.get_or_insert_with(PodAntiAffinity::default);
-    if cluster.pod.anti_affinity {
-        anti.required_during_scheduling_ignored_during_execution
-            .get_or_insert_default()
-            .push(apart);
-    } else {
-        let preferred = WeightedPodAffinityTerm { weight: 100, pod_affinity_term: apart };
-        anti.preferred_during_scheduling_ignored_during_execution
-            .get_or_insert_default()
-            .push(preferred);
-    }
-    affinity
-}
-
-/// Adds the rule that the node has an architecture of the operator's image.
-pub fn on_supported_nodes(affinity: Option<NodeAffinity>) -> NodeAffinity {
-    let mut affinity = affinity.unwrap_or_default();
-    for term in required(&mut affinity) {
-        term.match_expressions.get_or_insert_default().push(NodeSelectorRequirement {
-            key: "kubernetes.io/arch".into(),
-            operator: "In".into(),
-            values: Some(ARCHITECTURES.map(str::to_owned).into()),
-        });
-    }
-    affinity
-}
-
-/// Adds the rule that the pod does not run on these nodes.
-fn on_other_nodes(mut affinity: Affinity, off: &[String]) -> Affinity {
-    if off.is_empty() {
-        return affinity;
-    }
-    let except = |node: &String| NodeSelectorRequirement {
-        key: "metadata.name".into(),
-        operator: "NotIn".into(),
-        values: Some(vec![node.clone()]),
-    };
-    for term in required(affinity.node_affinity.get_or_insert_default()) {
-        term.match_fields.get_or_insert_default().extend(off.iter().map(except));
-    }
-    affinity
-}
-
-/// The required terms. One of them is enough for a node, so a rule that always applies must be added to each.
-fn required(affinity: &mut NodeAffinity) -> &mut [NodeSelectorTerm] {
-    let required = &mut affinity.required_during_scheduling_ignored_during_execution;
-    let terms = &mut required.get_or_insert_default().node_selector_terms;
-    if terms.is_empty() {
-        terms.push(NodeSelectorTerm::default());
-    }
-    terms
-}
-
-/// The user's spread constraints. One without a selector would count no pods, so it gets the selector of the
-/// members.
-fn spread_constraints(cluster: &ValidatedCluster) -> Vec<TopologySpreadConstraint> {
-    let of_members = |constraint: &TopologySpreadConstraint| TopologySpreadConstraint {
-        label_selector: constraint.label_selector.clone().or_else(|| Some(label_selector(cluster))),
-        ..constraint.clone()
-    };
-    cluster.pod.topology_spread_constraints.iter().map(of_members).collect()
 }
 
 /// The user's environment variables for etcd.
@@ -250,69 +157,12 @@ mod tests {
         cluster(pod, &json!({}))
     }
 
-    /// Topology keys of the required and of the preferred anti-affinity.
-    fn apart(mut pod: serde_json::Value, anti_affinity: bool) -> [Vec<String>; 2] {
-        pod["antiAffinity"] = json!(anti_affinity);
-        let anti = affinity(&of(&pod), None).pod_anti_affinity.unwrap();
-        let required = anti.required_during_scheduling_ignored_during_execution;
-        let preferred = anti.preferred_during_scheduling_ignored_during_execution;
-        let preferred = preferred.into_iter().flatten().map(|term| term.pod_affinity_term);
-        let key = |term: PodAffinityTerm| term.topology_key;
-        [required.into_iter().flatten().map(key).collect(), preferred.map(key).collect()]
-    }
-
-    #[test]
-    fn anti_affinity_is_required_or_preferred_and_keeps_the_users_rules() {
-        let host = || HOSTNAME_TOPOLOGY.to_owned();
-        assert_eq!(apart(json!({}), true), [vec![host()], vec![]]);
-        assert_eq!(apart(json!({}), false), [vec![], vec![host()]]);
-        let racks = json!({"affinity": {"podAntiAffinity": {
-            "requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]
-        }}});
-        assert_eq!(apart(racks.clone(), true), [vec!["rack".into(), host()], vec![]]);
-        assert_eq!(apart(racks, false), [vec!["rack".into()], vec![host()]]);
-    }
-
-    /// Otherwise, with a member on each of three nodes, the new member could run beside either of the other two.
-    #[test]
-    fn a_new_member_may_run_beside_the_member_that_it_replaces() {
-        let anti = affinity(&of(&json!({})), Some(3)).pod_anti_affinity.unwrap();
-        let preferred = anti.preferred_during_scheduling_ignored_during_execution.unwrap();
-        let selector = preferred[0].pod_affinity_term.label_selector.clone().unwrap();
-        assert!(selector.match_labels.is_some_and(|labels| !labels.is_empty()));
-        let one = &selector.match_expressions.unwrap()[0];
-        assert_eq!((one.key.as_str(), one.operator.as_str()), (labels::NODE, "NotIn"));
-        assert_eq!(one.values.as_deref(), Some(&["orders-0003".to_owned()][..]));
-    }
-
-    #[test]
-    fn pods_run_only_on_architectures_of_the_image_and_nodes_of_the_users_choice() {
-        let users = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {
-        "nodeSelectorTerms": [
-            {"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]}]},
-            {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]},
-        ]}}});
-        let terms = |pod: serde_json::Value| {
-            let nodes = pod_spec(&of(&pod), None, &[]).affinity.unwrap().node_affinity.unwrap();
-            let terms = nodes.required_during_scheduling_ignored_during_execution.unwrap();
-            serde_json::to_value(terms.node_selector_terms).unwrap()
-        };
-        let arch =
-            json!({"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64", "arm64"]});
-        assert_eq!(terms(json!({})), json!([{"matchExpressions": [arch]}]));
-        let both = terms(json!({"affinity": users}));
-        assert_eq!(both[0]["matchExpressions"][0]["key"], "disk");
-        assert_eq!(both[0]["matchExpressions"][1], arch);
-        assert_eq!(both[1]["matchFields"][0]["key"], "metadata.name");
-        assert_eq!(both[1]["matchExpressions"], json!([arch]));
-    }
-
     #[test]
     fn members_tolerate_an_unreachable_node_if_the_operator_may_read_nodes() {
         let keys = |sees_nodes| {
             let users = json!({"tolerations": [{"key": "etcd", "operator": "Exists"}]});
             let cluster = ValidatedCluster { sees_nodes, ..of(&users) };
-            let all = pod_spec(&cluster, None, &[]).tolerations.unwrap().into_iter();
+            let all = pod_spec(&cluster, &Placement::default()).tolerations.unwrap().into_iter();
             assert!(all.clone().all(|one| one.toleration_seconds.is_none()));
             all.filter_map(|one| one.key).collect::<Vec<_>>()
         };

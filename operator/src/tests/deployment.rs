@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::resources::pod_settings::on_supported_nodes;
+use crate::resources::placement::on_supported_nodes;
 use crate::resources::program;
 
 const DEPLOYMENT: &str = include_str!("../../../deploy/base/deployment.yaml");

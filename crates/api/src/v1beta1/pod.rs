@@ -77,12 +77,13 @@ pub struct PodPolicy {
     pub tolerations: Vec<Toleration>,
 
     /// Affinity of the pods. The rule of antiAffinity is added. The backup sidecar gets the same nodeAffinity,
-    /// nodeSelector and tolerations. podAffinity and podAntiAffinity apply only to members.
+    /// nodeSelector and tolerations. podAffinity and podAntiAffinity apply only to members. podAntiAffinity does not
+    /// separate a member from the one that replaces it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
 
     /// How evenly members spread over zones or nodes. Without a labelSelector the members of this cluster
-    /// are counted.
+    /// are counted. A member that replaces another one does not count that one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(
         feature = "crd",

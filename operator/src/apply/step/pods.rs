@@ -46,7 +46,12 @@ impl StepRunner<'_> {
         let ask = self.peer_addresses(number);
         // A member that leaves a shared node must not move to another shared node.
         let moving = leaving.filter(|_| leaving == self.current.observed.sharing.moves);
-        let off = moving.map_or_else(Vec::new, |old| shared_nodes::crowded(self.current, old));
+        let off = match moving {
+            Some(old) => {
+                Box::pin(shared_nodes::excluded_nodes(self.client, self.current, old)).await?
+            }
+            None => Vec::new(),
+        };
         let old = self.old_members();
         let start = MemberStart::Joiner { initial, ask, old, leaving, off };
         let begun = self.create_new_member(number, &start).await;

@@ -106,6 +106,16 @@ impl StepRunner<'_> {
         Ok(StepOutcome::Done)
     }
 
+    /// The member that this one is replacing in a rollout. Their volumes may be in one zone, so they must not repel
+    /// each other.
+    fn predecessor(&self, number: u32) -> Option<u32> {
+        let record = &self.current.observed.record;
+        let old = record.rollout.as_ref()?.recreating?;
+        let is_newest = record.members.keys().max() == Some(&number);
+        let is_extra = is_newest && record.members.len() > self.cluster.desired.size;
+        (is_extra && old != number).then_some(old)
+    }
+
     /// Creates the pod of a member on its volume. One that has held data is marked from its first
     /// moment, so that its guard refuses a volume that is empty.
     pub async fn return_member(
@@ -118,7 +128,7 @@ impl StepRunner<'_> {
             initial,
             ask: self.peer_addresses(number),
             old: self.old_members(),
-            leaving: None,
+            leaving: self.predecessor(number),
             off: Vec::new(),
         };
         let own = Box::new(self.cluster.for_member(number));

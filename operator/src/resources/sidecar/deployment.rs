@@ -12,7 +12,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use crate::resources::compute::ComputeResources;
-use crate::resources::pod_settings::{common_spec, on_supported_nodes};
+use crate::resources::placement::on_supported_nodes;
+use crate::resources::pod_settings::common_spec;
 use crate::resources::sidecar::mode::SidecarMode;
 use crate::resources::sidecar::{container, volumes};
 use crate::resources::{merged, metadata};

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::resources::compute::SIDECAR;
-use crate::resources::pod_settings::on_supported_nodes;
+use crate::resources::placement::on_supported_nodes;
 use crate::spec::backup::{Credentials, ValidatedBackup};
 use crate::spec::backup_defaults::{BackupDefaults, DefaultBucket, VolumeProvisioner};
 use crate::spec::store_access::{CaSource, CredentialKeys, StoreAccess};

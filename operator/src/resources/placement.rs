@@ -1,0 +1,249 @@
+//! Where a member's pod may run: its affinity and its spread constraints.
+//!
+//! A successor joins while the member that it replaces still runs. If that member counted, the successor would avoid its
+//! node and zone, and end up beside a member that stays.
+
+use api::labels;
+use k8s_openapi::api::core::v1::{
+    Affinity, NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm,
+    PodAntiAffinity, TopologySpreadConstraint, WeightedPodAffinityTerm,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
+
+use crate::resources::label_selector;
+use crate::spec::ValidatedCluster;
+
+/// The node label that stands for one machine.
+pub const HOSTNAME_TOPOLOGY: &str = "kubernetes.io/hostname";
+/// The architectures of the operator's image, as in the node label `kubernetes.io/arch`.
+const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
+
+/// What distinguishes the placement of one member from that of the others.
+#[derive(Default)]
+pub struct Placement<'a> {
+    /// The member's number.
+    pub number: u32,
+    /// The member that it replaces.
+    pub leaving: Option<u32>,
+    /// The nodes on which it must not run.
+    pub excluded_nodes: &'a [String],
+}
+
+impl Placement<'_> {
+    /// The user's affinity, and a rule for members on different nodes. With `antiAffinity` that rule is required,
+    /// otherwise preferred. It counts only members, while the 2017 operator's rule also counted helper pods.
+    pub fn affinity(&self, cluster: &ValidatedCluster) -> Affinity {
+        let mut affinity = cluster.pod.affinity.clone().unwrap_or_default();
+        affinity.node_affinity = Some(on_supported_nodes(affinity.node_affinity));
+        let anti = affinity.pod_anti_affinity.get_or_insert_default();
+        for selector in selectors(anti) {
+            self.ignore_leaving(cluster, selector);
+            // The scheduler also applies the rules of running pods to a new one.
+            exclude(selector, labels::SUCCESSOR_OF, cluster.name.member(self.number));
+        }
+        // This rule counts the member's own successor, because `antiAffinity` promises that no two share a node.
+        let mut members = label_selector(cluster);
+        self.ignore_leaving(cluster, &mut members);
+        let apart = PodAffinityTerm {
+            label_selector: Some(members),
+            topology_key: HOSTNAME_TOPOLOGY.into(),
+            ..PodAffinityTerm::default()
+        };
+        if cluster.pod.anti_affinity {
+            anti.required_during_scheduling_ignored_during_execution
+                .get_or_insert_default()
+                .push(apart);
+        } else {
+            let preferred = WeightedPodAffinityTerm { weight: 100, pod_affinity_term: apart };
+            anti.preferred_during_scheduling_ignored_during_execution
+                .get_or_insert_default()
+                .push(preferred);
+        }
+        on_other_nodes(affinity, self.excluded_nodes)
+    }
+
+    /// The user's spread constraints. One without a selector would count no pods, so it gets the selector of the
+    /// members.
+    pub fn spread_constraints(&self, cluster: &ValidatedCluster) -> Vec<TopologySpreadConstraint> {
+        let mut constraints = cluster.pod.topology_spread_constraints.clone();
+        for constraint in &mut constraints {
+            let selector = constraint.label_selector.get_or_insert_with(|| label_selector(cluster));
+            self.ignore_leaving(cluster, selector);
+        }
+        constraints
+    }
+
+    fn ignore_leaving(&self, cluster: &ValidatedCluster, selector: &mut LabelSelector) {
+        if let Some(leaving) = self.leaving {
+            exclude(selector, labels::NODE, cluster.name.member(leaving));
+        }
+    }
+}
+
+/// The selectors of all rules. A rule without one selects no pod.
+fn selectors(rules: &mut PodAntiAffinity) -> impl Iterator<Item = &mut LabelSelector> {
+    let required = rules.required_during_scheduling_ignored_during_execution.iter_mut().flatten();
+    let preferred = rules.preferred_during_scheduling_ignored_during_execution.iter_mut().flatten();
+    let terms = required.chain(preferred.map(|weighted| &mut weighted.pod_affinity_term));
+    terms.filter_map(|term| term.label_selector.as_mut())
+}
+
+fn exclude(selector: &mut LabelSelector, label: &str, value: String) {
+    selector.match_expressions.get_or_insert_default().push(LabelSelectorRequirement {
+        key: label.into(),
+        operator: "NotIn".into(),
+        values: Some(vec![value]),
+    });
+}
+
+/// Adds the rule that the node has an architecture of the operator's image.
+pub fn on_supported_nodes(affinity: Option<NodeAffinity>) -> NodeAffinity {
+    let mut affinity = affinity.unwrap_or_default();
+    for term in required(&mut affinity) {
+        term.match_expressions.get_or_insert_default().push(NodeSelectorRequirement {
+            key: "kubernetes.io/arch".into(),
+            operator: "In".into(),
+            values: Some(ARCHITECTURES.map(str::to_owned).into()),
+        });
+    }
+    affinity
+}
+
+/// Adds the rule that the pod does not run on these nodes.
+fn on_other_nodes(mut affinity: Affinity, off: &[String]) -> Affinity {
+    if off.is_empty() {
+        return affinity;
+    }
+    let except = |node: &String| NodeSelectorRequirement {
+        key: "metadata.name".into(),
+        operator: "NotIn".into(),
+        values: Some(vec![node.clone()]),
+    };
+    for term in required(affinity.node_affinity.get_or_insert_default()) {
+        term.match_fields.get_or_insert_default().extend(off.iter().map(except));
+    }
+    affinity
+}
+
+/// The required terms. One of them is enough for a node, so a rule that always applies must be added to each.
+fn required(affinity: &mut NodeAffinity) -> &mut [NodeSelectorTerm] {
+    let required = &mut affinity.required_during_scheduling_ignored_during_execution;
+    let terms = &mut required.get_or_insert_default().node_selector_terms;
+    if terms.is_empty() {
+        terms.push(NodeSelectorTerm::default());
+    }
+    terms
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::ResourceExt;
+    use kube::core::{Selector, SelectorExt};
+    use serde_json::json;
+
+    use super::*;
+    use crate::resources::member_start::MemberStart;
+    use crate::resources::pod::member_pod;
+    use crate::spec::validate;
+
+    const SUCCESSOR: Placement<'_> = Placement { number: 5, leaving: Some(3), excluded_nodes: &[] };
+
+    fn of(pod: &serde_json::Value) -> ValidatedCluster {
+        let cluster = json!({
+            "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"},
+            "spec": {"size": 3, "pod": pod},
+        });
+        validate(&serde_json::from_value(cluster).unwrap())
+    }
+
+    /// Topology keys of the required and of the preferred anti-affinity.
+    fn apart(mut pod: serde_json::Value, anti_affinity: bool) -> [Vec<String>; 2] {
+        pod["antiAffinity"] = json!(anti_affinity);
+        let anti = Placement::default().affinity(&of(&pod)).pod_anti_affinity.unwrap();
+        let required = anti.required_during_scheduling_ignored_during_execution;
+        let preferred = anti.preferred_during_scheduling_ignored_during_execution;
+        let preferred = preferred.into_iter().flatten().map(|term| term.pod_affinity_term);
+        let key = |term: PodAffinityTerm| term.topology_key;
+        [required.into_iter().flatten().map(key).collect(), preferred.map(key).collect()]
+    }
+
+    #[test]
+    fn anti_affinity_is_required_or_preferred_and_keeps_the_users_rules() {
+        let host = || HOSTNAME_TOPOLOGY.to_owned();
+        assert_eq!(apart(json!({}), true), [vec![host()], vec![]]);
+        assert_eq!(apart(json!({}), false), [vec![], vec![host()]]);
+        let racks = json!({"affinity": {"podAntiAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]
+        }}});
+        assert_eq!(apart(racks.clone(), true), [vec!["rack".into(), host()], vec![]]);
+        assert_eq!(apart(racks, false), [vec!["rack".into()], vec![host()]]);
+    }
+
+    /// Otherwise, with a member on each of three nodes, the new member could run beside either of the other two.
+    #[test]
+    fn a_new_member_may_run_beside_the_member_that_it_replaces() {
+        let anti = SUCCESSOR.affinity(&of(&json!({}))).pod_anti_affinity.unwrap();
+        let preferred = anti.preferred_during_scheduling_ignored_during_execution.unwrap();
+        let selector = preferred[0].pod_affinity_term.label_selector.clone().unwrap();
+        assert!(selector.match_labels.is_some_and(|labels| !labels.is_empty()));
+        let one = &selector.match_expressions.unwrap()[0];
+        assert_eq!((one.key.as_str(), one.operator.as_str()), (labels::NODE, "NotIn"));
+        assert_eq!(one.values.as_deref(), Some(&["orders-0003".to_owned()][..]));
+    }
+
+    #[test]
+    fn pods_run_only_on_architectures_of_the_image_and_nodes_of_the_users_choice() {
+        let users = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {
+        "nodeSelectorTerms": [
+            {"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]}]},
+            {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]},
+        ]}}});
+        let terms = |pod: serde_json::Value| {
+            let nodes = Placement::default().affinity(&of(&pod)).node_affinity.unwrap();
+            let terms = nodes.required_during_scheduling_ignored_during_execution.unwrap();
+            serde_json::to_value(terms.node_selector_terms).unwrap()
+        };
+        let arch =
+            json!({"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64", "arm64"]});
+        assert_eq!(terms(json!({})), json!([{"matchExpressions": [arch]}]));
+        let both = terms(json!({"affinity": users}));
+        assert_eq!(both[0]["matchExpressions"][0]["key"], "disk");
+        assert_eq!(both[0]["matchExpressions"][1], arch);
+        assert_eq!(both[1]["matchFields"][0]["key"], "metadata.name");
+        assert_eq!(both[1]["matchExpressions"], json!([arch]));
+    }
+
+    #[test]
+    fn the_users_rules_separate_all_members_except_one_and_its_successor() {
+        let term = json!({"topologyKey": "zone", "labelSelector": {"matchLabels": {"etcd_cluster": "orders"}}});
+        let cluster = of(&json!({
+            "affinity": {"podAntiAffinity": {
+                "requiredDuringSchedulingIgnoredDuringExecution": [term],
+                "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": term}],
+            }},
+            "topologySpreadConstraints": [{"topologyKey": "zone", "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}],
+        }));
+        let pods = [(3, None), (4, None), (5, Some(3))].map(|(number, leaving)| {
+            let start = MemberStart::Joiner {
+                initial: vec![],
+                ask: vec![],
+                old: vec![],
+                leaving,
+                off: vec![],
+            };
+            member_pod(&cluster, number, &start, "init:1")
+        });
+        let selected = |selector: &LabelSelector| {
+            let selector = Selector::try_from(selector.clone()).unwrap();
+            pods.each_ref().map(|pod| selector.matches(pod.labels()))
+        };
+        let expected = [[true, true, false], [true, true, true], [false, true, true]];
+        for (pod, expected) in pods.iter().zip(expected) {
+            let mut rules = pod.spec.clone().unwrap().affinity.unwrap().pod_anti_affinity.unwrap();
+            let users: Vec<_> = selectors(&mut rules).take(2).map(|it| selected(it)).collect();
+            assert_eq!(users, [expected; 2], "{}", pod.name_any());
+        }
+        let spread = SUCCESSOR.spread_constraints(&cluster).remove(0);
+        assert_eq!(selected(&spread.label_selector.unwrap()), [false, true, true]);
+    }
+}
