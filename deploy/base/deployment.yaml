@@ -29,6 +29,19 @@ spec:
                   - key: kubernetes.io/arch
                     operator: In
                     values: [amd64, arm64]
+        # Not a second spread constraint, because the scheduler would ignore both on nodes without a zone.
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: etcd-operator
+      # By default, Kubernetes would leave a replica on a dead node for five minutes.
+      tolerations:
+        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 5}
+        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway

@@ -106,6 +106,10 @@ pub const CREDENTIALS_VERSION: &str = "etcd.coreos.com/credentials-version";
 /// accepts them without.
 pub const AMOUNTS_REFUSED: &str = "etcd.coreos.com/amounts-refused";
 
+/// On the Deployment of the sidecar: a `PriorityClass` that its pods do without, because Kubernetes has refused it, or
+/// because members need its quota.
+pub const PRIORITY_CLASS_REFUSED: &str = "etcd.coreos.com/priority-class-refused";
+
 /// On the `PersistentVolumeClaim` for backups: the `StorageClass` in the policy. Without one Kubernetes fills in the
 /// default class, which then looks like a requested one.
 pub const STORAGE_CLASS: &str = "etcd.coreos.com/storage-class";

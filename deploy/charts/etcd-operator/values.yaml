@@ -44,6 +44,8 @@ podMonitor:
 podAnnotations: {}
 priorityClassName: ""
 nodeSelector: {}
+# A replica also tolerates node.kubernetes.io/unreachable for 5 seconds and node.kubernetes.io/not-ready for 30, unless
+# you name that key here.
 tolerations: []
 affinity:
   nodeAffinity:
@@ -53,6 +55,14 @@ affinity:
             - key: kubernetes.io/arch
               operator: In
               values: [amd64, arm64]
+  podAntiAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: topology.kubernetes.io/zone
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: etcd-operator
 resources:
   requests:
     cpu: 50m

@@ -51,7 +51,7 @@ impl RestoreServer<'_> {
         let cluster = self.with_running_metadata();
         let deployment =
             |amounts| deployment::deployment(&cluster, &mode, &place, &triggers, image, amounts);
-        let deployment = Box::pin(at.with_accepted_amounts(&place, deployment)).await;
+        let deployment = Box::pin(at.accepted_deployment(&place, deployment)).await;
         if !self.is_applied(&deployment) {
             fault::point("before-reader");
             Box::pin(at.apply_restore_certificate()).await?;

@@ -84,7 +84,7 @@ fn leader_index(etcd: &EtcdState) -> Option<u64> {
 }
 
 /// Why and since when the scheduler finds no node for the pod.
-fn unschedulable(pod: &Pod) -> Option<Unschedulable> {
+pub fn unschedulable(pod: &Pod) -> Option<Unschedulable> {
     let conditions = pod.status.as_ref()?.conditions.as_ref()?;
     let placed = conditions.iter().find(|condition| condition.type_ == "PodScheduled")?;
     let is_refused = placed.status == "False" && placed.reason.as_deref() == Some("Unschedulable");

@@ -14,8 +14,13 @@ use crate::spec::ValidatedCluster;
 /// The user of distroless images. Any user except root works.
 const USER: i64 = 65532;
 
+const NOT_READY: &str = "node.kubernetes.io/not-ready";
+const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 /// The taints of a node that is unreachable or not ready.
-const AWAY: [&str; 2] = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
+const AWAY: [&str; 2] = [NOT_READY, UNREACHABLE];
+/// The seconds for which a sidecar stays on such a node. An unreachable kubelet cannot hear of the eviction, so a
+/// sidecar that still works goes on. One that is not ready does stop the pod, so it gets more time to recover.
+const EVICTED_AFTER: [(&str, i64); 2] = [(UNREACHABLE, 5), (NOT_READY, 30)];
 
 /// The settings that all pods of a cluster share: members, sidecar and others.
 pub fn common_spec(policy: &PodPolicy) -> PodSpec {
@@ -68,13 +73,27 @@ fn security(policy: &PodPolicy) -> PodSecurityContext {
 /// (`recovery.replaceAfter`). An operator that may not read nodes needs these deletions, since it does not learn of
 /// an unreachable node in any other way.
 fn tolerations(cluster: &ValidatedCluster) -> Vec<Toleration> {
-    let away = AWAY.into_iter().filter(|_| cluster.sees_nodes).map(|key| Toleration {
+    let away = AWAY.into_iter().filter(|_| cluster.sees_nodes).map(|key| toleration(key, None));
+    cluster.pod.tolerations.iter().cloned().chain(away).collect()
+}
+
+/// The user's tolerations, and those with which a pod leaves a dead node in seconds instead of five minutes. These
+/// come first, because Kubernetes uses the first one that matches. Only a user's toleration that names the key wins.
+pub fn with_quick_eviction(users: &[Toleration]) -> Vec<Toleration> {
+    let is_named = |key: &str| users.iter().any(|it| it.key.as_deref() == Some(key));
+    let defaults = EVICTED_AFTER.into_iter().filter(|(key, _)| !is_named(key));
+    let defaults = defaults.map(|(key, seconds)| toleration(key, Some(seconds)));
+    defaults.chain(users.iter().cloned()).collect()
+}
+
+fn toleration(key: &str, seconds: Option<i64>) -> Toleration {
+    Toleration {
         key: Some(key.into()),
         operator: Some("Exists".into()),
         effect: Some("NoExecute".into()),
-        ..Toleration::default()
-    });
-    cluster.pod.tolerations.iter().cloned().chain(away).collect()
+        toleration_seconds: seconds,
+        value: None,
+    }
 }
 
 /// The tolerations for an existing pod, with the default ones of Kubernetes changed to have no time limit. Pods of
@@ -251,5 +270,15 @@ mod tests {
             assert_ne!(template_hash(&of(&pod)), before, "{pod}");
         }
         assert_ne!(template_hash(&cluster(&bare, &json!({"snapshotCount": 500}))), before);
+    }
+
+    #[test]
+    fn only_a_toleration_that_names_the_taint_keeps_a_sidecar_on_a_dead_node() {
+        let any = Toleration { operator: Some("Exists".into()), ..Toleration::default() };
+        let named = toleration(UNREACHABLE, Some(600));
+        let not_ready = toleration(NOT_READY, Some(30));
+        let with = |users: &Toleration| with_quick_eviction(std::slice::from_ref(users));
+        assert_eq!(with(&any), [toleration(UNREACHABLE, Some(5)), not_ready.clone(), any]);
+        assert_eq!(with(&named), [not_ready, named]);
     }
 }

@@ -20,6 +20,8 @@ pub struct BackupState {
     pub volume_lost: bool,
     /// Why Kubernetes creates no pod for the sidecar, in its words.
     pub refusal: Option<String>,
+    /// Why a dead node or an unreachable volume keeps the sidecar from answering, and the way out.
+    pub stranded: Option<String>,
     /// The longest delay of a scheduled backup.
     pub spread: SignedDuration,
 }

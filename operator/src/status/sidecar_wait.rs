@@ -16,7 +16,7 @@ pub fn with_sidecar_cause(plan: Plan, observed: &Observed, backups: &BackupState
     let cause = match (&backups.wanted, &backups.error) {
         (DesiredBackup::Invalid(why), _) => Some(why.clone()),
         (_, Some(error)) if needs_user(error) => Some(error.message()),
-        _ => backups.refusal.clone(),
+        _ => backups.refusal.clone().or_else(|| backups.stranded.clone()),
     };
     let Some(cause) = cause.filter(|cause| !plan.message.contains(cause)) else { return plan };
     Plan { message: format!("{cause}; {}", plan.message), ..plan }
@@ -50,6 +50,7 @@ mod tests {
             shortage: None,
             volume_lost: false,
             refusal: None,
+            stranded: None,
             spread: jiff::SignedDuration::ZERO,
         };
         let observed =

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::resources::placement::on_supported_nodes;
+use crate::resources::pod_settings::with_quick_eviction;
 use crate::resources::program;
 
 const DEPLOYMENT: &str = include_str!("../../../deploy/base/deployment.yaml");
@@ -44,4 +45,11 @@ fn pods_of_the_operator_fit_its_image() {
         let entry_point = format!("ENTRYPOINT {}", json!(program(name)));
         assert!(CONTAINERFILE.contains(&entry_point), "{entry_point}");
     }
+}
+
+#[test]
+fn the_operator_leaves_a_dead_node_as_soon_as_a_sidecar() {
+    let deployment: Value = serde_saphyr::from_str(DEPLOYMENT).unwrap();
+    let pod = &deployment["spec"]["template"]["spec"];
+    assert_eq!(pod["tolerations"], json!(with_quick_eviction(&[])));
 }

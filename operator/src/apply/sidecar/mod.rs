@@ -8,6 +8,7 @@ pub mod client;
 mod key_tests;
 pub mod memory;
 pub mod pod;
+mod stranded;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -103,11 +104,11 @@ impl BackupContext<'_> {
                 Err(error) => (SidecarReport::default(), Err(error)),
             },
         };
-        let (mut shortage, mut volume_lost) = (None, false);
+        let (mut shortage, mut stranded, mut volume_lost) = (None, None, false);
         if let DesiredBackup::Valid(backup) = &wanted {
             let refused = self.update_backup_objects(backup, &seen).await;
-            let short = self.obstacle(backup, &seen).await;
-            let short = short.or_else(|| self.volume_shortage(backup.volume.as_ref()?, refusals));
+            stranded = self.stranded(backup, &seen).await;
+            let short = backup.volume.as_ref().and_then(|it| self.volume_shortage(it, refusals));
             let lost = self.backup_objects(backup, &seen).lost();
             volume_lost = lost.is_some();
             let all = [short, refused, lost].into_iter().flatten();
@@ -123,6 +124,7 @@ impl BackupContext<'_> {
             shortage,
             volume_lost,
             refusal,
+            stranded,
             spread,
         }
     }
@@ -208,7 +210,7 @@ impl BackupContext<'_> {
         let deployment = |amounts| {
             deployment::deployment(self.cluster, &mode, backup, &triggers, image, amounts)
         };
-        let deployment = self.with_accepted_amounts(backup, deployment).await;
+        let deployment = Box::pin(self.accepted_deployment(backup, deployment)).await;
         let service = service::service(self.cluster, &mode);
         let (client, caches, cluster) = (self.client, self.caches, self.cluster);
         apply_one(client, &caches.config_maps, cluster, map).await?;

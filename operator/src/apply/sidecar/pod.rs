@@ -1,43 +1,81 @@
-//! Why a sidecar has no pod that works, and what helps. A Deployment creates the pods, so Kubernetes reports there why
-//! it refuses them.
+//! Gives a sidecar a pod that Kubernetes accepts. A Deployment creates the pods, so Kubernetes reports there why it
+//! refuses them.
 
-use api::{annotations, labels, objects};
-use jiff::SignedDuration;
+use api::annotations::{AMOUNTS_REFUSED, PRIORITY_CLASS_REFUSED};
+use api::objects;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use planner::{NodeState, UNUSUAL_WAIT};
+use serde_json::json;
 
 use crate::apply::create_pod::is_taken;
+use crate::apply::dry_run::DryRun;
+use crate::apply::quota::is_exceeded;
 use crate::apply::sidecar::BackupContext;
-use crate::clock;
+use crate::error::Error;
 use crate::k8s::objects::Objects;
-use crate::observe::nodes::{Nodes, by_pod};
 use crate::resources::compute::{ComputeResources, LOGGING_SIDECAR, SIDECAR};
-use crate::sidecar::watch::SidecarReport;
+use crate::resources::sidecar::deployment::{priority_class, without_priority_class};
 use crate::spec::backup::ValidatedBackup;
 
 impl BackupContext<'_> {
-    /// The Deployment that `build` returns for these amounts of CPU and memory. If Kubernetes refuses pods with the
-    /// operator's amounts and accepts them without, the Deployment has none. Amounts of the policy always stay.
-    pub async fn with_accepted_amounts(
+    /// The Deployment that `build` returns for some amounts of CPU and memory. It does without the operator's amounts or
+    /// the members' `PriorityClass` if only that makes Kubernetes accept its pods. Amounts of the policy always stay.
+    pub async fn accepted_deployment(
         &self,
         backup: &ValidatedBackup,
-        build: impl Fn(Option<ComputeResources>) -> Deployment + Send,
+        build: impl Fn(Option<ComputeResources>) -> Deployment + Send + Sync,
     ) -> Deployment {
-        let is_logging = backup.policy.change_log.is_some();
-        let with_amounts = build(Some(if is_logging { LOGGING_SIDECAR } else { SIDECAR }));
-        let there = self.cached(&self.caches.deployments, &with_amounts.name_any());
-        let Some(there) = there.filter(|_| backup.policy.resources.is_none()) else {
-            return with_amounts;
+        let amounts = if backup.policy.change_log.is_some() { LOGGING_SIDECAR } else { SIDECAR };
+        let variant = |has_amounts: bool, has_class: bool| {
+            let deployment = build(has_amounts.then_some(amounts));
+            Box::new(if has_class { deployment } else { without_priority_class(deployment) })
         };
-        let is_without = there.annotations().contains_key(annotations::AMOUNTS_REFUSED);
-        let (now, other) =
-            if is_without { (build(None), with_amounts) } else { (with_amounts, build(None)) };
-        if refusal(&there).is_some() && self.is_pod_accepted(&other).await {
-            return other;
+        let existing = self.cached(&self.caches.deployments, &variant(true, true).name_any());
+        let existing = existing.as_deref();
+        let annotation = |key: &str| existing.and_then(|it| it.annotations().get(key));
+        let class = self.cluster.pod.priority_class_name.as_ref();
+        let are_amounts_ours = backup.policy.resources.is_none();
+        let has_amounts = !are_amounts_ours || annotation(AMOUNTS_REFUSED).is_none();
+        let has_class = class.is_some() && annotation(PRIORITY_CLASS_REFUSED) != class;
+
+        let present = variant(has_amounts, has_class);
+        // The Deployment would delete a working pod before it learns that the next one is refused.
+        let is_class_new = has_class && existing.and_then(priority_class) != class;
+        let is_in_doubt = is_class_new || existing.and_then(refusal).is_some();
+        if !is_in_doubt || self.is_pod_accepted(&present).await {
+            return *present;
         }
-        now
+        let alternatives = [
+            has_class.then(|| variant(has_amounts, false)),
+            are_amounts_ours.then(|| variant(!has_amounts, has_class)),
+            (has_class && are_amounts_ours).then(|| variant(!has_amounts, false)),
+        ];
+        for alternative in alternatives.into_iter().flatten() {
+            if self.is_pod_accepted(&alternative).await {
+                return *alternative;
+            }
+        }
+        *present
+    }
+
+    /// Takes the `PriorityClass` from the sidecar and the restore server if its quota keeps this member out. Such a quota
+    /// may have been sized for the members alone.
+    pub async fn leave_quota_to(&self, member: DryRun<'_>) -> Result<(), Error> {
+        let Some(class) = &self.cluster.pod.priority_class_name else { return Ok(()) };
+        let name = &self.cluster.name;
+        let names = [objects::backup_sidecar(&name.name), objects::restore_reader(&name.name)];
+        let existing = names.iter().filter_map(|name| self.cached(&self.caches.deployments, name));
+        let holders: Vec<_> = existing.filter(|it| priority_class(it) == Some(class)).collect();
+        if holders.is_empty() || !Box::pin(lacks_only_quota_of_class(member)).await {
+            return Ok(());
+        }
+        let deployments = Objects::<Deployment>::new(self.client, &name.namespace);
+        for holder in holders {
+            let change = json!({"metadata": {"annotations": {PRIORITY_CLASS_REFUSED: class}}});
+            deployments.patch(holder.as_ref(), change, "marking a Deployment").await?;
+        }
+        Ok(())
     }
 
     async fn is_pod_accepted(&self, deployment: &Deployment) -> bool {
@@ -60,48 +98,19 @@ impl BackupContext<'_> {
         refusal(&there).map(str::to_owned)
     }
 
-    /// Why a sidecar that has a pod does not answer, as far as Kubernetes knows.
-    pub async fn obstacle(&self, backup: &ValidatedBackup, seen: &SidecarReport) -> Option<String> {
-        if seen.unreachable.is_none() && seen.status.is_some() {
-            return None;
-        }
-        // A bucket can be reached from another node.
-        if backup.volume.is_some() { self.held_volume().await } else { None }
-    }
-
-    async fn held_volume(&self) -> Option<String> {
-        let (name, uid) = (&self.cluster.name.name, &self.cluster.uid);
-        let ours = labels::sidecar_selector_text(name, uid);
-        let pods = self.pods().list(&ours, "listing the sidecar's pods").await.ok()?;
-        let (nodes, now) = (Nodes::cached(self.caches), clock::now());
-        pods.iter().find_map(|pod| {
-            let node = pod.spec.as_ref()?.node_name.as_deref()?;
-            let state = match nodes.state(node) {
-                NodeState::Unknown => by_pod(pod, now),
-                known => known,
-            };
-            let NodeState::Away(since) = state else { return None };
-            Some(held_by(&pod.name_any(), node, now.duration_since(since)))
-        })
-    }
-
-    fn pods(&self) -> Objects<Pod> {
+    pub(super) fn pods(&self) -> Objects<Pod> {
         Objects::new(self.client, &self.cluster.name.namespace)
     }
 }
 
-/// How a user frees a volume that Kubernetes keeps on a node that does not answer.
-/// Source: Kubernetes documentation, "Non-graceful node shutdown handling".
-fn held_by(pod: &str, node: &str, away_for: SignedDuration) -> String {
-    let problem = format!("node {node} is unreachable and still holds the backup volume");
-    if away_for < UNUSUAL_WAIT {
-        return problem;
+async fn lacks_only_quota_of_class(member: DryRun<'_>) -> bool {
+    let start = member.joining();
+    if !member.pod(&start, &[], 1).await.is_err_and(|error| is_exceeded(&error)) {
+        return false;
     }
-    format!(
-        "{problem}; if that machine is off, release the volume \
-         with `kubectl taint nodes {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, or with `kubectl \
-         delete pod {pod} --force`, which takes a few minutes"
-    )
+    let mut without_class = Box::new(member.cluster.clone());
+    without_class.pod.priority_class_name = None;
+    DryRun { cluster: &without_class, ..member }.pod(&start, &[], 1).await.is_ok()
 }
 
 /// Why Kubernetes creates no pod for this Deployment, in its words. The name of the pod before them is left out, since it
@@ -115,15 +124,7 @@ fn refusal(deployment: &Deployment) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
-
-    #[test]
-    fn tainting_the_node_of_the_volume_is_advised_only_after_an_unusual_wait() {
-        assert!(!held_by("p", "n1", SignedDuration::from_secs(5)).contains("taint"));
-        assert!(held_by("p", "n1", UNUSUAL_WAIT).contains("kubectl taint nodes n1"));
-    }
 
     #[test]
     fn a_refusal_is_reported_without_the_name_of_the_pod() {

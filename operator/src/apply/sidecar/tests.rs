@@ -285,24 +285,23 @@ async fn a_refused_sidecar_is_reported_and_keeps_its_amounts_if_they_are_not_the
     assert!(!has_no_amounts(&table));
 }
 
-/// A bucket can be used from another node, and most volumes cannot.
+/// As after an upgrade from a release whose sidecar had no `PriorityClass`.
 #[tokio::test]
-async fn a_volume_on_a_node_that_is_down_is_reported_with_the_commands_that_free_it() {
-    let in_gcs = json!({"size": 3, "backup": {"storageType": "GCS", "gcs": {"bucket": "backups"}}});
-    for (spec, is_kept) in [(on_volume(), true), (in_gcs, false)] {
+async fn a_running_sidecar_gets_the_members_priority_class_only_if_its_quota_has_room() {
+    for has_room in [true, false] {
         let table = FakeApiServer::default();
-        apply(cluster(&spec, &[]), true, &table).await;
-        let name = "orders-backup-sidecar-x7k";
-        // Its grace period is over, and its node has not ended it.
-        let pod = json!({"metadata": {"name": name, "deletionTimestamp": "2026-11-24T03:00:09Z"},
-                         "spec": {"containers": [], "nodeName": "rack-7"}});
-        table.put(&format!("{PODS}/{name}"), pod);
-        let reported = apply(table.get(CLUSTER).unwrap(), true, &table).await.shortage;
-        let taint =
-            "kubectl taint nodes rack-7 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute";
-        let remedies = [taint, "kubectl delete pod orders-backup-sidecar-x7k --force"];
-        let has_remedies =
-            |reported: &String| remedies.iter().all(|remedy| reported.contains(remedy));
-        assert_eq!(reported.as_ref().is_some_and(has_remedies), is_kept, "{reported:?}");
+        apply(cluster(&on_volume(), &[]), true, &table).await;
+        table.judge(PODS, move |pod| {
+            let is_refused = !has_room && pod["spec"]["priorityClassName"] == "high";
+            is_refused.then_some((StatusCode::FORBIDDEN, "exceeded quota: high"))
+        });
+        let mut object = table.get(CLUSTER).unwrap();
+        object["spec"]["pod"] = json!({"priorityClassName": "high"});
+        for _ in 0..2 {
+            apply(object.clone(), true, &table).await;
+            let pod = &table.get(DEPLOYMENT).unwrap()["spec"]["template"]["spec"];
+            assert_eq!(pod["priorityClassName"] == "high", has_room);
+            assert!(!has_no_amounts(&table));
+        }
     }
 }

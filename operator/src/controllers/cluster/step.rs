@@ -5,11 +5,13 @@ use std::sync::Arc;
 use kube::runtime::reflector::ObjectRef;
 use planner::{Phase, Step};
 
+use crate::apply::dry_run::DryRun;
+use crate::apply::quota::is_exceeded;
 use crate::apply::step::StepRunner;
 use crate::apply::{end_members, leave_adopted};
 use crate::clock::now;
 use crate::controllers::context::Context;
-use crate::controllers::decision::{Decision, decide};
+use crate::controllers::decision::{Decision, backup_context, decide};
 use crate::controllers::frozen_users;
 use crate::controllers::report::StepAttempt;
 use crate::error::Error;
@@ -71,6 +73,11 @@ pub async fn take(
         }
         end_members::end_all(&decided.current).await;
     }
+    let is_refused =
+        matches!(attempt, Ok(StepOutcome::Refused(_))) || attempt.as_ref().is_err_and(is_exceeded);
+    if is_refused {
+        Box::pin(free_quota(&decided, ctx)).await;
+    }
     ctx.metrics.step(step_name(&step), outcome);
     log(key, &step, &attempt, &decided.plan.message);
     if matches!(attempt, Ok(StepOutcome::Done)) {
@@ -84,6 +91,21 @@ pub async fn take(
             Ok((decided.after_refusal(why), Ok(None)))
         }
         attempt => Ok((decided, attempt.map(Some))),
+    }
+}
+
+/// Lets the sidecar make room for a member that Kubernetes has refused. The next refusal retries after a failure.
+async fn free_quota(decided: &Decision, ctx: &Context) {
+    let Some(number) = decided.current.observed.next_number() else { return };
+    let cluster = &decided.cluster;
+    let member = DryRun { client: &ctx.client, cluster, init_image: &ctx.init_image, number };
+    if let Err(error) = backup_context(cluster, ctx).leave_quota_to(member).await {
+        let (name, error) = (&cluster.name.name, error.message());
+        tracing::warn!(
+            name,
+            error,
+            "the sidecar still uses the quota of the members' PriorityClass"
+        );
     }
 }
 

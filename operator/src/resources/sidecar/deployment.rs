@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use crate::resources::compute::ComputeResources;
 use crate::resources::placement::on_supported_nodes;
-use crate::resources::pod_settings::common_spec;
+use crate::resources::pod_settings::{common_spec, with_quick_eviction};
 use crate::resources::sidecar::mode::SidecarMode;
 use crate::resources::sidecar::{container, volumes};
 use crate::resources::{merged, metadata};
@@ -65,7 +65,7 @@ pub fn deployment(
             amounts.map_or_else(|| spec.clone(), |amounts| amounts.add_to_spec(spec.clone())),
         ),
     };
-    let made_from = hash(&serde_json::to_string(&template).unwrap_or_default());
+    let made_from = template_hash(&template);
     let refused = amounts.is_none().then(|| (annotations::AMOUNTS_REFUSED, "true".to_owned()));
     let notes = std::iter::once((annotations::TEMPLATE, made_from)).chain(refused);
     let mut meta = metadata(cluster, mode.name.clone());
@@ -85,6 +85,28 @@ pub fn deployment(
         }),
         status: None,
     }
+}
+
+fn template_hash(template: &PodTemplateSpec) -> String {
+    hash(&serde_json::to_string(template).unwrap_or_default())
+}
+
+/// The `PriorityClass` of the Deployment's pods.
+pub fn priority_class(deployment: &Deployment) -> Option<&String> {
+    deployment.spec.as_ref()?.template.spec.as_ref()?.priority_class_name.as_ref()
+}
+
+/// The same Deployment, with its `PriorityClass` moved from the pods to an annotation.
+#[must_use]
+pub fn without_priority_class(mut deployment: Deployment) -> Deployment {
+    if let Some(DeploymentSpec { template, .. }) = &mut deployment.spec
+        && let Some(class) = template.spec.as_mut().and_then(|pod| pod.priority_class_name.take())
+    {
+        let notes = deployment.metadata.annotations.get_or_insert_default();
+        notes.insert(annotations::PRIORITY_CLASS_REFUSED.to_owned(), class);
+        notes.insert(annotations::TEMPLATE.to_owned(), template_hash(template));
+    }
+    deployment
 }
 
 /// The new pod never waits until the old one is gone: a pod on a node that does not answer stays as long as that node.
@@ -118,7 +140,8 @@ fn pod(
         containers: vec![container::sidecar(mode, backup, image)],
         volumes: Some(volumes::volumes(mode, backup)),
         node_selector: selector,
-        tolerations: some(policy.tolerations.clone()),
+        tolerations: Some(with_quick_eviction(&policy.tolerations)),
+        priority_class_name: policy.priority_class_name.clone(),
         affinity: Some(affinity(policy, mode.beside.clone())),
         termination_grace_period_seconds: Some(grace_seconds(mode, backup)),
         service_account_name: account.or(common.service_account_name),
@@ -138,8 +161,4 @@ fn affinity(policy: &PodPolicy, beside: Option<PodAffinity>) -> Affinity {
         pod_affinity: beside,
         ..Affinity::default()
     }
-}
-
-fn some<T>(items: Vec<T>) -> Option<Vec<T>> {
-    (!items.is_empty()).then_some(items)
 }

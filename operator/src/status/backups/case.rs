@@ -105,11 +105,13 @@ fn obstacles(state: &BackupState, members: Members, now: Timestamp) -> Vec<Gap> 
     });
     let is_needed = members != Members::Hibernated { has_data: false };
     let silence = state.seen.unreachable.as_ref().filter(|_| is_needed).map(|it| {
+        let advice = state.stranded.as_deref().unwrap_or("check its pod");
         let message = format!(
-            "the backup sidecar has not answered since {:.0} ({}); check its pod",
+            "the backup sidecar has not answered since {:.0} ({}); {advice}",
             it.since, it.why
         );
-        gap(reason::SIDECAR_UNREACHABLE, message, now.duration_since(it.since) > SILENCE)
+        let is_reported = state.stranded.is_some() || now.duration_since(it.since) > SILENCE;
+        gap(reason::SIDECAR_UNREACHABLE, message, is_reported)
     });
     [error, refusal, silence].into_iter().flatten().collect()
 }

@@ -58,6 +58,7 @@ pub fn reported(seen: SidecarReport) -> BackupState {
         shortage: None,
         volume_lost: false,
         refusal: None,
+        stranded: None,
         spread: SignedDuration::ZERO,
     }
 }
@@ -379,4 +380,16 @@ fn the_log_is_not_behind_for_the_time_of_a_hibernation() {
     let returned = serde_json::from_value(serving_since("2026-11-24T09:59:40Z")).unwrap();
     let after = with_backups(returned, &healthy, &with(report), now());
     assert_eq!(after.conditions.last().unwrap().reason, "LogBehind");
+}
+
+#[test]
+fn a_silent_sidecar_on_a_dead_node_is_reported_without_the_usual_delay() {
+    let mut seen = state(Some(good("2026-11-24T09:59:00Z")));
+    let (_, healthy) = reconciled(&ClusterStatus::default(), &seen, now());
+    seen.seen.unreachable = Some(Unreachable { since: now(), why: "refused".into() });
+    assert_eq!(reconciled(&healthy, &seen, now()).0.status, "True");
+    seen.stranded = Some("node n3 is unreachable".into());
+    let (condition, _) = reconciled(&healthy, &seen, now());
+    assert_eq!(condition.reason, "SidecarUnreachable");
+    assert!(condition.message.contains("node n3 is unreachable"), "{}", condition.message);
 }
