@@ -25,6 +25,15 @@ spec:
             summary: "{{ $labels.namespace }}/{{ $labels.name }} lost its data, and no backup can be restored."
             description: "The operator deletes nothing. The cluster's status message lists your options."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterunrecoverable{{ end }}"
+        - alert: EtcdClusterRecovered
+          # A recovery can be over between two scrapes, so the alert follows its recorded time.
+          expr: time() - max by (namespace, name) (etcd_operator_cluster_last_recovery_timestamp_seconds) < 3600
+          labels:
+            severity: warning
+          annotations:
+            summary: "{{ $labels.namespace }}/{{ $labels.name }} lost its quorum, and was recovered within the last hour."
+            description: "Writes may be lost. `kubectl etcd -n {{ $labels.namespace }} status {{ $labels.name }}` says what was restored."
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterrecovered{{ end }}"
         - alert: EtcdClusterDegraded
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Degraded",status="True"}) == 1
           # The default of recovery.replaceAfter and ten minutes.

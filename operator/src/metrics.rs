@@ -36,6 +36,7 @@ pub struct Metrics {
     last_backup_revision: Family<ClusterLabels, Gauge<f64, AtomicU64>>,
     backup_deadline: Family<ClusterLabels, Gauge<f64, AtomicU64>>,
     last_restore: Family<ClusterLabels, Gauge<f64, AtomicU64>>,
+    last_recovery: Family<ClusterLabels, Gauge<f64, AtomicU64>>,
     backups: Family<ClusterLabels, Gauge>,
     conditions: Family<ConditionLabels, Gauge>,
     /// The series that exist for each cluster's conditions.
@@ -190,6 +191,7 @@ impl Metrics {
             last_backup_revision: Family::default(),
             backup_deadline: Family::default(),
             last_restore: Family::default(),
+            last_recovery: Family::default(),
             backups: Family::default(),
             conditions: Family::default(),
             reported: Arc::default(),
@@ -250,6 +252,9 @@ impl Metrics {
         let help = "When the data was last restored from a backup, as Unix time";
         let name = "cluster_last_restore_timestamp";
         registry.register_with_unit(name, help, seconds(), self.last_restore.clone());
+        let help = "When the last recovery from a lost quorum finished, as Unix time";
+        let name = "cluster_last_recovery_timestamp";
+        registry.register_with_unit(name, help, seconds(), self.last_recovery.clone());
     }
 
     /// Records the duration of one reconcile.
@@ -280,13 +285,14 @@ impl Metrics {
         self.healthy_members.get_or_create(&labels).set(count(healthy));
     }
 
-    /// Records the highest revision that members of one cluster report, and when its data was restored.
+    /// Records the highest revision that members of one cluster report, and when it was restored and recovered.
     pub fn data(
         &self,
         namespace: &str,
         name: &str,
         revision: Option<i64>,
         restored: Option<Timestamp>,
+        recovered: Option<Timestamp>,
     ) {
         let labels = ClusterLabels { namespace: namespace.into(), name: name.into() };
         if let Some(revision) = revision {
@@ -294,6 +300,9 @@ impl Metrics {
         }
         if let Some(restored) = restored {
             self.last_restore.get_or_create(&labels).set(unix_seconds(restored));
+        }
+        if let Some(recovered) = recovered {
+            self.last_recovery.get_or_create(&labels).set(unix_seconds(recovered));
         }
     }
 
@@ -362,6 +371,7 @@ impl Metrics {
         self.healthy_members.remove(&cluster);
         self.revision.remove(&cluster);
         self.last_restore.remove(&cluster);
+        self.last_recovery.remove(&cluster);
         self.backups(namespace, name, None, None);
         self.conditions(namespace, name, &[]);
         self.drills.set(namespace, name, &[]);

@@ -9,10 +9,11 @@ mod text;
 use anyhow::Result;
 use api::cluster::Cluster;
 use api::condition::{self, reason};
-use api::current::{ClusterStatus, DroppedChanges};
+use api::current::{ClusterStatus, DroppedChanges, LostChanges};
 use api::v1beta1::{BackupServiceStatus, Health, MemberStatus, Phase};
 use console::style;
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
 use crate::args::{Format, StatusArgs};
@@ -195,9 +196,22 @@ fn restorable(service: &BackupServiceStatus, end: &str, now: Timestamp) -> Strin
     text::range(since.0, &until, log.holes.iter().map(|hole| (hole.from.0, hole.to.0)), now)
 }
 
-/// A recovery that has dropped stored changes needs attention for a day.
+/// A recovery that has lost changes needs attention for a day.
+fn within_a_day(time: Option<&Time>, now: Timestamp) -> Option<Timestamp> {
+    time.map(|time| time.0).filter(|time| now.duration_since(*time).as_hours() < 24)
+}
+
+fn lost_changes(lost: &LostChanges, now: Timestamp) -> Option<String> {
+    let time = within_a_day(lost.time.as_ref(), now)?;
+    Some(format!(
+        "the recovery at {time} lost the changes after revision {}, up to at least {}; check what your applications \
+         have lost",
+        lost.restored, lost.seen
+    ))
+}
+
 fn dropped_changes(dropped: &DroppedChanges, now: Timestamp) -> Option<String> {
-    let time = dropped.time.as_ref().filter(|time| now.duration_since(time.0).as_hours() < 24)?.0;
+    let time = within_a_day(dropped.time.as_ref(), now)?;
     let stored = dropped
         .stored
         .map(|it| format!(", and at least revision {it} was stored"))
@@ -224,6 +238,7 @@ fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
     }
     let records = status.records();
     all.extend(records.dropped_changes.as_ref().and_then(|it| dropped_changes(it, now)));
+    all.extend(records.lost_changes.as_ref().and_then(|it| lost_changes(it, now)));
     let mut said: Vec<&str> = Vec::new();
     for it in &status.conditions {
         let is_bad = match it.status.as_str() {

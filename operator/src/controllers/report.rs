@@ -50,7 +50,9 @@ pub async fn report(
     let is_refused = creates && attempt.as_ref().is_err_and(is_unacceptable);
     count(current, ctx);
     let before = current.cluster.status.clone().unwrap_or_default();
-    let after = status::status(cluster, current, plan, is_refused, now());
+    let mut after = status::status(cluster, current, plan, is_refused, now());
+    let answers = current.etcd.statuses().map(|member| (member.cluster_id, member.revision));
+    after.records_mut().seen_revision = history.highest_seen.update(&before, answers, now());
     let after = with_backups(after, &before, backups, now());
     let after = with_ready(after, &before, current.cluster.spec.size, now());
     let after = with_drills(after, &before, drills, now());
@@ -63,7 +65,8 @@ pub async fn report(
     let service = after.backup_service_status.as_ref();
     ctx.metrics.backups(namespace, name, service, backups::deadline(backups, service));
     let restored = after.last_restore.as_ref().map(|last| last.time.0);
-    ctx.metrics.data(namespace, name, revision(current), restored);
+    let recovered = after.records().last_recovery.map(|time| time.0);
+    ctx.metrics.data(namespace, name, revision(current), restored, recovered);
     ctx.metrics.conditions(namespace, name, &after.conditions);
     let done = attempt.as_ref().ok().and_then(Option::as_ref);
     let mut new_events =

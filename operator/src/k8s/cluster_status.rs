@@ -30,8 +30,8 @@ pub async fn write(
     }
 }
 
-/// Whether `after` is worth a write. The stored revision grows with every write of a client, so it only goes along with
-/// other changes. So do all records if the CRD drops them, or each reconcile would write them again.
+/// Whether `after` is worth a write. The stored and the seen revision grow with every write of a client, so they only go
+/// along with other changes. So do records that an earlier CRD drops, or each reconcile would write them again.
 pub fn has_changed(before: &ClusterStatus, after: &ClusterStatus, drops_records: bool) -> bool {
     let stored = before.records.as_ref().and_then(|records| records.stored_revision);
     let essence = |status: &ClusterStatus| {
@@ -40,6 +40,7 @@ pub fn has_changed(before: &ClusterStatus, after: &ClusterStatus, drops_records:
         if stored.is_some() {
             records.stored_revision = records.stored_revision.min(stored);
         }
+        (records.seen_revision, records.reads_nodes) = (None, None);
         status.records.take_if(|_| drops_records);
         status
     };
@@ -79,6 +80,8 @@ mod tests {
             (json!({}), stored(1), false, true),
             (json!({}), stored(1), true, false),
             (json!({}), json!({"served": true}), true, true),
+            (json!({}), json!({"records": {"seenRevision": {"revision": 9}}}), false, false),
+            (json!({}), json!({"records": {"readsNodes": true}}), false, false),
             (stored(1), stored(2), false, false),
             (stored(2), stored(1), false, true),
         ] {

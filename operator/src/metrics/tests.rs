@@ -79,7 +79,13 @@ fn a_cluster_of_another_operator_has_no_series() {
     metrics.clusters(std::iter::once(there));
     metrics.members("shop", "orders", 3, 2);
     metrics.backups("shop", "orders", Some(&BackupServiceStatus::default()), None);
-    metrics.data("shop", "orders", Some(7), Some(Timestamp::UNIX_EPOCH));
+    metrics.data(
+        "shop",
+        "orders",
+        Some(7),
+        Some(Timestamp::UNIX_EPOCH),
+        Some(Timestamp::UNIX_EPOCH),
+    );
     assert!(text(&registry).contains(r#"cluster_revision{namespace="shop",name="orders"} 7"#));
     metrics.forget("shop", "orders");
     assert!(!text(&registry).contains("orders"), "{}", text(&registry));

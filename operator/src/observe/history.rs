@@ -20,6 +20,7 @@ use crate::observe::raft_snapshots::RaftSnapshots;
 use crate::observe::refused_pods::RefusedPods;
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::refused_writes::RefusedWrites;
+use crate::observe::seen_revision::HighestSeen;
 use crate::observe::shared_nodes::VolumeNodes;
 use crate::observe::short_reads::ShortReads;
 use crate::observe::start::StartCheck;
@@ -73,6 +74,8 @@ pub struct History {
     pub known_user: KnownUser,
     /// When the CRD last dropped `status.records.modes`.
     pub modes_dropped: Option<Timestamp>,
+    /// The highest revision that a member has reported.
+    pub highest_seen: HighestSeen,
     /// Since when writes fail.
     pub refused_writes: RefusedWrites,
     /// The kind and the name of another owner's object that the last report has named.

@@ -52,6 +52,7 @@ pub mod replaced_stateful_set;
 pub mod restore_kind;
 pub mod revisions;
 pub mod scheduling;
+pub mod seen_revision;
 pub mod shared_nodes;
 pub mod short_names;
 pub mod short_reads;

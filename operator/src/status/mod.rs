@@ -9,6 +9,7 @@ pub mod drills;
 pub mod ending_quorum;
 pub mod events;
 pub mod later_data;
+pub mod loss;
 pub mod maintenance_events;
 pub mod members;
 pub mod outcome;
@@ -56,6 +57,7 @@ pub fn status(
     let records = after.records_mut();
     records.future_target = spec::restore::future_target(&current.cluster, now);
     records.credentials = credentials::observed(records.credentials.take(), current, now);
+    records.reads_nodes = Some(cluster.sees_nodes);
     after.phase = Some(phase(plan.phase));
     after.message = Some(with_frozen_source(message, before.adoption.as_ref()));
     after.observed_generation = current.cluster.metadata.generation;

@@ -14,7 +14,7 @@ pub(crate) mod status;
 pub use crate::compat::cluster::Cluster;
 pub use modes::{MemberModes, TlsMode};
 pub use records::{
-    BackupFailure, CredentialsRecord, DroppedChanges, LaterRecord, Records, RestoredInPlace,
-    StartRecord,
+    BackupFailure, CredentialsRecord, DroppedChanges, LaterRecord, LostChanges, Records,
+    RestoredInPlace, SeenRevision, StartRecord,
 };
 pub use status::ClusterStatus;

@@ -49,6 +49,50 @@ pub struct Records {
     /// only while this is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub modes: Option<MemberModes>,
+    /// The highest revision that a member has reported since the last restore. It is updated whenever the status changes
+    /// for another reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seen_revision: Option<SeenRevision>,
+    /// The last recovery that ended below seenRevision although the cluster has a change log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost_changes: Option<LostChanges>,
+    /// When the last recovery from a lost quorum finished. Restores that you request do not count.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_recovery: Option<Time>,
+    /// Whether the operator may read nodes. If it may not, a recovery needs your approval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reads_nodes: Option<bool>,
+}
+
+/// A revision that a member has reported.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct SeenRevision {
+    /// The revision.
+    pub revision: i64,
+    /// When it was first reported.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+}
+
+/// A recovery that could not restore all changes that etcd had.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct LostChanges {
+    /// When the recovery finished.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+    /// The last revision that was restored.
+    pub restored: i64,
+    /// The highest revision that a member had reported. Later changes may be lost too.
+    pub seen: i64,
+    /// When that revision was reported.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seen_time: Option<Time>,
 }
 
 /// Backups that have failed in a row.

@@ -128,16 +128,18 @@ Rebuild      etcd-backup-sidecar export --store s3://far --namespace shop --clus
 }
 
 #[test]
-fn a_recovery_that_dropped_changes_needs_attention_for_a_day() {
+fn a_recovery_that_dropped_or_lost_changes_needs_attention_for_a_day() {
     for (hours, expected) in [(23, true), (24, false)] {
         let time = now() - jiff::SignedDuration::from_hours(hours);
-        let records = json!({"droppedChanges": {"time": time, "restored": 2, "stored": 27}});
+        let records = json!({
+            "droppedChanges": {"time": time, "restored": 2, "stored": 27},
+            "lostChanges": {"time": time, "restored": 2, "seen": 40},
+        });
         let mut cluster = cluster(&json!([]));
         cluster.status.as_mut().unwrap().records = serde_json::from_value(records).unwrap();
-        assert_eq!(
-            attention(&cluster, now()).concat().contains("revision 27 was stored"),
-            expected
-        );
+        for words in ["revision 27 was stored", "after revision 2, up to at least 40"] {
+            assert_eq!(attention(&cluster, now()).concat().contains(words), expected);
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Steps of a restore. Each decision is recorded before it is carried out.
 
-use api::current::{ClusterStatus, DroppedChanges, RestoredInPlace};
+use api::current::{ClusterStatus, Records, RestoredInPlace};
 use api::restore::{REVISION_JUMP, RestoreReport};
 use api::v1beta1::{
     FrozenSource, Health, LastRestoreStatus, MemberStatus, Phase, RestoreCause, RestoreStatus, Role,
@@ -22,6 +22,7 @@ use crate::record::restore;
 use crate::resources::member_start::{MemberStart, RestoreOrigin};
 use crate::sidecar::pins;
 use crate::spec;
+use crate::status::loss::Loss;
 use crate::status::members;
 use crate::status::outcome::StepOutcome;
 
@@ -124,6 +125,8 @@ impl StepRunner<'_> {
         restored.remarks.extend(self.frozen_for());
         let kind = RestoreKind::of(self.current);
         let requested = spec::restore::requested(&self.current.cluster);
+        let policy = self.current.cluster.spec.backup.as_ref();
+        let has_change_log = policy.is_some_and(|policy| policy.change_log.is_some());
         let name = self.cluster.name.member(number);
         let pod = self.current.pods.get(&number);
         let runs = pod.and_then(|pod| pod.annotations().get(annotations::ETCD_VERSION).cloned());
@@ -134,7 +137,7 @@ impl StepRunner<'_> {
             status.cluster_id = Some(etcd::ClusterId(cluster_id).to_string());
             status.member_statuses = vec![alone(name, node)];
             status.adoption = None;
-            conclude(status, &restored, kind, requested);
+            conclude(status, &restored, kind, requested, has_change_log);
         })
         .await?;
         // From the status on, a deletion of this Cluster does not let the copied etcd accept writes again.
@@ -184,6 +187,7 @@ fn conclude(
     restored: &RestoreReport,
     kind: RestoreKind<'_>,
     requested: String,
+    has_change_log: bool,
 ) {
     status.hibernation = None;
     in_place::finish(status);
@@ -208,11 +212,12 @@ fn conclude(
         ),
     };
     let skipped: Vec<String> = refused.into_iter().filter(|id| *id != backup.id).collect();
-    let mut parts = match kind {
-        // The user has asked for the past.
-        RestoreKind::Requested | RestoreKind::Copy | RestoreKind::InPlace(_) => Vec::new(),
-        _ => losses(status.records().stored_revision, last, restored, &skipped),
-    };
+    let time = Time(restore::whole_seconds(clock::now()));
+    let loss = Loss::of(status, kind, last, restored, &skipped);
+    let mut parts = loss.as_ref().map(Loss::sentences).unwrap_or_default();
+    if let Some(loss) = loss {
+        loss.record(status.records_mut(), has_change_log, &time);
+    }
     let remarks = restored.remarks.iter().filter(|remark| !parts.contains(remark));
     let details: String = remarks.flat_map(|it| ["; ", it]).collect();
     let message = match kind {
@@ -228,8 +233,7 @@ fn conclude(
         }
     };
     parts.push(message + &details);
-    reset_records(status, kind, restored, last, what + &details);
-    let time = Time(restore::whole_seconds(clock::now()));
+    reset_records(status.records_mut(), kind, what + &details, &time);
     let (message, backed_up) = (Some(parts.join("; ")), false);
     // A restore from the same backup goes exactly as far.
     let up_to = Some(last);
@@ -242,50 +246,23 @@ fn conclude(
         Some(LastRestoreStatus { cause, backup, revision, up_to, time, message, backed_up, asked });
 }
 
-/// What a restore up to the revision `last` has lost. These open its message, whose end few people read.
-fn losses(
-    stored: Option<i64>,
-    last: i64,
-    restored: &RestoreReport,
-    skipped: &[String],
-) -> Vec<String> {
-    let dropped = stored.filter(|stored| *stored > last);
-    let dropped = dropped
-        .map(|stored| format!("lost the changes after revision {last}, up to at least {stored}"));
-    let skipped =
-        (!skipped.is_empty()).then(|| format!("skipped as damaged: {}", skipped.join(", ")));
-    [dropped, restored.log_refused.clone(), skipped].into_iter().flatten().collect()
-}
-
-/// A new history begins after the revision `last`. Records what it lacks, unless the user has asked for the past.
-fn reset_records(
-    status: &mut ClusterStatus,
-    kind: RestoreKind<'_>,
-    restored: &RestoreReport,
-    last: i64,
-    description: String,
-) {
-    let records = status.records_mut();
-    let stored = records.stored_revision.take().filter(|stored| *stored > last);
+/// Forgets what belonged to the replaced history, and records how the new one began.
+fn reset_records(records: &mut Records, kind: RestoreKind<'_>, description: String, time: &Time) {
+    (records.stored_revision, records.seen_revision) = (None, None);
     (records.credentials, records.restored_in_place) = (None, None);
     match kind {
-        RestoreKind::Requested | RestoreKind::Copy => {}
         RestoreKind::InPlace(row) => {
             let mut result = RestoredInPlace::default();
             (result.name, result.description) = (row.name.clone(), description);
             records.restored_in_place = Some(result);
         }
-        RestoreKind::Recovery
-        | RestoreKind::Repeat(_)
-        | RestoreKind::Waking
-        | RestoreKind::GivenUp(_) => {
-            if stored.is_some() || restored.log_refused.is_some() {
-                let mut dropped = DroppedChanges::default();
-                dropped.time = Some(Time(restore::whole_seconds(clock::now())));
-                (dropped.restored, dropped.stored) = (last, stored);
-                records.dropped_changes = Some(dropped);
-            }
+        RestoreKind::Recovery | RestoreKind::Repeat(_) => {
+            records.last_recovery = Some(time.clone())
         }
+        RestoreKind::Requested
+        | RestoreKind::Copy
+        | RestoreKind::Waking
+        | RestoreKind::GivenUp(_) => {}
     }
 }
 
@@ -363,7 +340,7 @@ mod tests {
             let mut status = restoring(Some(1_000));
             status.records_mut().stored_revision = stored;
             let report = RestoreReport { log_refused, ..RestoreReport::default() };
-            conclude(&mut status, &report, kind, String::new());
+            conclude(&mut status, &report, kind, String::new(), true);
             let dropped = status.records().dropped_changes.map(|it| (it.restored, it.stored));
             assert_eq!(dropped, is_dropped.then_some((42, stored)), "{kind:?} {report:?}");
             assert_eq!(status.records().stored_revision, None);
@@ -379,6 +356,7 @@ mod tests {
             &RestoreReport { remarks, ..RestoreReport::default() },
             RestoreKind::Recovery,
             String::new(),
+            true,
         );
         assert_eq!(status.restore, None);
         assert_eq!(status.highest_revision, Some(1_042));
@@ -394,7 +372,7 @@ mod tests {
     fn revisions_that_were_kept_do_not_lower_what_is_known() {
         let mut status = restoring(None);
         let logged = RestoreReport { revision: Some(45), ..RestoreReport::default() };
-        conclude(&mut status, &logged, RestoreKind::Recovery, String::new());
+        conclude(&mut status, &logged, RestoreKind::Recovery, String::new(), true);
         assert_eq!(status.highest_revision, Some(50));
         let last = status.last_restore.unwrap();
         assert_eq!(last.revision, 45);
@@ -411,11 +389,52 @@ mod tests {
             log_refused: Some(gap),
             ..RestoreReport::default()
         };
-        conclude(&mut status, &report, RestoreKind::Recovery, String::new());
+        conclude(&mut status, &report, RestoreKind::Recovery, String::new(), true);
         assert_eq!(
             status.last_restore.unwrap().message.unwrap(),
             "lost the changes after revision 45, up to at least 67; a piece is missing; skipped as damaged: a; restored, \
              because a majority of members lost their data: revision 45, from backup b and from the change log"
         );
+    }
+
+    fn see(status: &mut ClusterStatus, revision: i64) {
+        let seen = serde_json::json!({"revision": revision, "time": "2026-11-24T03:12:40Z"});
+        status.records_mut().seen_revision = serde_json::from_value(seen).unwrap();
+    }
+
+    #[test]
+    fn a_recovery_reports_what_etcd_had_and_no_store_got() {
+        let loss = "lost the changes after revision 42, up to at least 4310, which etcd had at 2026-11-24T03:12:40Z; ";
+        for (kind, seen, has_log, is_said, is_recorded) in [
+            (RestoreKind::Recovery, 4310, true, true, true),
+            (RestoreKind::Recovery, 4310, false, true, false),
+            (RestoreKind::Recovery, 42, true, false, false),
+            (RestoreKind::Waking, 42, true, false, false),
+            (RestoreKind::Requested, 4310, true, false, false),
+        ] {
+            let mut status = restoring(Some(1_000));
+            see(&mut status, seen);
+            conclude(&mut status, &RestoreReport::default(), kind, String::new(), has_log);
+            let records = status.records();
+            let message = status.last_restore.unwrap().message.unwrap();
+            assert_eq!(message.starts_with(loss), is_said, "{message}");
+            assert_eq!(message.contains("lost the changes"), is_said, "{message}");
+            let lost = records.lost_changes.map(|it| (it.restored, it.seen));
+            assert_eq!(lost, is_recorded.then_some((42, 4310)));
+            assert_eq!((records.dropped_changes, records.seen_revision), (None, None));
+            assert_eq!(records.last_recovery.is_some(), kind == RestoreKind::Recovery);
+        }
+    }
+
+    #[test]
+    fn the_revisions_that_an_earlier_restore_has_skipped_are_no_loss() {
+        for (seen, is_lost) in [(1_042, false), (1_043, true)] {
+            let (mut status, report) = (restoring(Some(1_000)), RestoreReport::default());
+            conclude(&mut status, &report, RestoreKind::Recovery, String::new(), true);
+            see(&mut status, seen);
+            status.restore = restoring(Some(2_000)).restore;
+            conclude(&mut status, &report, RestoreKind::Recovery, String::new(), true);
+            assert_eq!(status.records().lost_changes.is_some(), is_lost);
+        }
     }
 }
