@@ -102,6 +102,11 @@ impl Kubernetes {
         Ok(Api::namespaced(self.connection.client().await?, &self.namespace))
     }
 
+    /// Like [`Self::api`], for objects of all namespaces or of none.
+    pub async fn api_of_all<K: Resource<DynamicType = ()>>(&self) -> Result<Api<K>> {
+        Ok(Api::all(self.connection.client().await?))
+    }
+
     /// Opens a WebSocket to a subresource of a pod, such as `exec`.
     pub async fn stream(
         &self,

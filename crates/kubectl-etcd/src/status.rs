@@ -1,6 +1,9 @@
-//! `status`: the state of a cluster on one screen. It needs only the Cluster object.
+//! `status`: the state of a cluster on one screen. It needs only the right to read the Cluster.
 
 mod external;
+mod freshness;
+mod outlook;
+mod placement;
 mod rebuild;
 #[cfg(test)]
 mod tests;
@@ -16,6 +19,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
+use self::freshness::overdue;
+use self::outlook::Answer;
+use self::placement::Placement;
 use crate::args::{Format, StatusArgs};
 use crate::kubernetes::Kubernetes;
 use crate::output::{self, plain, span};
@@ -49,7 +55,9 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()
         Target::Cluster(mut cluster) => {
             cluster.metadata.managed_fields = None;
             let now = output::now();
-            print(&cluster, args.output, now)?;
+            let placement = Box::pin(Placement::read(kubernetes, &cluster)).await;
+            let answers = outlook::answers(&cluster, &placement, &kubernetes.kubectl(), now);
+            print(&cluster, &answers, args.output, now)?;
             !attention(&cluster, now).is_empty()
         }
         Target::External(installation) => {
@@ -59,17 +67,23 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()
     if args.strict && needs_attention { Err(Exited(1).into()) } else { Ok(()) }
 }
 
-fn print(cluster: &Cluster, format: Option<Format>, now: Timestamp) -> Result<()> {
-    let Some(format) = format else { return output::line(&screen(cluster, now)) };
+fn print(
+    cluster: &Cluster,
+    answers: &[Answer],
+    format: Option<Format>,
+    now: Timestamp,
+) -> Result<()> {
+    let Some(format) = format else { return output::line(&screen(cluster, answers, now)) };
     let mut object = serde_json::to_value(cluster)?;
     if let Some(fields) = object.as_object_mut() {
         fields.insert("attention".into(), attention(cluster, now).into());
+        fields.insert("ifYouLose".into(), serde_json::to_value(answers)?);
         fields.extend(rebuild::command(cluster).map(|command| ("rebuild".into(), command.into())));
     }
     output::object(format, &object)
 }
 
-fn screen(cluster: &Cluster, now: Timestamp) -> String {
+fn screen(cluster: &Cluster, answers: &[Answer], now: Timestamp) -> String {
     let status = cluster.status.clone().unwrap_or_default();
     let phase = style(status.phase.map_or("Unknown", Phase::as_str)).bold();
     let phase = if status.phase == Some(Phase::Running) { phase.green() } else { phase.yellow() };
@@ -89,7 +103,9 @@ fn screen(cluster: &Cluster, now: Timestamp) -> String {
         lines.extend(table(&status.member_statuses));
         lines.push(String::new());
     }
-    lines.extend(text::summary(&facts(cluster, &status, now), &attention(cluster, now)));
+    lines.extend(text::facts(&facts(cluster, &status, now)));
+    lines.extend(text::facts(&outlook::table(answers)));
+    lines.extend(text::verdict(&attention(cluster, now)));
     lines.join("\n")
 }
 
@@ -267,15 +283,7 @@ fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
     } else if status.conditions.iter().all(|it| it.type_ != condition::BACKUP_HEALTHY) {
         all.push("the operator has not reported on the backups yet".to_owned());
     }
-    // The status is only as current as the operator.
-    let next = status
-        .backup_service_status
-        .as_ref()
-        .filter(|it| !it.suspended)
-        .and_then(|it| it.next.as_ref());
-    if let Some(late) =
-        next.map(|next| now.duration_since(next.0)).filter(|late| late.as_mins() >= 15)
-    {
+    if let Some(late) = overdue(&status, now) {
         all.push(format!(
             "the next backup was due {} ago; check that the operator is running",
             span(late)

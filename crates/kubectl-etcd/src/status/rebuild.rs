@@ -24,7 +24,7 @@ pub(super) fn facts(cluster: &Cluster) -> Vec<Fact> {
         let advice = if has_later_data(cluster) {
             "not shown while LaterData is True; keep the line that you noted for the earlier cluster"
         } else {
-            "needs backups outside this Kubernetes; set spec.backup.copy"
+            "needs backups outside this Kubernetes; store them in a bucket"
         };
         return vec![("Encryption", format!("key {id}; {secrets}")), ("Rebuild", advice.into())];
     };
@@ -45,7 +45,7 @@ pub(super) fn command(cluster: &Cluster) -> Option<String> {
 }
 
 /// This cluster's command must not replace the noted one, which may have the only trusted ID of the earlier key.
-fn has_later_data(cluster: &Cluster) -> bool {
+pub(super) fn has_later_data(cluster: &Cluster) -> bool {
     let mut conditions = cluster.status.iter().flat_map(|it| &it.conditions);
     conditions.any(|it| it.type_ == LATER_DATA && it.status == status::TRUE)
 }

@@ -30,6 +30,11 @@ fn cluster(conditions: &Value) -> Cluster {
     .unwrap()
 }
 
+fn screen(cluster: &Cluster, now: Timestamp) -> String {
+    let placement = Placement { zones: Err("forbidden".into()), first_bucket: None, copy: None };
+    super::screen(cluster, &outlook::answers(cluster, &placement, "kubectl", now), now)
+}
+
 fn now() -> Timestamp {
     "2026-11-24T03:00:00Z".parse().unwrap()
 }
@@ -53,6 +58,16 @@ kv-0001   Follower   Healthy   3.6.16    2.00 MiB   1.00 MiB   n1
 Backups      4 stored (1.2 MB); the newest 10m ago at revision 812; the next in 20m
 Restorable   any moment from 2026-11-23T03:00:00Z (24h0m ago) to now
 Last drill   Proven 3h0m ago from the first store: 12 keys
+
+If you lose  You get
+a member     DOWNTIME: a cluster of 2 cannot spare a member
+a node       DOWNTIME: every member is on n1; if their data is lost too, see \"all members\"
+             - if the backup volume is there, its backups can be lost too
+a zone       DOWNTIME: a cluster of 2 cannot spare a member
+all members  a recovery that loses about 2 s
+             - if their nodes are dead, you must confirm that first
+             - if the operator may not read nodes, you must approve it
+Kubernetes   NOTHING BACK: backups go only to a volume; add a bucket
 
 Nothing needs attention.";
     console::set_colors_enabled(false);

@@ -27,17 +27,25 @@ pub(super) fn refutes_range(reason: &str) -> bool {
 /// A name and a value.
 pub(super) type Fact = (&'static str, String);
 
-/// The last lines of the screen.
-pub(super) fn summary(facts: &[Fact], attention: &[String]) -> Vec<String> {
-    let mut lines: Vec<_> =
-        facts.iter().map(|(name, fact)| format!("{name:<13}{}", plain(fact))).collect();
-    lines.push(String::new());
-    lines.push(match attention.len() {
+/// The last lines of an installation's screen.
+pub(super) fn summary(rows: &[Fact], attention: &[String]) -> Vec<String> {
+    [facts(rows), verdict(attention)].concat()
+}
+
+/// Two columns, and an empty line.
+pub(super) fn facts(rows: &[Fact]) -> Vec<String> {
+    let lines = rows.iter().map(|(name, fact)| format!("{name:<13}{}", plain(fact)));
+    lines.chain([String::new()]).collect()
+}
+
+/// What needs attention.
+pub(super) fn verdict(attention: &[String]) -> Vec<String> {
+    let heading = match attention.len() {
         0 => style("Nothing needs attention.").green().to_string(),
         _ => style("Needs attention:").red().bold().to_string(),
-    });
-    lines.extend(attention.iter().map(|problem| format!("- {}", plain(problem))));
-    lines
+    };
+    let problems = attention.iter().map(|problem| format!("- {}", plain(problem)));
+    std::iter::once(heading).chain(problems).collect()
 }
 
 /// The age of the newest backup, from its time in RFC 3339.

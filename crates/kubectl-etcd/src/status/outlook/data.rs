@@ -1,0 +1,220 @@
+//! What the backups bring back once no member is left.
+
+use api::cluster::{Cluster, ClusterSpec, IfNoBackup, PlainClients};
+use api::condition::{BACKUP_HEALTHY, RESTORE_PROVEN, reason, status};
+use api::current::ClusterStatus;
+use api::objects;
+use api::v1beta1::{BackupPolicy, QuorumLossPolicy};
+use jiff::Timestamp;
+use kube::ResourceExt;
+
+use super::answer::{Forecast, Outcome, listed};
+use crate::status::freshness::overdue;
+use crate::status::placement::{Placement, Site};
+use crate::status::rebuild::has_later_data;
+use crate::status::text;
+
+/// The default of `changeLog.maxLoss`.
+const MAX_LOSS_SECONDS: f64 = 2.0;
+/// The time between two rounds of copying.
+const COPY_SECONDS: f64 = 30.0;
+
+pub(super) struct Backups<'a> {
+    pub cluster: &'a Cluster,
+    pub status: &'a ClusterStatus,
+    pub now: Timestamp,
+}
+
+impl Backups<'_> {
+    pub fn without_members(&self) -> Forecast {
+        let spec = &self.cluster.spec;
+        let Some(policy) = &spec.backup else { return no_backups() };
+        if let Some(why) = self.missing_evidence() {
+            return Forecast::new(Outcome::Unproven, why);
+        }
+        let reads_nodes = self.status.records().reads_nodes;
+        let is_manual = spec.recovery.quorum_loss == QuorumLossPolicy::Manual;
+        let needs_approval = is_manual || reads_nodes == Some(false);
+        let steps = applicable([
+            (spec.storage.is_some(), "declared their volumes lost"),
+            (spec.paused, "unset spec.paused"),
+            (needs_approval, "approved it"),
+        ]);
+        let mut message = format!("a recovery that loses {}", self.lost_writes(policy, 0.0));
+        if !steps.is_empty() {
+            message = format!("{message}, once you have {}", listed(&steps));
+        }
+        let notes = applicable([
+            (spec.storage.is_none(), "if their nodes are dead, you must confirm that first"),
+            (
+                reads_nodes.is_none() && !is_manual,
+                "if the operator may not read nodes, you must approve it",
+            ),
+        ]);
+        Forecast {
+            needs_user: !steps.is_empty() || reads_nodes.is_none(),
+            notes: notes.into_iter().map(str::to_owned).collect(),
+            ..Forecast::new(Outcome::Recovery, &message)
+        }
+    }
+
+    pub fn without_kubernetes(&self, placement: &Placement) -> Forecast {
+        let Some(policy) = &self.cluster.spec.backup else { return no_backups() };
+        let sites = [placement.first_bucket, placement.copy];
+        let mut forecast = if sites.contains(&Some(Site::Outside)) {
+            self.rebuild(policy, placement)
+        } else if sites.contains(&Some(Site::Unknown)) {
+            Forecast::new(
+                Outcome::Unknown,
+                "cannot tell whether the bucket is outside this Kubernetes",
+            )
+        } else if sites.contains(&Some(Site::Inside)) {
+            Forecast::new(
+                Outcome::NothingBack,
+                "the bucket is behind a Service of this Kubernetes; add one outside",
+            )
+        } else {
+            Forecast::new(Outcome::NothingBack, "backups go only to a volume; add a bucket")
+        };
+        forecast.notes.extend(unsaved_secrets(self.cluster, policy));
+        forecast
+            .notes
+            .extend(forgotten_settings(&self.cluster.spec).into_iter().map(str::to_owned));
+        forecast
+    }
+
+    /// At least one bucket is outside this Kubernetes.
+    fn rebuild(&self, policy: &BackupPolicy, placement: &Placement) -> Forecast {
+        let needs_copy = placement.first_bucket != Some(Site::Outside);
+        let copy = self.status.backup_service_status.as_ref().and_then(|it| it.copy.as_ref());
+        let is_copied = copy.is_some_and(|copy| copy.backups > 0 && copy.behind_since.is_none());
+        let doubts = applicable([
+            (needs_copy && !is_copied, "the copy is not up to date"),
+            (has_later_data(self.cluster), "an earlier cluster of this name has left later data"),
+        ]);
+        if let Some(why) = self.missing_evidence().or(doubts.first().copied()) {
+            return Forecast::new(Outcome::Unproven, why);
+        }
+        let needs_export = policy
+            .encryption
+            .as_ref()
+            .is_some_and(|it| it.key_secret.is_none() || it.include_secrets);
+        let is_from_manifest = if_no_backup(&self.cluster.spec).is_some();
+        let step = match (is_from_manifest, needs_export) {
+            (true, false) => "once its manifest and Secrets are applied again",
+            (true, true) => "once you have brought back its Secrets",
+            (false, _) if policy.encryption.is_some() => "once you have run the Rebuild command",
+            (false, _) => "once you have created it with spec.restore",
+        };
+        // The Rebuild command reads the copy if there is one.
+        let reads_copy = needs_copy || !is_from_manifest && placement.copy.is_some();
+        let lost = self.lost_writes(policy, if reads_copy { COPY_SECONDS } else { 0.0 });
+        let mut forecast =
+            Forecast::new(Outcome::Rebuild, &format!("a rebuild that loses {lost}, {step}"));
+        forecast.needs_user = !is_from_manifest || needs_export;
+        if placement.copy.is_some() && (placement.copy != Some(Site::Outside) || !is_copied) {
+            forecast.notes.push(
+                "rebuild from the first store, because the copy may be behind or lost too"
+                    .to_owned(),
+            );
+        }
+        forecast
+    }
+
+    /// Why the status does not show that a restore would work now.
+    fn missing_evidence(&self) -> Option<&'static str> {
+        let condition = |type_| self.status.conditions.iter().find(|it| it.type_ == type_);
+        let is_outdated = self.status.observed_generation != self.cluster.metadata.generation
+            || overdue(self.status, self.now).is_some();
+        let service = self.status.backup_service_status.as_ref();
+        let reasons = applicable([
+            (is_outdated, "the status is out of date"),
+            (
+                condition(BACKUP_HEALTHY).is_none_or(|it| it.status != status::TRUE),
+                "BackupHealthy is not true",
+            ),
+            (service.is_none_or(|it| it.recent_backup.is_none()), "no backup is stored yet"),
+            (
+                condition(RESTORE_PROVEN).is_some_and(|it| it.reason == reason::DRILL_FAILED),
+                "the last drill has failed",
+            ),
+        ]);
+        reasons.first().copied()
+    }
+
+    /// The writes that a store lacks if it is `delay` seconds behind the first one.
+    fn lost_writes(&self, policy: &BackupPolicy, delay: f64) -> String {
+        let service = self.status.backup_service_status.clone().unwrap_or_default();
+        let is_logging = !service.suspended
+            && service.change_log.is_some_and(|log| log.since.is_some() && log.until.is_none());
+        if let Some(log) = policy.change_log.as_ref().filter(|_| is_logging) {
+            let max_loss = log.max_loss.map_or(MAX_LOSS_SECONDS, |it| it.get().as_secs_f64());
+            return format!("about {} s", max_loss + delay);
+        }
+        let age = service.recent_backup.map(|recent| text::age(&recent.creation_time, self.now));
+        format!("the writes since the newest backup ({})", age.unwrap_or_default())
+    }
+}
+
+fn no_backups() -> Forecast {
+    Forecast::new(Outcome::NothingBack, "there are no backups; set spec.backup")
+}
+
+/// What a rebuild or its clients need, and no backup gives back.
+fn unsaved_secrets(cluster: &Cluster, policy: &BackupPolicy) -> Vec<String> {
+    let (spec, encryption) = (&cluster.spec, policy.encryption.as_ref());
+    let are_saved = encryption.is_some_and(|it| it.include_secrets);
+    let has_generated_ca = spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
+    let mut notes = Vec::new();
+    if let Some(secret) =
+        encryption.filter(|it| it.escrow.is_empty()).and_then(|it| it.key_secret.as_ref())
+    {
+        notes.push(format!(
+            "the key has no escrow, so keep a copy of the Secret {secret} outside Kubernetes"
+        ));
+    }
+    if has_generated_ca && !are_saved {
+        notes.push(
+            "no backup includes the CA, so clients will need new certificates (includeSecrets)"
+                .to_owned(),
+        );
+    }
+    if spec.tls.as_ref().is_some_and(|tls| tls.static_tls.is_some()) {
+        notes.push(
+            "no backup includes the Secrets of TLS.static, so keep them outside Kubernetes"
+                .to_owned(),
+        );
+    }
+    // With a generated CA, the operator logs in by its certificate.
+    let auth = spec.auth.as_ref().filter(|auth| auth.enabled == Some(true));
+    if let Some(auth) = auth.filter(|_| !are_saved && !has_generated_ca) {
+        let secret =
+            auth.root_secret.clone().unwrap_or_else(|| objects::root_secret(&cluster.name_any()));
+        notes.push(format!("no backup includes root's password, so keep a copy of the Secret {secret} outside Kubernetes"));
+    }
+    notes
+}
+
+/// Settings that are meant to be temporary.
+fn forgotten_settings(spec: &ClusterSpec) -> Vec<&'static str> {
+    let plain_clients = spec.tls.as_ref().and_then(|tls| tls.plain_clients);
+    applicable([
+        (
+            if_no_backup(spec) == Some(IfNoBackup::StartEmpty),
+            "ifNoBackup is still StartEmpty, so a wrong prefix would start an empty cluster; set Wait",
+        ),
+        (
+            plain_clients == Some(PlainClients::Allow),
+            "plainClients is still Allow, so clients need no certificate; set Refuse",
+        ),
+    ])
+}
+
+fn if_no_backup(spec: &ClusterSpec) -> Option<IfNoBackup> {
+    spec.restore.as_ref()?.if_no_backup
+}
+
+/// The texts whose condition holds.
+fn applicable<const N: usize>(texts: [(bool, &'static str); N]) -> Vec<&'static str> {
+    texts.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+}

@@ -1,0 +1,168 @@
+use serde_json::{Value, json};
+
+use super::answer::Outcome::{
+    self, Downtime, NothingBack, Rebuild, Recovery, Unaffected, Unknown, Unproven,
+};
+use super::*;
+use crate::status::placement::Site;
+
+const NOW: &str = "2026-11-24T03:00:00Z";
+
+/// The production example, with a member in each of three zones.
+struct Case {
+    cluster: Value,
+    placement: Placement,
+}
+
+fn production() -> Case {
+    let example = include_str!("../../../../../deploy/examples/production.yaml");
+    let mut cluster: Value = serde_saphyr::from_multiple(example).unwrap().pop().unwrap();
+    let member = |(number, node)| json!({"name": format!("kv-{number}"), "role": "Follower", "health": "Healthy", "node": node});
+    let members = [(0, "a1"), (1, "b1"), (2, "c1")].map(member);
+    let condition = |type_| json!({"type": type_, "status": "True", "reason": "Fine", "message": "", "lastTransitionTime": NOW});
+    cluster["metadata"]["generation"] = json!(1);
+    cluster["status"] = json!({
+        "observedGeneration": 1, "memberStatuses": members, "records": {"readsNodes": true},
+        "conditions": [condition("BackupHealthy"), condition("RestoreProven")],
+        "backupServiceStatus": {
+            "backups": 1, "backupSize": 1, "changeLog": {"since": NOW},
+            "recentBackup": {"creationTime": "2026-11-24T02:50:00Z", "size": 1, "version": "3.6.16",
+                             "timeTookInSecond": 1, "id": "b", "revision": 812},
+        },
+    });
+    let zones = ["a1", "a2", "b1", "c1"].map(|node| (node.to_owned(), node[..1].to_owned()));
+    Case {
+        cluster,
+        placement: Placement {
+            zones: Ok(zones.into()),
+            first_bucket: Some(Site::Outside),
+            copy: None,
+        },
+    }
+}
+
+impl Case {
+    fn with(mut self, pointer: &str, value: impl Into<Value>) -> Self {
+        let (parent, field) = pointer.rsplit_once('/').unwrap();
+        self.cluster.pointer_mut(parent).unwrap()[field] = value.into();
+        self
+    }
+
+    fn stores(mut self, first_bucket: Option<Site>, copy: Option<Site>) -> Self {
+        (self.placement.first_bucket, self.placement.copy) = (first_bucket, copy);
+        self
+    }
+
+    fn answers(&self) -> Vec<Answer> {
+        let cluster = serde_json::from_value(self.cluster.clone()).unwrap();
+        answers(&cluster, &self.placement, "kubectl -n shop", NOW.parse().unwrap())
+    }
+
+    fn outcomes(&self) -> Vec<Outcome> {
+        self.answers().iter().map(|answer| answer.forecast.outcome).collect()
+    }
+
+    fn text(&self) -> String {
+        crate::status::text::facts(&table(&self.answers())).join("\n")
+    }
+
+    #[track_caller]
+    fn says(&self, words: &str) {
+        assert!(self.text().contains(words), "{}", self.text());
+    }
+}
+
+#[test]
+fn the_production_example_survives_everything_as_the_checklist_shows() {
+    let case = production();
+    assert_eq!(case.outcomes(), [Unaffected, Unaffected, Unaffected, Recovery, Rebuild]);
+    let checklist = include_str!("../../../../../docs/production.md");
+    for line in case.text().lines() {
+        assert!(checklist.contains(line), "{line}");
+    }
+    let member = json!({
+        "loss": "Member", "outcome": "Unaffected", "needsUser": false, "message": "no downtime and no loss", "notes": [],
+    });
+    assert_eq!(json!(case.answers()[0]), member);
+}
+
+#[test]
+fn a_majority_in_one_place_means_downtime() {
+    let zone = production().with("/status/memberStatuses/1/node", "a2");
+    assert_eq!(zone.outcomes()[..3], [Unaffected, Unaffected, Downtime]);
+    zone.says("DOWNTIME: kv-0 and kv-1 are in a,");
+    zone.says("`kubectl -n shop delete pvc/data-kv-1 pod/kv-1`");
+    let node = production().with("/status/memberStatuses/1/node", "a1");
+    assert_eq!(node.outcomes()[..3], [Unaffected, Downtime, Downtime]);
+}
+
+#[test]
+fn without_a_spare_voter_any_loss_means_downtime_and_no_deletion_is_advised() {
+    for (field, value) in [("health", "Unhealthy"), ("health", "Unknown"), ("role", "Learner")] {
+        let case = production().with("/status/memberStatuses/1/node", "a2");
+        let case = case.with(&format!("/status/memberStatuses/2/{field}"), value);
+        assert_eq!(case.outcomes()[..3], [Downtime; 3]);
+        assert!(!case.text().contains("delete"), "{}", case.text());
+    }
+}
+
+#[test]
+fn zones_that_cannot_be_read_are_unknown() {
+    let mut case = production().with("/status/memberStatuses/1/node", "unlabelled");
+    assert_eq!(case.outcomes()[..3], [Unaffected, Unaffected, Unknown]);
+    case.placement.zones = Err("you may not read nodes".into());
+    case.says("a zone       unknown: you may not read nodes");
+}
+
+#[test]
+fn nothing_is_promised_without_evidence() {
+    for (pointer, value) in [
+        ("/status/conditions/0/status", json!("Unknown")),
+        ("/status/conditions/0/status", json!("False")),
+        ("/status/conditions", json!([])),
+        ("/status/conditions/1/reason", json!("DrillFailed")),
+        ("/status/backupServiceStatus/recentBackup", json!(null)),
+        ("/status/backupServiceStatus/next", json!("2026-11-24T02:00:00Z")),
+        ("/metadata/generation", json!(2)),
+    ] {
+        assert_eq!(production().with(pointer, value).outcomes()[3..], [Unproven; 2], "{pointer}");
+    }
+    assert_eq!(production().with("/spec/backup", ()).outcomes()[3..], [NothingBack; 2]);
+}
+
+#[test]
+fn only_a_current_store_outside_kubernetes_outlasts_it() {
+    let (outside, inside) = (Some(Site::Outside), Some(Site::Inside));
+    for (first, copy, expected) in [
+        (None, None, NothingBack),
+        (inside, inside, NothingBack),
+        (Some(Site::Unknown), inside, Unknown),
+        (None, outside, Unproven),
+        (outside, inside, Rebuild),
+    ] {
+        assert_eq!(production().stores(first, copy).outcomes()[4], expected, "{first:?} {copy:?}");
+    }
+    let copied = production().with("/status/backupServiceStatus/copy", json!({"backups": 1}));
+    copied.stores(None, outside).says("a rebuild that loses about 32 s");
+}
+
+#[test]
+fn settings_that_change_the_result_are_named() {
+    let since_backup = "loses the writes since the newest backup (10m ago)";
+    for (pointer, value, words) in [
+        ("/spec/backup/changeLog/maxLoss", json!("10s"), "a recovery that loses about 10 s"),
+        ("/spec/backup/changeLog", json!(null), since_backup),
+        ("/status/backupServiceStatus/changeLog/since", json!(null), since_backup),
+        ("/status/backupServiceStatus/suspended", json!(true), since_backup),
+        ("/spec/recovery", json!({"quorumLoss": "Manual"}), "lost and approved it"),
+        ("/status/records/readsNodes", json!(false), "lost and approved it"),
+        ("/status/records/readsNodes", json!(null), "if the operator may not read nodes"),
+        ("/spec/paused", json!(true), "unset spec.paused"),
+        ("/spec/restore", json!({"ifNoBackup": "StartEmpty"}), "still StartEmpty"),
+        ("/spec/TLS/plainClients", json!("Allow"), "still Allow"),
+        ("/spec/backup/encryption", json!({"keySecret": "k"}), "no escrow"),
+        ("/spec/backup/encryption/includeSecrets", json!(false), "no backup includes the CA"),
+    ] {
+        production().with(pointer, value).says(words);
+    }
+}
