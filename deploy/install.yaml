@@ -1113,7 +1113,8 @@ spec:
                     description: >-
                       Affinity of the pods. The rule of antiAffinity is added. The backup sidecar
                       gets the same nodeAffinity, nodeSelector and tolerations. podAffinity and
-                      podAntiAffinity apply only to members.
+                      podAntiAffinity apply only to members. podAntiAffinity does not separate a member from the
+                      one that replaces it.
                     properties:
                       nodeAffinity:
                         description: Describes node affinity scheduling rules for the pod.
@@ -2115,7 +2116,10 @@ spec:
                         self.all(k, !format.qualifiedName().validate(k).hasValue() &&
                         !format.labelValue().validate(self[k]).hasValue())
                   priorityClassName:
-                    description: "PriorityClass of the pods. Default: the cluster's default class."
+                    description: |-
+                      PriorityClass of the members, the backup sidecar and the restore server. Default: the cluster's default class.
+
+                      The last two run without it if Kubernetes refuses it for them, or if members need its quota. To try again, remove the annotation etcd.coreos.com/priority-class-refused from their Deployment.
                     maxLength: 253
                     type: string
                   resources:
@@ -2382,7 +2386,10 @@ spec:
                         namespace, such as etcd-backup
                       rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                   tolerations:
-                    description: Tolerations of the pods.
+                    description: |-
+                      Tolerations of the pods.
+
+                      The backup sidecar and the restore server tolerate node.kubernetes.io/unreachable for 5 seconds, and node.kubernetes.io/not-ready for 30. A toleration that names such a key replaces that, and also applies to members.
                     items:
                       description: >-
                         The pod this Toleration is attached to tolerates any taint that matches the
@@ -2425,7 +2432,8 @@ spec:
                   topologySpreadConstraints:
                     description: >-
                       How evenly members spread over zones or nodes. Without a labelSelector the
-                      members of this cluster are counted.
+                      members of this cluster are counted. A member that replaces another one does not
+                      count that one.
                     items:
                       description: >-
                         TopologySpreadConstraint specifies how to spread matching pods among the given
@@ -4056,6 +4064,12 @@ spec:
                       was in the future.
                     format: int64
                     type: integer
+                  lastRecovery:
+                    description: >-
+                      When the last recovery from a lost quorum finished. Restores that you request
+                      do not count.
+                    format: date-time
+                    type: string
                   laterData:
                     description: The data whose restore ends the condition LaterData.
                     properties:
@@ -4068,6 +4082,30 @@ spec:
                         description: Its last stored revision.
                         format: int64
                         type: integer
+                    type: object
+                  lostChanges:
+                    description: >-
+                      The last recovery that ended below seenRevision although the cluster has a
+                      change log.
+                    properties:
+                      restored:
+                        default: 0
+                        description: The last revision that was restored.
+                        format: int64
+                        type: integer
+                      seen:
+                        default: 0
+                        description: The highest revision that a member had reported. Later changes may be lost too.
+                        format: int64
+                        type: integer
+                      seenTime:
+                        description: When that revision was reported.
+                        format: date-time
+                        type: string
+                      time:
+                        description: When the recovery finished.
+                        format: date-time
+                        type: string
                     type: object
                   modes:
                     description: >-
@@ -4112,6 +4150,11 @@ spec:
                     - mostSecure
                     - newMembers
                     type: object
+                  readsNodes:
+                    description: >-
+                      Whether the operator may read nodes. If it may not, a recovery needs your
+                      approval.
+                    type: boolean
                   restoredInPlace:
                     description: Set if the last restore was a restore in place.
                     properties:
@@ -4122,6 +4165,21 @@ spec:
                       name:
                         default: ""
                         description: The name of the EtcdRestore.
+                        type: string
+                    type: object
+                  seenRevision:
+                    description: >-
+                      The highest revision that a member has reported since the last restore. It is
+                      updated whenever the status changes for another reason.
+                    properties:
+                      revision:
+                        default: 0
+                        description: The revision.
+                        format: int64
+                        type: integer
+                      time:
+                        description: When it was first reported.
+                        format: date-time
                         type: string
                     type: object
                   start:
@@ -5539,6 +5597,14 @@ spec:
                 values:
                 - amd64
                 - arm64
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: etcd-operator
+              topologyKey: topology.kubernetes.io/zone
+            weight: 100
       containers:
       - env:
         - name: POD_NAME
@@ -5586,6 +5652,15 @@ spec:
           type: RuntimeDefault
       serviceAccountName: etcd-operator
       terminationGracePeriodSeconds: 10
+      tolerations:
+      - effect: NoExecute
+        key: node.kubernetes.io/unreachable
+        operator: Exists
+        tolerationSeconds: 5
+      - effect: NoExecute
+        key: node.kubernetes.io/not-ready
+        operator: Exists
+        tolerationSeconds: 30
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:
