@@ -176,7 +176,7 @@ async fn one_step(
     let refused = history.refused_writes.note(attempt.as_ref().err().or(of_backups), now());
     let decided = decided.with_problem(refused);
     let later = Box::pin(earlier_data::follow(&decided, &backups, ctx, history)).await;
-    report(&decided, &attempt, &backups, &drills, &later, ctx, history).await?;
+    Box::pin(report(&decided, &attempt, &backups, &drills, &later, ctx, history)).await?;
     let has_changed = attempt? == Some(StepOutcome::Done);
     match backups.error {
         Some(error) if !has_changed => return Err(error),

@@ -257,7 +257,7 @@ fn reset_records(records: &mut Records, kind: RestoreKind<'_>, description: Stri
             records.restored_in_place = Some(result);
         }
         RestoreKind::Recovery | RestoreKind::Repeat(_) => {
-            records.last_recovery = Some(time.clone())
+            records.last_recovery = Some(time.clone());
         }
         RestoreKind::Requested
         | RestoreKind::Copy
