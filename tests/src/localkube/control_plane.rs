@@ -99,10 +99,6 @@ fn api_server_args(paths: &Paths, version: &str) -> Vec<OsString> {
         "--service-account-issuer=https://kubernetes.default.svc".into(),
         // Logs and exec use the node's address, because DNS does not resolve node names.
         "--kubelet-preferred-address-types=InternalIP".into(),
-        // The pods of an unreachable node are deleted after this time, unless they have their own tolerations. The
-        // default of five minutes is too long for tests.
-        "--default-not-ready-toleration-seconds=10".into(),
-        "--default-unreachable-toleration-seconds=10".into(),
     ];
     if version.starts_with("v1.32.") {
         // A scenario assigns user IDs to pods by a MutatingAdmissionPolicy, as OpenShift assigns them. The feature is
@@ -132,9 +128,6 @@ fn controller_manager_args(paths: &Paths) -> Vec<OsString> {
         // Pod ranges are fixed, so the controller manager does not allocate them.
         "--allocate-node-cidrs=false",
         "--controllers=*,-node-ipam-controller",
-        // A dead node is noticed in half the usual time; tests wait for that.
-        "--node-monitor-grace-period=20s",
-        "--node-monitor-period=2s",
         "--bind-address=127.0.0.1",
     ];
     let mut args: Vec<OsString> = fixed.iter().map(OsString::from).collect();

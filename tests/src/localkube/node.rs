@@ -14,6 +14,14 @@ pub const FAULTY: &str = "n3";
 /// The label of all other nodes, for pods that must survive those faults.
 pub const QUIET: (&str, &str) = ("tests.etcd.coreos.com/faults", "none");
 
+/// The node label that names a zone.
+pub const ZONE: &str = "topology.kubernetes.io/zone";
+
+/// Each node is a zone of its own.
+pub fn zone_of(node: &str) -> String {
+    format!("zone-{node}")
+}
+
 /// The node's daemons, in the order of their start.
 pub(super) const DAEMONS: [&str; 3] = ["containerd", "kubelet", "kube-proxy"];
 
@@ -68,6 +76,7 @@ pub(super) fn start_agents(
         dir.join("kubelet").into(),
         format!("--hostname-override={node}").into(),
         format!("--node-ip={}", node.address()).into(),
+        format!("--node-labels={ZONE}={}", zone_of(&node.to_string())).into(),
         "--v=1".into(),
     ];
     if node.to_string() != FAULTY {

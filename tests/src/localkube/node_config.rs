@@ -102,9 +102,6 @@ fn kubelet(paths: &Paths, node: Node) -> Value {
         "failSwapOn": false,
         "podLogsDir": path_text(&dir.join("pods")),
         "volumePluginDir": path_text(&dir.join("volumeplugins")),
-        "nodeStatusUpdateFrequency": "2s",
-        // A status that has not changed is otherwise written at every update.
-        "nodeStatusReportFrequency": "10s",
         // The node shares the machine's disk, so disk usage does not reflect the node's own data.
         "imageGCHighThresholdPercent": 100,
         "evictionHard": {

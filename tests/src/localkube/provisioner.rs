@@ -2,7 +2,8 @@
 //! their folders to a pod's `fsGroup`, as with ordinary storage. (The folders of Kubernetes' own host-path provisioner
 //! stay root's.)
 //!
-//! Every node sees the folders, as it would see network storage.
+//! Every node sees the folders, as it would see network storage. With a class that waits for the first consumer, a
+//! volume is bound to that pod's zone, like a cloud's disk.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,11 +18,14 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use super::layout::{PROVISIONER, Paths};
+use super::node::{ZONE, zone_of};
 
 /// Kubernetes sets this annotation on a `PersistentVolumeClaim` to name its provisioner.
 const PROVISIONER_ANNOTATION: &str = "volume.kubernetes.io/storage-provisioner";
 /// This annotation on a volume names the provisioner that created the volume and deletes it.
 const MADE_BY: &str = "pv.kubernetes.io/provisioned-by";
+/// The scheduler sets this annotation on a `PersistentVolumeClaim` that has waited for its first consumer.
+const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// Why a volume was not made or removed.
@@ -76,6 +80,11 @@ async fn make(claim: Arc<PersistentVolumeClaim>, context: Arc<Context>) -> Resul
     let name = format!("pvc-{}", claim.uid().unwrap_or_default());
     let folder = context.folder.join(&name);
     std::fs::create_dir_all(&folder)?;
+    let nodes = match claim.annotations().get(SELECTED_NODE) {
+        Some(node) => json!({"key": ZONE, "operator": "In", "values": [zone_of(node)]}),
+        // Kubernetes requires a node affinity. This one matches all nodes.
+        None => json!({"key": "kubernetes.io/hostname", "operator": "Exists"}),
+    };
     let volume = json!({
         "metadata": {"name": name, "annotations": {MADE_BY: PROVISIONER}},
         "spec": {
@@ -88,10 +97,7 @@ async fn make(claim: Arc<PersistentVolumeClaim>, context: Arc<Context>) -> Resul
                 "namespace": claim.namespace(), "name": claim.name_any(), "uid": claim.uid(),
             },
             "local": {"path": folder},
-            // Kubernetes requires a node affinity. This one matches all nodes.
-            "nodeAffinity": {"required": {"nodeSelectorTerms": [
-                {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]},
-            ]}},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [nodes]}]}},
         },
     });
     let volumes: Api<PersistentVolume> = Api::all(context.client.clone());

@@ -1,4 +1,4 @@
-//! A second storage class, to which members can move.
+//! Storage classes besides the default one.
 
 use anyhow::Result;
 use k8s_openapi::api::storage::v1::StorageClass;
@@ -10,12 +10,21 @@ use super::names::MANAGER;
 use super::wait::request;
 use crate::localkube::layout::PROVISIONER;
 
-/// Creates the class unless it exists, and returns its name. It stays, because it must outlive a lost namespace.
+/// A class to which members can move. Returns its name.
 pub async fn second_class(client: &Client) -> Result<&'static str> {
-    let name = "second";
+    create(client, "second", "Immediate").await
+}
+
+/// A class whose volumes stay in the zone of their first pod. Returns its name.
+pub async fn zonal_class(client: &Client) -> Result<&'static str> {
+    create(client, "zonal", "WaitForFirstConsumer").await
+}
+
+/// Creates the class unless it exists. It stays, because it must outlive a lost namespace.
+async fn create(client: &Client, name: &'static str, binding: &str) -> Result<&'static str> {
     let class = json!({
         "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass",
-        "metadata": {"name": name}, "provisioner": PROVISIONER,
+        "metadata": {"name": name}, "provisioner": PROVISIONER, "volumeBindingMode": binding,
     });
     let classes: Api<StorageClass> = Api::all(client.clone());
     request(classes.patch(name, &PatchParams::apply(MANAGER), &Patch::Apply(class))).await?;
