@@ -80,6 +80,7 @@
 - area: nodes
   code: [operator/src/observe/nodes.rs, operator/src/observe/lost_volume_nodes.rs]
   features:
+    a dead zone: nodes::zone_loss::the_log_outlasts_a_dead_zone_and_then_the_loss_of_all_members
     node reboots: nodes::members_of_a_node_that_reboots_return_on_their_data
     partition of a minority: nodes::a_node_that_is_cut_off_costs_a_member_only_after_replace_after
     partition of a majority: recovery::disturbing::a_majority_on_a_node_that_is_away_is_not_lost_until_the_node_is_back_without_it

@@ -17,7 +17,13 @@ spec:
   TLS:
     auto: {}
   auth: {enabled: true, rootSecret: kv-password}
+  pod:
+    # ScheduleAnyway also works on nodes without zones, and lets a member be replaced while a zone is down.
+    topologySpreadConstraints:
+      - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
   storage:
+    # The members' volumes stay if the Cluster is deleted.
+    keep: true
     volumeClaimTemplate:
       spec:
         resources: {requests: {storage: 8Gi}}
@@ -27,6 +33,7 @@ spec:
     maxBackups: 10
     changeLog: {}
     encryption: {keySecret: kv-key}
+    drill: {}
   restore:
     backupClusterName: kv
     storageType: S3

@@ -1,7 +1,7 @@
-# The recommended setup for real data: TLS, volumes, a change log, and backups that are encrypted, copied to a second
-# store and proven by a daily drill. Before you apply it:
+# The recommended setup for real data: TLS, volumes, members in separate zones, and a bucket with a change log and
+# backups that are encrypted and proven by a daily drill. Before you apply it:
 #   1. Run `age-keygen -o escrow.txt`, keep that file outside Kubernetes, and put its public key under escrow.
-#   2. Create the bucket, and fill in its name and credentials. Add its region, or the endpoint of
+#   2. Create the bucket in another region, and fill in its name and credentials. Add its region, or the endpoint of
 #      a store other than Amazon's.
 # docs/production.md has the whole checklist.
 apiVersion: v1
@@ -33,20 +33,27 @@ spec:
     resources: {requests: {cpu: 500m, memory: 2560Mi}}
     # Members prefer separate nodes by default. With three or more nodes, require it before you create the cluster:
     # antiAffinity: true
+    # ScheduleAnyway also works on nodes without zones, and lets a member be replaced while a zone is down.
+    topologySpreadConstraints:
+      - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
   storage:
+    # The members' volumes stay if the Cluster is deleted.
+    keep: true
     volumeClaimTemplate:
       spec:
         resources: {requests: {storage: 8Gi}}
   backup:
-    pv: {volumeSizeInMB: 16384}
-    maxBackups: 10
+    # Unlike a volume, a bucket lets the sidecar leave a dead node or zone.
+    storageType: S3
+    s3: {bucket: etcd-backups, credentialsSecret: far-credentials}
+    retention: {keepLast: 10, keepDaily: 30}
     changeLog: {}
     encryption:
       # Not a valid key: no backup is taken until you replace it.
       escrow: [age1REPLACE-WITH-THE-PUBLIC-KEY-THAT-AGE-KEYGEN-HAS-PRINTED---]
       # Clients keep their certificates and passwords if the cluster is rebuilt from the bucket.
       includeSecrets: true
-    copy:
-      s3: {bucket: etcd-backups, credentialsSecret: far-credentials}
-      retention: {keepLast: 10, keepDaily: 30}
+    # Recommended: a second bucket in another account, or object lock on the first.
+    # copy:
+    #   s3: {bucket: etcd-backups-copy, credentialsSecret: copy-credentials}
     drill: {rto: 2m}

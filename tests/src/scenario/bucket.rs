@@ -108,7 +108,16 @@ impl Bucket {
         self.files_in(BUCKET, folder).await
     }
 
-    /// The same for any bucket.
+    /// The highest revision in the names of the change log's pieces, for the only cluster in the bucket.
+    pub async fn logged_revision(&self) -> Result<i64> {
+        let last_revision = |path: &String| {
+            let (_, piece) = path.split_once("/log/")?.1.split_once('/')?;
+            i64::from_str_radix(piece.split('-').nth(1)?, 16).ok()
+        };
+        Ok(self.files("v1").await?.iter().filter_map(last_revision).max().unwrap_or_default())
+    }
+
+    /// As [`Bucket::files`], for any bucket.
     pub async fn files_in(&self, bucket: &str, folder: &str) -> Result<BTreeSet<String>> {
         let mut files = BTreeSet::new();
         let mut folders = vec![String::new()];

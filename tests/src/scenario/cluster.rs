@@ -38,6 +38,14 @@ pub fn away_from(node: &str) -> Value {
     }}})
 }
 
+/// An affinity that prefers one node.
+pub fn preferring(node: &str) -> Value {
+    let expression = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [node]});
+    json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
+        {"weight": 100, "preference": {"matchExpressions": [expression]}}
+    ]}})
+}
+
 /// How the scenario connects to members.
 #[derive(Clone)]
 enum Access {

@@ -19,6 +19,7 @@ pub mod certificates;
 pub mod cluster;
 pub mod data;
 mod dump;
+pub mod exposed;
 pub mod fault_points;
 mod http;
 pub mod in_place;
@@ -27,6 +28,7 @@ pub mod namespaced_operator;
 mod old_etcd;
 pub mod operator;
 mod pod;
+pub mod production;
 pub mod protected;
 mod sandbox;
 pub mod storage_class;
@@ -38,13 +40,13 @@ mod writer;
 
 pub use backup_store::{BackupStore, backup_volume};
 pub use bucket::Bucket;
-pub use cluster::{ETCDCTL_TLS_FLAGS, ReadyCluster, TestCluster, away_from};
+pub use cluster::{ETCDCTL_TLS_FLAGS, ReadyCluster, TestCluster, away_from, preferring};
 pub use http::get;
 pub use names::{MANAGER, MEMBERS, OPERATORS, SIDECARS, XTASK};
 pub use old_etcd::{OldEtcd, OldEtcdSetup};
 pub use pod::{
     fingerprints, in_url, ip_of, is_node_ready, is_ready, member_numbers, node_of, restarts, uids,
-    wait_for_node,
+    wait_for_node, wait_until_unreachable,
 };
 pub use sandbox::Sandbox;
 pub use strict_writer::{FAILED_WRITE, StrictWriter, Written};

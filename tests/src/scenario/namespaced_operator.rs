@@ -16,6 +16,7 @@ use super::operator::{NAME, apply_all, render};
 use super::pod::is_ready;
 use super::sandbox::Sandbox;
 use super::wait::{Poll, TIMEOUT, request, until};
+use crate::localkube::node::FAULTY;
 use crate::localkube::workspace;
 
 /// The images of one version of the project.
@@ -49,6 +50,30 @@ pub async fn deploy_from(
     images: &Images,
     more: &[(&str, String)],
 ) -> Result<()> {
+    install(sandbox, release, images, more, &away_from(FAULTY)).await
+}
+
+/// Deploys two replicas: the leader on the node that gets faults, and the other one elsewhere.
+pub async fn deploy_exposed(sandbox: &Sandbox, release: &Path, images: &Images) -> Result<()> {
+    // The label that attracts the leader is gone when the second replica is scheduled.
+    let label = format!("tests.etcd.coreos.com/{}", sandbox.namespace());
+    let affinity = json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
+        {"weight": 100, "preference": {"matchExpressions": [{"key": label, "operator": "Exists"}]}}
+    ]}});
+    sandbox.kubectl(&["label", "node", FAULTY, &format!("{label}=leader")], "").await?;
+    let installed = install(sandbox, release, images, &[], &affinity).await;
+    sandbox.kubectl(&["label", "node", FAULTY, &format!("{label}-")], "").await?;
+    installed?;
+    sandbox.kubectl(&["scale", "deployment", NAME, "--replicas=2"], "").await.map(drop)
+}
+
+async fn install(
+    sandbox: &Sandbox,
+    release: &Path,
+    images: &Images,
+    more: &[(&str, String)],
+    affinity: &Value,
+) -> Result<()> {
     let mut manifests = render(&sandbox.kube, &release.join("deploy/namespaced")).await?;
     for manifest in &mut manifests {
         set_namespace(manifest, sandbox.namespace());
@@ -60,7 +85,7 @@ pub async fn deploy_from(
             let spec = manifest.get_mut("spec").context("the Deployment has no spec")?;
             set(spec, "replicas", json!(1));
             let pod = spec.pointer_mut("/template/spec").context("no pod's spec")?;
-            set(pod, "affinity", away_from("n3"));
+            set(pod, "affinity", affinity.clone());
         }
     }
     manifests.extend(node_rights(sandbox).await?);

@@ -79,3 +79,11 @@ pub async fn wait_for_node(client: &Client, node: Node) -> Result<()> {
     })
     .await
 }
+
+/// Waits until Kubernetes has noticed that the node is dead or cut off.
+pub async fn wait_until_unreachable(client: &Client, node: Node) -> Result<()> {
+    until(&format!("node {node} is not Ready"), TIMEOUT, async || {
+        Ok(Poll::ready_if(!is_node_ready(client, node).await?, || "it is".into()))
+    })
+    .await
+}

@@ -11,7 +11,7 @@ use api::v1beta1::Cluster;
 use serde_json::{Value, json};
 use tests::localkube::ProcessFault;
 use tests::scenario::protected::drill;
-use tests::scenario::{BackupStore, Sandbox, holds_for};
+use tests::scenario::{BackupStore, Sandbox, TestCluster, holds_for};
 
 use self::prometheus::{Prometheus, at, list};
 use crate::backups::backups;
@@ -54,6 +54,7 @@ async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_d
                 r#"({behind}) and on (name) etcd_operator_cluster_condition{{name="kv"}}"#
             ))
             .await?;
+        Box::pin(only_a_recovery_raises_its_alert(sandbox, &prometheus, &copy)).await?;
         let broken = prometheus.broken_rules().await?;
         ensure!(broken.is_empty(), "{broken:#?}");
 
@@ -71,6 +72,27 @@ async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_d
         writer.finish().await.map(drop)
     })
     .await
+}
+
+/// `restored` was created from a backup.
+async fn only_a_recovery_raises_its_alert(
+    sandbox: &Sandbox,
+    prometheus: &Prometheus,
+    restored: &TestCluster,
+) -> Result<()> {
+    let namespace = sandbox.namespace();
+    let alert = format!(
+        r#"ALERTS{{alertname="EtcdClusterRecovered",alertstate="firing",namespace="{namespace}"}}"#
+    );
+    prometheus.gives_nothing(&alert).await?;
+    crate::data::lose(sandbox, restored, &restored.pods().await?).await?;
+    prometheus.gives(&alert).await?;
+    let message = restored.ready(1).await?.status.last_restore.and_then(|last| last.message);
+    ensure!(
+        message.as_ref().is_some_and(|it| it.starts_with("restored")),
+        "nothing was written: {message:?}"
+    );
+    Ok(())
 }
 
 /// Ready for `kubectl wait --for=condition=Ready` and for kstatus, by which Helm and Flux wait.

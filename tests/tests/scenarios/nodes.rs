@@ -3,6 +3,8 @@
 
 mod drain;
 mod sidecar;
+mod spread;
+mod zone_loss;
 
 use std::collections::BTreeSet;
 
@@ -226,8 +228,9 @@ pub(crate) fn n3() -> Node {
     Node::first(3).last().unwrap_or(Node::FIRST)
 }
 
-/// A run that was killed may have left node n3 off or disconnected, or a node cordoned.
+/// A run that was killed may have left node n3 off or disconnected, or a node cordoned or tainted.
 async fn restore_nodes(sandbox: &Sandbox) -> Result<()> {
+    sandbox.kubectl(&["patch", "node", "n3", "-p", r#"{"spec":{"taints":null}}"#], "").await?;
     sandbox.kube.kubectl().run(&["uncordon", "n1", "n2", "n3"]).await?;
     sandbox.kube.start_node(n3()).await?;
     sandbox.kube.mend(n3()).await?;

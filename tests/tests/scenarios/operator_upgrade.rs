@@ -70,6 +70,8 @@ async fn from_previous(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     cluster.condition(BACKUP_HEALTHY).await?;
     let healthy = conditions(&cluster.ready(3).await?.status);
 
+    let stores = stores_in_use(sandbox).await?;
+
     let upgrade = async {
         namespaced_operator::deploy(sandbox, &newer, &[]).await?;
         sidecar_of(sandbox, &newer.sidecar).await?;
@@ -79,12 +81,19 @@ async fn from_previous(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     Box::pin(raises_no_condition(sandbox, &healthy, upgrade)).await?;
     let (was, is) = (fingerprints(&before), fingerprints(&cluster.ready(3).await?.pods));
     ensure!(was == is, "the members were {was:?} and are {is:?}");
+    ensure!(stores_in_use(sandbox).await? == stores, "the stores were {stores}");
 
     let written = all_keys(&cluster).await?;
     lose(sandbox, &cluster, &before).await?;
     recovered(sandbox, &cluster, 3).await?;
     tests::keys::same(&written, &all_keys(&cluster).await?)?;
     made_with(&cluster, &newer.init).await
+}
+
+/// The backup policy, and the addresses of the stores that the drills have read.
+async fn stores_in_use(sandbox: &Sandbox) -> Result<String> {
+    let fields = "-o=jsonpath={.spec.backup} {.status.records.drilledStores}";
+    sandbox.kubectl(&["get", "etcd/kv", fields], "").await
 }
 
 /// `SIDECAR_IMAGE` and `INIT_IMAGE` may name the previous release for good.

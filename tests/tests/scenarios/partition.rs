@@ -9,15 +9,14 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
 use tests::localkube::Node;
 use tests::scenario::{
-    BackupStore, Poll, ReadyCluster, Sandbox, TIMEOUT, TestCluster, holds_for, is_node_ready,
-    node_of, operator, uids, until,
+    BackupStore, ReadyCluster, Sandbox, TestCluster, holds_for, node_of, operator, uids,
+    wait_until_unreachable,
 };
 
 use crate::data;
 use crate::nodes::wait_for_all_nodes;
 
-/// Longer than `replaceAfter`, than the first intervals between reconciles of a cluster without quorum, and than the
-/// default toleration of pods for a node that is not ready (`localkube/control_plane.rs`).
+/// Longer than `replaceAfter`, and than the first intervals between reconciles of a cluster without quorum.
 const HELD: Duration = Duration::from_secs(15);
 
 /// A quorum that cannot be reached is not lost, although `replaceAfter` is short and there is a backup.
@@ -65,14 +64,14 @@ async fn cut_off(
         sandbox.kube.cut(*node).await?;
     }
     for node in away {
-        until(&format!("{node} is not ready"), TIMEOUT, async || {
-            let is_ready = is_node_ready(&sandbox.client, *node).await?;
-            Ok(Poll::ready_if(!is_ready, || "it is Ready".into()))
-        })
-        .await?;
+        wait_until_unreachable(&sandbox.client, *node).await?;
     }
     let message = cluster.phase(Phase::NoQuorum).await?.message;
     sandbox.say(&message.unwrap_or_default());
+    // Kubernetes' default would evict the members only after this scenario has ended.
+    let specs = before.pods.iter().filter_map(|pod| pod.spec.as_ref());
+    let mut tolerations = specs.flat_map(|spec| spec.tolerations.iter().flatten());
+    ensure!(tolerations.all(|it| it.toleration_seconds.is_none()), "a member would be evicted");
     holds_for("nothing is deleted", HELD, async || {
         let pods = cluster.pods().await?;
         ensure!(uids(&pods) == uids(&before.pods), "there are other pods");

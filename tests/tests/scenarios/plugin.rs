@@ -46,6 +46,7 @@ async fn the_documented_rights_are_enough_and_a_missing_one_is_named() -> Result
             ("backup kv --keep --name mine", "Backup mine is stored"),
             ("drill kv", "first store: Proven"),
             ("status kv", "Last drill   Proven"),
+            ("status kv -o json", r#""ifYouLose""#),
             ("keys kv --prefix fill/leased -o json", r#""key": "fill/leased""#),
             ("get kv fill/leased", "for an hour"),
             ("usage kv -o json", r#""liveBytes""#),

@@ -15,11 +15,12 @@ use serde_json::{Value, json};
 use testbed::programs::{self, Version};
 use tests::keys;
 use tests::scenario::protected::age;
-use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, until};
+use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, production, until};
 
 use self::release::{Release, annotated_service};
 use self::site::{APPLY, Clients, MANUAL, Site};
 use crate::data::all_keys;
+use crate::forecast::forecasts;
 
 /// Words of the refusal of a source that has stored changes in the last three minutes.
 const RUNNING: &str = "may still be running";
@@ -31,6 +32,8 @@ async fn the_noted_command_brings_back_the_data_and_the_credentials_of_clients()
     Sandbox::run("rebuild", async |sandbox| {
         let mut site = Site::small(sandbox).await?;
         site.change(&annotated_service());
+        // The harder case, because the first store is lost too.
+        production::use_volume_with_copy(&mut site.spec);
         let cluster = site.create().await?;
         keys::fill(&cluster.client().await?, "fill/").await?;
         site.back_up_secrets(&cluster).await?;
@@ -38,6 +41,7 @@ async fn the_noted_command_brings_back_the_data_and_the_credentials_of_clients()
         let clients = Clients::of(sandbox, &cluster).await?;
         let noted = site.noted_command().await?;
         site.refusal(&noted, RUNNING).await?;
+        forecasts(sandbox, "kv", &[("Kubernetes", "Rebuild")]).await?;
 
         site.lose().await?;
         let export = format!("{noted} --allow-running-source");

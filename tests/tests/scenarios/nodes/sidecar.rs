@@ -5,9 +5,10 @@ use api::v1beta1::ClusterStatus;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::ListParams;
-use serde_json::{Value, json};
+use serde_json::json;
 use tests::scenario::{
-    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, data, is_node_ready, node_of, request, until,
+    BackupStore, Sandbox, TIMEOUT, TestCluster, data, node_of, preferring, request,
+    wait_until_unreachable,
 };
 
 use super::{back_in_service, n3, restore_nodes};
@@ -35,7 +36,7 @@ async fn on_a_dead_node(
     Sandbox::run(name, async |sandbox| {
         restore_nodes(sandbox).await?;
         let store = store(sandbox).await?;
-        // Kubernetes' default. The local one evicts after ten seconds, and its volumes are not bound to a node.
+        // The user's toleration keeps the pod there. Volumes of the default class would follow it at once.
         let tolerations = json!([{
             "key": "node.kubernetes.io/unreachable", "operator": "Exists",
             "effect": "NoExecute", "tolerationSeconds": 300,
@@ -74,11 +75,7 @@ async fn names_commands_for_volume(_: &Sandbox, cluster: &TestCluster, lost: &Po
 }
 
 async fn backups_go_on(sandbox: &Sandbox, cluster: &TestCluster, lost: &Pod) -> Result<()> {
-    until("n3 is not ready", TIMEOUT, async || {
-        let is_ready = is_node_ready(&sandbox.client, n3()).await?;
-        Ok(Poll::ready_if(!is_ready, || "it is".into()))
-    })
-    .await?;
+    wait_until_unreachable(&sandbox.client, n3()).await?;
     cluster.change(json!({"backup": {"maxBackups": 6}})).await?;
     data::backup_now(sandbox, "after").await?;
     let pods = sidecars(sandbox, cluster).await?;
@@ -91,12 +88,4 @@ async fn sidecars(sandbox: &Sandbox, cluster: &TestCluster) -> Result<Vec<Pod>> 
     let ours = api::labels::sidecar_selector_text(&cluster.name, &cluster.uid);
     let list = ListParams::default().labels(&ours);
     Ok(request(sandbox.api::<Pod>().list(&list)).await?.items)
-}
-
-/// A preference for one node.
-fn preferring(node: &str) -> Value {
-    let expression = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [node]});
-    json!({"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
-        {"weight": 100, "preference": {"matchExpressions": [expression]}}
-    ]}})
 }

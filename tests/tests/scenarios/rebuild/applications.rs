@@ -22,7 +22,7 @@ async fn helm_upgrades_a_rebuilt_cluster_although_it_was_installed_too_early() -
         release.values["auth"] = json!({
             "client": {"secureTransport": true}, "rbac": {"create": true, "rootPassword": "medlar"},
         });
-        site.create_credentials().await?;
+        tests::scenario::production::create_credentials(sandbox).await?;
         release.run(INSTALL).await?;
         let cluster = sandbox.existing_cluster("kv").await?;
         cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
@@ -34,7 +34,7 @@ async fn helm_upgrades_a_rebuilt_cluster_although_it_was_installed_too_early() -
 
         site.lose().await?;
         site.run(&format!("kubectl create namespace {}", sandbox.namespace())).await?;
-        site.create_credentials().await?;
+        tests::scenario::production::create_credentials(sandbox).await?;
         release.run(INSTALL).await?;
         Box::pin(rebuild_with_second_tries(&site, &noted)).await?;
         clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await?;

@@ -11,16 +11,15 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use testbed::s3::{ACCESS_KEY, SECRET_KEY};
 use tests::scenario::protected::age;
-use tests::scenario::{Bucket, Poll, SIDECARS, Sandbox, TIMEOUT, TestCluster, request, until};
+use tests::scenario::{
+    Bucket, Poll, SIDECARS, Sandbox, TIMEOUT, TestCluster, production, request, until,
+};
 
 use crate::connection::{switch_on, text};
 use crate::data::{all_keys, backup_now, is_logged};
 use crate::shell::{Shell, steps};
 
 pub(super) const MANUAL: &str = include_str!("../../../../docs/rebuild.md");
-const PRODUCTION: &str = include_str!("../../../../deploy/examples/production.yaml");
-/// The Secret that `production.yaml` names for the bucket.
-const CREDENTIALS: &str = "far-credentials";
 /// How the recovery command begins.
 const EXPORT: &str = "etcd-backup-sidecar export ";
 /// The rest of the recovery command.
@@ -44,27 +43,14 @@ pub(super) struct Site<'a> {
 impl<'a> Site<'a> {
     /// Creates the bucket and the escrow key.
     pub(super) async fn new(sandbox: &'a Sandbox) -> Result<Self> {
-        let bucket = Bucket::start(sandbox).await?;
+        let mut bucket = Bucket::start(sandbox).await?;
         let folder = tempfile::tempdir()?;
         let escrow = age("age-keygen", &[]).await?;
         std::fs::write(folder.path().join("escrow.txt"), &escrow)?;
-        let public = escrow.lines().find_map(|line| line.strip_prefix("# public key: "));
-
-        let objects: Vec<Value> = serde_saphyr::from_multiple(PRODUCTION)?;
-        let spec = objects.iter().find_map(|object| object.get("spec")).cloned();
-        let spec = spec.context("production.yaml has no Cluster")?;
+        let spec = production::spec(&mut bucket, &escrow)?;
         let shell = Shell::new(sandbox).await?;
         let mut site = Self { sandbox, bucket, spec, folder, shell };
-        let endpoint = site.bucket.server().endpoint();
-        site.change(&json!({
-            // All scenarios share a few small nodes.
-            "pod": {"resources": null},
-            "auth": {"enabled": true},
-            "backup": {
-                "encryption": {"escrow": [public.context("age-keygen printed no public key")?]},
-                "copy": {"s3": {"endpoint": endpoint, "region": "us-east-1", "forcePathStyle": true}},
-            },
-        }));
+        site.change(&json!({"auth": {"enabled": true}}));
         Ok(site)
     }
 
@@ -77,20 +63,12 @@ impl<'a> Site<'a> {
 
     /// Changes the spec that [`Site::create`] applies, as a merge patch does.
     pub(super) fn change(&mut self, patch: &Value) {
-        merge(&mut self.spec, patch);
-    }
-
-    pub(super) async fn create_credentials(&self) -> Result<()> {
-        let secret = json!({
-            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": CREDENTIALS},
-            "stringData": {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY},
-        });
-        self.sandbox.kubectl(&["apply", "-f", "-"], &secret.to_string()).await.map(drop)
+        production::merge(&mut self.spec, patch);
     }
 
     /// Applies the manifests, and waits until the cluster has authentication and a change log.
     pub(super) async fn create(&self) -> Result<TestCluster> {
-        self.create_credentials().await?;
+        production::create_credentials(self.sandbox).await?;
         let cluster = self.sandbox.cluster("kv", self.spec.clone()).await?;
         switch_on(&cluster).await?;
         cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
@@ -214,20 +192,6 @@ impl<'a> Site<'a> {
     /// The commands below a heading of the manual, for this namespace.
     pub(super) fn steps(&self, page: &str, heading: &str) -> Result<String> {
         Ok(steps(page, heading)?.replace(" shop", &format!(" {}", self.sandbox.namespace())))
-    }
-}
-
-fn merge(target: &mut Value, patch: &Value) {
-    let (Some(fields), Some(changes)) = (target.as_object_mut(), patch.as_object()) else {
-        target.clone_from(patch);
-        return;
-    };
-    for (name, change) in changes {
-        if change.is_null() {
-            fields.remove(name);
-        } else {
-            merge(fields.entry(name).or_insert(Value::Null), change);
-        }
     }
 }
 

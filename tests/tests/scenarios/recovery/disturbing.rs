@@ -16,6 +16,7 @@ use tests::scenario::{
 
 use super::recovered;
 use crate::data::{backup_of, filled_in, keys, kill_all, same_keys};
+use crate::forecast::forecasts;
 use crate::nodes::n3;
 
 /// The leading operator and the sidecars are killed at every stage of two recoveries side by side: one from a
@@ -89,6 +90,8 @@ async fn a_majority_on_a_node_that_is_away_is_not_lost_until_the_node_is_back_wi
         let cluster = two_on_n3(sandbox).await?;
         let before = keys(&cluster).await?;
         let ready = cluster.ready(3).await?;
+        let expected = [("Member", "Unaffected"), ("Node", "Downtime"), ("Zone", "Downtime")];
+        forecasts(sandbox, "kv", &expected).await?;
         sandbox.kube.cut(n3()).await?;
         let outcome = Box::pin(while_cut(sandbox, &cluster, &ready.pods)).await;
         sandbox.kube.mend(n3()).await?;
