@@ -419,8 +419,8 @@ mod tests {
             let message = status.last_restore.unwrap().message.unwrap();
             assert_eq!(message.starts_with(loss), is_said, "{message}");
             assert_eq!(message.contains("lost the changes"), is_said, "{message}");
-            let lost = records.lost_changes.map(|it| (it.restored, it.seen));
-            assert_eq!(lost, is_recorded.then_some((42, 4310)));
+            let recorded = records.lost_changes.map(|it| (it.restored, it.seen));
+            assert_eq!(recorded, is_recorded.then_some((42, 4310)));
             assert_eq!((records.dropped_changes, records.seen_revision), (None, None));
             assert_eq!(records.last_recovery.is_some(), kind == RestoreKind::Recovery);
         }
