@@ -3,6 +3,7 @@
 use api::condition::{self, reason, status};
 use api::current::ClusterStatus;
 use api::proof::Gap;
+use api::sidecar::store_identity;
 use api::v1beta1::Phase;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -59,6 +60,10 @@ pub(super) fn of(
         (Some(first), None) if first.reason == reason::NOT_RECOVERABLE => return first,
         (Some(first), None) => return with_note(first, Some(&age)),
         (None, Some(old)) => return old,
+        _ if is_of_another_store(state, backup) => {
+            let message = "the store has changed, and the sidecar has not listed the new one yet";
+            (status::UNKNOWN, reason::NO_BACKUP_YET, message.into())
+        }
         _ if is_hibernated => {
             (status::TRUE, reason::HIBERNATED, format!("no member is running; {age}"))
         }
@@ -77,6 +82,11 @@ pub(super) fn of(
         _ => (status::TRUE, reason::BACKED_UP, age),
     };
     BackupCondition { status, reason: reason.to_owned(), message }
+}
+
+/// The last report stays until a sidecar with the new policy answers.
+fn is_of_another_store(state: &BackupState, backup: &ValidatedBackup) -> bool {
+    state.seen.backups.as_ref().is_some_and(|list| list.store != store_identity(&backup.store))
 }
 
 fn of_gap(Gap { problem, .. }: Gap) -> BackupCondition {

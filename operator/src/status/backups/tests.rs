@@ -393,3 +393,13 @@ fn a_silent_sidecar_on_a_dead_node_is_reported_without_the_usual_delay() {
     assert_eq!(condition.reason, "SidecarUnreachable");
     assert!(condition.message.contains("node n3 is unreachable"), "{}", condition.message);
 }
+
+#[test]
+fn backups_in_the_previous_store_are_no_evidence_for_a_new_one() {
+    for (store, expected) in [(backup().store, "True"), ("s3://previous".into(), "Unknown")] {
+        let mut seen = state(Some(good("2026-11-24T09:59:00Z")));
+        let list = json!({"store": store, "backups": []});
+        seen.seen.backups = Some(Arc::new(serde_json::from_value(list).unwrap()));
+        assert_eq!(first(&seen).status, expected);
+    }
+}
