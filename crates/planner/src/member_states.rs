@@ -121,13 +121,14 @@ impl State<'_> {
             (Self::Said(words, _), 1) | (Self::Said(_, words), 0 | 2..) => words.to_owned(),
             (Self::Pending(why), _) => format!("pending: {why}"),
             (Self::FarFromVolume, 1) => format!(
-                "{FAR_FROM_ITS_VOLUME}: it will return with that node; if the node never comes back, delete the \
-                 PersistentVolumeClaim {claims} to declare its data lost and have it replaced"
+                "{FAR_FROM_ITS_VOLUME}: it will return with that node, or with any node in the zone of a zonal volume; \
+                 only if the volume is lost for good, delete the PersistentVolumeClaim {claims} to declare its data \
+                 lost and have it replaced"
             ),
             (Self::FarFromVolume, _) => format!(
                 "their pods are pending, because each volume is on a node that is unavailable: they will return with \
-                 those nodes; if the nodes never come back, delete the PersistentVolumeClaims {claims} to declare \
-                 their data lost and have them replaced"
+                 those nodes, or with any node in the zone of a zonal volume; only if the volumes are lost for good, \
+                 delete the PersistentVolumeClaims {claims} to declare their data lost and have them replaced"
             ),
             (Self::EmptyVolume, 1) => format!(
                 "its volume is empty: put its data back, or delete its pod and the PersistentVolumeClaim {claims} to \

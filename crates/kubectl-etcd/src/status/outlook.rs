@@ -25,7 +25,7 @@ pub(super) fn answers(
 ) -> Vec<Answer> {
     let status = cluster.status.clone().unwrap_or_default();
     let backups = Backups { cluster, status: &status, now };
-    let all_members = backups.without_members();
+    let all_members = backups.without_members(placement);
     let voters = Voters::of(cluster, &status, &all_members, kubectl);
     let forecasts = [
         (Loss::Member, voters.without_a_member()),

@@ -65,6 +65,7 @@ a node       DOWNTIME: every member is on n1; if their data is lost too, see \"a
              - if the backup volume is there, its backups can be lost too
 a zone       DOWNTIME: a cluster of 2 cannot spare a member
 all members  a recovery that loses about 2 s
+             - the first store is in this Kubernetes, and must not be lost with the members' nodes
              - if their nodes are dead, you must confirm that first
              - if the operator may not read nodes, you must approve it
 Kubernetes   NOTHING BACK: backups go only to a volume; add a bucket

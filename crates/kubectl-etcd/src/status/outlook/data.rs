@@ -26,7 +26,7 @@ pub(super) struct Backups<'a> {
 }
 
 impl Backups<'_> {
-    pub fn without_members(&self) -> Forecast {
+    pub fn without_members(&self, placement: &Placement) -> Forecast {
         let spec = &self.cluster.spec;
         let Some(policy) = &spec.backup else { return no_backups() };
         if let Some(why) = self.missing_evidence() {
@@ -45,6 +45,10 @@ impl Backups<'_> {
             message = format!("{message}, once you have {}", listed(&steps));
         }
         let notes = applicable([
+            (
+                matches!(placement.first_bucket, None | Some(Site::Inside)),
+                "the first store is in this Kubernetes, and must not be lost with the members' nodes",
+            ),
             (spec.storage.is_none(), "if their nodes are dead, you must confirm that first"),
             (
                 reads_nodes.is_none() && !is_manual,
@@ -112,6 +116,16 @@ impl Backups<'_> {
         let mut forecast =
             Forecast::new(Outcome::Rebuild, &format!("a rebuild that loses {lost}, {step}"));
         forecast.needs_user = !is_from_manifest || needs_export;
+        if [placement.first_bucket, placement.copy].contains(&Some(Site::Inside)) {
+            forecast.needs_user = true;
+            forecast
+                .notes
+                .push("one bucket is in this Kubernetes, so recreate it first".to_owned());
+        }
+        if policy.cleanup_backups_on_cluster_delete {
+            let note = "if the Cluster is deleted first, so are its backups (cleanupBackupsOnClusterDelete)";
+            forecast.notes.push(note.to_owned());
+        }
         if placement.copy.is_some() && (placement.copy != Some(Site::Outside) || !is_copied) {
             forecast.notes.push(
                 "rebuild from the first store, because the copy may be behind or lost too"

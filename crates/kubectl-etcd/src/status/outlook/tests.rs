@@ -142,6 +142,7 @@ fn only_a_current_store_outside_kubernetes_outlasts_it() {
     ] {
         assert_eq!(production().stores(first, copy).outcomes()[4], expected, "{first:?} {copy:?}");
     }
+    production().stores(outside, inside).says("recreate it first");
     let copied = production().with("/status/backupServiceStatus/copy", json!({"backups": 1}));
     copied.stores(None, outside).says("a rebuild that loses about 32 s");
 }
@@ -157,6 +158,7 @@ fn settings_that_change_the_result_are_named() {
         ("/spec/recovery", json!({"quorumLoss": "Manual"}), "lost and approved it"),
         ("/status/records/readsNodes", json!(false), "lost and approved it"),
         ("/status/records/readsNodes", json!(null), "if the operator may not read nodes"),
+        ("/spec/backup/cleanupBackupsOnClusterDelete", json!(true), "so are its backups"),
         ("/spec/paused", json!(true), "unset spec.paused"),
         ("/spec/restore", json!({"ifNoBackup": "StartEmpty"}), "still StartEmpty"),
         ("/spec/TLS/plainClients", json!("Allow"), "still Allow"),
