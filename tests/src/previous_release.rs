@@ -5,9 +5,17 @@ use std::path::PathBuf;
 use crate::localkube::{Error, cache};
 
 /// The release's commit, and the tag of its image.
-pub const COMMIT: &str = "28d06b8e";
+pub const COMMIT: &str = "23fa460c";
+
+/// The last release that cannot change the TLS mode or the volumes of a running cluster. It has an image too.
+pub const BEFORE_MODES: &str = "28d06b8e";
 
 /// The folder with the release's programs and `deploy`.
 pub fn folder() -> Result<PathBuf, Error> {
-    Ok(cache::folder()?.join(format!("release-{COMMIT}")))
+    folder_of(COMMIT)
+}
+
+/// The same for the release with this commit.
+pub fn folder_of(commit: &str) -> Result<PathBuf, Error> {
+    Ok(cache::folder()?.join(format!("release-{commit}")))
 }

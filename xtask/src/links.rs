@@ -10,7 +10,7 @@ use crate::manifests::fields::anchor;
 /// Its tests name pages that do not exist.
 const MADE_UP: &str = "xtask/src/test/sources.rs";
 
-/// The links in the messages, help, CRDs, charts, alerts, examples and API docs of all releases up to cf41499a. If such a
+/// The links in the messages, help, CRDs, charts, alerts, examples and API docs of all releases up to 23fa460c. If such a
 /// page or section moves, a pointer stays. Add the new links of each release.
 const RELEASED: &[&str] = &[
     "architecture.md",
@@ -55,6 +55,28 @@ const RELEASED: &[&str] = &[
     "runbook.md#a-member-is-down",
     "runbook.md#changes-are-not-being-stored",
     "runbook.md#etcd-has-gone-back",
+    "runbook.md#etcdbackupoverdue",
+    "runbook.md#etcdbackupunknown",
+    "runbook.md#etcdcertificateending",
+    "runbook.md#etcdcertificateunusable",
+    "runbook.md#etcdchangelogbehind",
+    "runbook.md#etcdclusterdegraded",
+    "runbook.md#etcdclusterdown",
+    "runbook.md#etcdclusterunrecoverable",
+    "runbook.md#etcddatabasenearlyfull",
+    "runbook.md#etcdexternalbackupabsent",
+    "runbook.md#etcdexternalbackupold",
+    "runbook.md#etcdexternalbackupproblem",
+    "runbook.md#etcdexternalchangelogfailing",
+    "runbook.md#etcdexternalcopybehind",
+    "runbook.md#etcdexternaldrillfailing",
+    "runbook.md#etcdlaterdata",
+    "runbook.md#etcdoperatorabsent",
+    "runbook.md#etcdoperatorfailing",
+    "runbook.md#etcdrestoreunproven",
+    "runbook.md#etcdupgradestopped",
+    "runbook.md#etcduserunusable",
+    "runbook.md#etcdvolumeunfit",
     "runbook.md#if-git-has-created-an-empty-cluster",
     "runbook.md#no-usable-backup",
     "runbook.md#runbook",

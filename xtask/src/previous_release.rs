@@ -6,7 +6,7 @@ use std::time::Duration;
 use ::tests::command::{command, run};
 use ::tests::localkube::images::{Recipe, project_folder};
 use ::tests::localkube::{Error, cache, workspace};
-use ::tests::previous_release::{COMMIT, folder};
+use ::tests::previous_release::{BEFORE_MODES, COMMIT, folder_of};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result};
 
@@ -15,8 +15,8 @@ use crate::test::tools;
 
 const LIMIT: Duration = Duration::from_hours(1);
 
-/// Earlier releases whose programs some tests need: the last one without attachments, and the last without a lineage.
-const OLDER: [&str; 2] = ["dfdbd306", "af83306d"];
+/// Earlier releases whose programs some tests need: the last ones without attachments, a lineage and members' modes.
+const OLDER: [&str; 3] = ["dfdbd306", "af83306d", BEFORE_MODES];
 
 /// The tests embed the paths of their source and programs, so they are built where they stay. Only what running them
 /// needs is kept. `programs` is a link to the folder in which they look for the programs.
@@ -51,14 +51,13 @@ fn source_of(commit: &str) -> Result<PathBuf> {
 
 /// Builds the programs and the tests, unless they are in the cache.
 pub(crate) async fn build(progress: &Progress) -> Result<()> {
-    Box::pin(build_commit(COMMIT, folder()?, progress)).await
+    Box::pin(build_commit(COMMIT, progress)).await
 }
 
 /// Also builds the programs of [`OLDER`].
 pub(crate) async fn build_with_older(progress: &Progress) -> Result<()> {
     for commit in OLDER {
-        let programs = cache::folder()?.join(format!("release-{commit}"));
-        Box::pin(build_commit(commit, programs, progress)).await?;
+        Box::pin(build_commit(commit, progress)).await?;
         // Its tests are never run, and a hosted runner has no room for them.
         let source = source_of(commit)?;
         if source.exists() {
@@ -69,7 +68,7 @@ pub(crate) async fn build_with_older(progress: &Progress) -> Result<()> {
     build(progress).await
 }
 
-async fn build_commit(commit: &str, programs: PathBuf, progress: &Progress) -> Result<()> {
+async fn build_commit(commit: &str, progress: &Progress) -> Result<()> {
     let (source, nextest) = (source_of(commit)?, tools::nextest(progress).await?);
     let make = async |draft: PathBuf| {
         let mut shell = command("sh");
@@ -79,16 +78,18 @@ async fn build_commit(commit: &str, programs: PathBuf, progress: &Progress) -> R
         progress.step(&name, Duration::from_mins(10), run(&mut shell, LIMIT)).await?;
         Ok::<_, Error>(())
     };
-    let built = Box::pin(cache::folder_made_once(programs, make)).await;
+    let built = Box::pin(cache::folder_made_once(folder_of(commit)?, make)).await;
     built
         .map(drop)
         .with_context(|| format!("building commit {commit}, which a shallow clone lacks"))
 }
 
-/// Packs the programs into an image whose tag is the commit. The scenarios also run the older programs.
+/// Packs each release that the scenarios deploy into an image whose tag is the commit. They also run the older programs.
 pub(crate) async fn pack(progress: &Progress) -> Result<()> {
     build_with_older(progress).await?;
-    let recipe = Recipe::of_programs(images::OPERATOR, COMMIT, &folder()?, &PROGRAMS);
-    recipe.pack(&project_folder(), progress).await?;
+    for commit in [BEFORE_MODES, COMMIT] {
+        let recipe = Recipe::of_programs(images::OPERATOR, commit, &folder_of(commit)?, &PROGRAMS);
+        recipe.pack(&project_folder(), progress).await?;
+    }
     Ok(())
 }

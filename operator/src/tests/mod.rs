@@ -1,4 +1,4 @@
-//! Tests that compare the code with the manifests in `deploy`, the names in `docs` and what the first release stored.
+//! Tests that compare the code with the manifests in `deploy`, the names in `docs` and what releases have stored.
 //!
 //! They are not in the folder `tests`, since Cargo would build the whole program again for them.
 
@@ -7,6 +7,7 @@ mod documents;
 mod first_release;
 mod monitoring;
 mod network;
+mod release_23fa460c;
 mod rights;
 
 use clap::Parser;

@@ -28,7 +28,7 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, fingerprints, namespaced_operator,
 use self::helm::{Helm, LIMIT, chart, text};
 
 /// The commit with the charts of the release before.
-const RELEASE_BEFORE: &str = "28d06b8e";
+const RELEASE_BEFORE: &str = "23fa460c";
 
 /// The charts `etcd-operator` and `etcd` of the release before, from the repository's history.
 async fn earlier_charts(folder: &Path) -> Result<(String, String)> {

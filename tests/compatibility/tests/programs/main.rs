@@ -20,13 +20,16 @@ mod af83306d;
 #[rustfmt::skip]
 #[path = "28d06b8e.rs"]
 mod release_28d06b8e;
+#[rustfmt::skip]
+#[path = "23fa460c.rs"]
+mod release_23fa460c;
 
 use std::path::Path;
 
 use archive::digest::Digest;
 
 /// The files of releases, with their SHA-256.
-const FROZEN: [(&str, &str); 11] = [
+const FROZEN: [(&str, &str); 12] = [
     ("lists/dbf227e.txt", "33cc2eefaccfa99e1d50d15108ae02903f56d278f612518b240a9708b7b94c10"),
     ("lists/eb27553c.txt", "b7b9333bdebb64ea58ccf2998da705725604f729e46ad99ad826fb9b2956c169"),
     ("lists/dfdbd306.txt", "9c1c46bef73e8b434681bf391e4bafa527e78b03cee6e9977471b3f56a94edea"),
@@ -53,6 +56,10 @@ const FROZEN: [(&str, &str); 11] = [
         "tests/programs/28d06b8e.rs",
         "3fb9adb86d37046fd5b35fa2a823d27fb381a97f814072526007a7cd2e6b54e7",
     ),
+    (
+        "tests/programs/23fa460c.rs",
+        "9f742974da45c983ced50661ee9dcf7d82d0eee5d109c1dd30b757d65e0eb059",
+    ),
 ];
 
 #[test]
@@ -78,6 +85,11 @@ fn the_program_of_af83306d_runs() {
 #[test]
 fn the_program_of_28d06b8e_runs() {
     release_28d06b8e::main();
+}
+
+#[test]
+fn the_program_of_23fa460c_runs() {
+    release_23fa460c::main();
 }
 
 /// Any other file there would count as a release, and so allow a released type to grow.

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tests::localkube::layout::STORAGE_CLASS;
 use tests::localkube::node::QUIET;
 use tests::localkube::workspace;
-use tests::previous_release::{COMMIT, folder};
+use tests::previous_release::{BEFORE_MODES, folder_of};
 use tests::scenario::namespaced_operator::{Images, deploy, deploy_from};
 use tests::scenario::operator::{apply_all, render};
 use tests::scenario::storage_class::{second_class, storage_of};
@@ -29,7 +29,7 @@ use crate::data::in_a_bucket;
 #[ignore = "runs with --all"]
 async fn its_operator_allows_no_change_and_the_upgrade_restarts_no_member() -> Result<()> {
     in_a_bucket("change-upgrade", async |sandbox, store| {
-        deploy_from(sandbox, &folder()?, &Images::tagged(COMMIT), &[]).await?;
+        deploy_from(sandbox, &folder_of(BEFORE_MODES)?, &Images::tagged(BEFORE_MODES), &[]).await?;
         let refusal = "TLS.plainClients cannot be changed until";
         let (plain, secure) = Box::pin(new_fields_do_no_harm(sandbox, store, refusal)).await?;
         let (plain_pods, secure_pods) = (plain.pods().await?, secure.pods().await?);
@@ -66,7 +66,7 @@ async fn its_operator_allows_no_change_and_the_upgrade_restarts_no_member() -> R
 async fn its_crd_allows_no_change_no_open_port_and_no_empty_start() -> Result<()> {
     in_a_bucket("change-old-crd", async |sandbox, store| {
         let present = render(&sandbox.kube, &workspace().join("deploy/crds")).await?;
-        let previous = render(&sandbox.kube, &folder()?.join("deploy/crds")).await?;
+        let previous = render(&sandbox.kube, &folder_of(BEFORE_MODES)?.join("deploy/crds")).await?;
         let checking = async {
             install(sandbox, &previous, "").await?;
             Box::pin(new_fields_do_no_harm(sandbox, store, "TLS cannot be turned on or off")).await
