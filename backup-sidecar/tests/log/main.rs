@@ -14,6 +14,7 @@ mod alone;
 mod announced;
 mod failures;
 mod following;
+mod handover;
 mod large;
 mod members;
 mod reading;
