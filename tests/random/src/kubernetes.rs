@@ -3,7 +3,9 @@
 //! Each run is a process inside the network of that Kubernetes. It has its own namespace, operator and S3 server, so
 //! several can run at once.
 //!
-//! Every third seed starts from `production.yaml`. A seed has seven operations and faults besides its writes, and ends
+//! Every third seed starts from `production.yaml`. A third of those write to a volume instead, with the bucket as a copy.
+//!
+//! A seed has seven operations and faults besides its writes, and ends
 //! healthy. A third of the operations are held at a fault point while the next one starts, and some are killed there.
 //! `kubernetes/plan.rs` lists them.
 //!
@@ -26,6 +28,9 @@
 //!   --replay tests/random/kubernetes/volumes-and-git.json --replay tests/random/kubernetes/tls-on-and-off.json
 //! ```
 //!
+//! `loss_report.rs` has the rule for what a recovery reports as lost, and `forecast.rs` that for what the plugin promises.
+//! The fixed plan `copy-becomes-first-store.json` loses all members after the edit in `promotion.rs`.
+//!
 //! The window is 30 seconds with a change log, and 75 seconds for the copy. Without a log, it begins at the newest
 //! backup in the status. A copy that holds backups and then hangs or refuses may lag for 15 minutes, so the first store
 //! is kept during that time.
@@ -46,12 +51,15 @@ mod check;
 mod client;
 mod edits;
 mod faults;
+mod forecast;
 mod from_git;
 pub mod generate;
 mod known_modes;
+mod loss_report;
 mod modes;
 mod objects;
 mod plan;
+mod promotion;
 mod rebuild;
 mod requests;
 mod revert;

@@ -94,12 +94,18 @@ impl Ledger {
         id
     }
 
-    /// Whether the running etcd has descended from a state, so that no restore has undone it.
-    pub fn leads_to_present(&self, earlier: StateId) -> bool {
-        let mut states = std::iter::successors(Some(self.current()), |id| match self[*id].origin {
+    /// A state and those that have led to it, newest first.
+    pub fn lineage(&self, last: StateId) -> Vec<StateId> {
+        let before = |id: &StateId| match self[*id].origin {
             Origin::Empty => None,
             Origin::Written(before) | Origin::Continued(before) => Some(before),
-        });
+        };
+        std::iter::successors(Some(last), before).collect()
+    }
+
+    /// Whether the running etcd has descended from a state, so that no restore has undone it.
+    pub fn leads_to_present(&self, earlier: StateId) -> bool {
+        let mut states = self.lineage(self.current()).into_iter();
         let earlier = &self[earlier];
         states.any(|id| self[id].revision == earlier.revision && self[id].data == earlier.data)
     }

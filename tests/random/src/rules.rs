@@ -35,6 +35,8 @@ pub enum Rule {
     Closed,
     Admitted,
     NeverEmpty,
+    ReallyLost,
+    Forecast,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

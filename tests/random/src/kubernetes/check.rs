@@ -25,7 +25,9 @@ impl World<'_> {
     /// Is skipped only if a fault remains that holds up the operator, or that the status reports.
     pub async fn check(&mut self, with_store: bool) -> Result<bool> {
         let with_store = with_store && self.has("/backup/copy");
-        let Some(view) = self.await_promise(with_store).await? else { return Ok(false) };
+        let healthy = self.await_promise(with_store).await?;
+        self.ask_for_forecast().await?;
+        let Some(view) = healthy else { return Ok(false) };
         let with_store = with_store && self.has("/backup/copy") && !self.may_copy_lag(&view);
         self.begin_check(&view).await?;
         let allowed = self.work.may_serve.clone();
@@ -61,17 +63,11 @@ impl World<'_> {
     /// Allows the next loss to cost only what was written within the window that began with `view`.
     pub async fn begin_check(&mut self, view: &View) -> Result<()> {
         self.observe().await?;
-        let backed_up = view.status()["backupServiceStatus"]["recentBackup"]["revision"].as_i64();
         let promised =
-            if self.has("/backup/changeLog") { i64::MAX } else { backed_up.unwrap_or(0) };
+            if self.has("/backup/changeLog") { i64::MAX } else { view.backed_up_revision() };
         self.begin_work();
         self.work.is_check = true;
-        for state in self.lineage() {
-            self.work.may_serve.insert(state);
-            if self.ledger[state].revision <= promised {
-                break;
-            }
-        }
+        self.work.may_serve.extend(self.states_back_to(promised));
         // This one is within the window, so it may or may not come back.
         self.write(1).await.map(drop)
     }

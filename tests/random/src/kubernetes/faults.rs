@@ -23,7 +23,6 @@ use super::{
     plan::{Resource, Secret, Share, Store},
     requests::{KEY_FILE, KEY_SECRET},
     settle::POLL,
-    setup::credentials,
     world::{Fault, World},
 };
 use crate::{cli::files_by_age, plan::Part, rules::Rule};
@@ -89,6 +88,7 @@ impl World<'_> {
             let states = (0..=self.ledger.current()).filter(|it| !self.undone.contains(it));
             self.work.may_serve.extend(states);
             self.work.may_wait |= self.is_exposed;
+            self.note_forecast().await?;
         } else if loses_data && share == Share::Majority {
             // Nobody can log in to the survivor.
             self.work.may_wait |= self.has("/auth") && !self.has("/TLS");
@@ -250,7 +250,7 @@ impl World<'_> {
             return Ok(false);
         }
         if delete {
-            self.objects.delete(SECRET, credentials(store)).await?;
+            self.objects.delete(SECRET, self.credentials(store)).await?;
         } else {
             self.write_credentials(store, "wrong").await?;
         }

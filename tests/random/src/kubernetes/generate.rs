@@ -21,7 +21,7 @@ const ALWAYS: [Kind; 3] = [(1, |_| Operation::BackUp), (1, lose), (1, |_| Operat
 
 const APPROVAL: [Kind; 1] = [(1, |_| Operation::ApprovePlainClients)];
 
-const GROUPS: [&[Kind]; 14] = [
+const GROUPS: [&[Kind]; 15] = [
     &[(2, |_| Operation::Scale), (2, |_| Operation::Restart), (1, |_| Operation::Upgrade)],
     &[(4, restore), (1, |_| Operation::BackUp)],
     &[(6, recreate)],
@@ -42,6 +42,7 @@ const GROUPS: [&[Kind]; 14] = [
     &[(3, quota), (2, restore), (1, |_| Operation::Restart)],
     &[(3, lose_namespace), (1, |_| Operation::RotateKey)],
     &[(3, rebuild_from_git)],
+    &[(6, |_| Operation::PromoteCopy), (1, lose)],
     &[
         (4, |_| Operation::AddVolumes),
         (4, |_| Operation::ChangeClass),
@@ -56,7 +57,8 @@ const GROUPS: [&[Kind]; 14] = [
 ];
 
 /// What changes the backups, the spec or the Secrets that a rebuild needs.
-const AROUND_REBUILD: [Kind; 9] = [
+const AROUND_REBUILD: [Kind; 10] = [
+    (2, |_| Operation::PromoteCopy),
     (3, |_| Operation::RotateKey),
     (3, restore),
     (2, lose),
@@ -153,6 +155,7 @@ fn config(seed: u64, rng: &mut Rng) -> Config {
     };
     let mut features: BTreeSet<_> = choices.iter().copied().filter(|_| rng.bool()).collect();
     features.extend(is_production.then_some(Production));
+    features.extend((is_production && !seed.is_multiple_of(9)).then_some(Bucket));
     // Without TLS, the operator of a rebuilt cluster needs root's password.
     let needs_secrets = features.contains(&Passwords) && !features.contains(&Tls);
     if needs_secrets || rng.u8(..4) > 0 {
@@ -170,7 +173,8 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
             changes.iter().any(|&policy| before.contains(&Operation::Change { policy }));
         is_on(feature) || is_on(Feature::Production) || is_changed
     };
-    let has_copy = has(Feature::Copy, &[Policy::ToggleCopy, Policy::CopyToNewBucket]);
+    let has_bucket = is_on(Feature::Bucket) || before.contains(&Operation::PromoteCopy);
+    let has_copy = has_copy(config, before);
     let has_key = has(Feature::Encryption, &[Policy::Encrypt]);
     let since_repair = || before.iter().rev().take_while(|it| **it != Operation::Repair);
     let has_faults =
@@ -185,6 +189,7 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         .rfind(|it| it.changes_modes() && *it != Operation::ApprovePlainClients);
     let is_repeated = last_edit == Some(operation);
     match operation {
+        Operation::PromoteCopy => has_copy && !has_faults,
         Operation::AddVolumes => !has_volumes,
         Operation::ChangeClass => has_volumes,
         Operation::AllowPlainClients => !is_repeated,
@@ -195,7 +200,7 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         Operation::RevertEdit => !is_repeated && last_edit.is_some(),
         Operation::RebuildFromGit { obstacle, .. } => {
             (has_key || obstacle != Obstacle::LateSecrets)
-                && (is_on(Feature::Bucket) || has_copy)
+                && (has_bucket || has_copy)
                 && !has_faults
         }
         Operation::Reimport { .. } => before.contains(&Operation::BackUp),
@@ -209,16 +214,26 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         Operation::Pause | Operation::Hibernate => since_resume.all(|it| *it != operation),
         Operation::Resume => since_resume.any(is_stop),
         Operation::Repair => has_faults,
-        Operation::LoseNamespace { .. } => {
-            has_key && (is_on(Feature::Bucket) || has_copy) && !has_faults
-        }
+        Operation::LoseNamespace { .. } => has_key && (has_bucket || has_copy) && !has_faults,
         Operation::Empty { store: Store::Copy }
         | Operation::Remove { store: Store::Copy }
         | Operation::BreakCredentials { store: Store::Copy, .. } => has_copy,
-        Operation::BreakCredentials { .. } => is_on(Feature::Bucket),
-        Operation::Hang => is_on(Feature::Bucket) || has_copy,
+        Operation::BreakCredentials { .. } => has_bucket,
+        Operation::Hang => has_bucket || has_copy,
         _ => true,
     }
+}
+
+/// Whether the spec has a copy after these operations, if none of them is skipped.
+fn has_copy(config: &Config, operations: &[Operation]) -> bool {
+    let is_on = |feature| config.features.contains(&feature);
+    let at_first = is_on(Feature::Copy) || is_on(Feature::Production) && !is_on(Feature::Bucket);
+    operations.iter().fold(at_first, |had_copy, operation| match operation {
+        Operation::Change { policy: Policy::ToggleCopy } => !had_copy,
+        Operation::Change { policy: Policy::CopyToNewBucket } => true,
+        Operation::PromoteCopy => false,
+        _ => had_copy,
+    })
 }
 
 /// Whether a fault may threaten the data until it is repaired.
@@ -343,6 +358,7 @@ mod tests {
         let files = [
             include_str!("../../kubernetes/volumes-and-git.json"),
             include_str!("../../kubernetes/tls-on-and-off.json"),
+            include_str!("../../kubernetes/copy-becomes-first-store.json"),
         ];
         let fixed: Vec<Plan> = files.iter().map(|it| serde_json::from_str(it).unwrap()).collect();
         for plans in [fixed, (0..200).map(plan).collect()] {
@@ -358,6 +374,7 @@ mod tests {
                 "RevertEdit",
                 "Midway",
                 "RebuildFromGit",
+                "PromoteCopy",
             ] {
                 assert!(names.contains(name), "{name}");
             }
@@ -377,5 +394,7 @@ mod tests {
     fn every_third_seed_starts_from_the_example_for_production() {
         let is_production = |seed: &u64| plan(*seed).config.features.contains(&Feature::Production);
         assert_eq!((7..28).filter(is_production).count(), 7);
+        let on_a_volume = |seed: &u64| has_copy(&plan(*seed).config, &[]);
+        assert!((7..28).filter(is_production).filter(on_a_volume).eq([9, 18, 27]));
     }
 }

@@ -8,6 +8,7 @@ pub type Plan = crate::plan::Plan<Feature, Operation>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Feature {
     /// The cluster starts from `deploy/examples/production.yaml`, and not from one member with backups on a volume.
+    /// Without `Bucket`, it is the example of release 23fa460c: a backup volume with a copy, and no `storage.keep`.
     Production,
     ThreeMembers,
     Volumes,
@@ -43,6 +44,8 @@ pub enum Operation {
     Change {
         policy: Policy,
     },
+    /// Waits for a healthy status, and makes the copy the first store in one edit.
+    PromoteCopy,
     AddVolumes,
     ChangeClass,
     /// Turns TLS on, or asks to reopen a secure cluster.
@@ -257,6 +260,7 @@ impl Operation {
                 | Self::Restart
                 | Self::Upgrade
                 | Self::Change { .. }
+                | Self::PromoteCopy
                 | Self::Pause
                 | Self::Hibernate
                 | Self::Resume

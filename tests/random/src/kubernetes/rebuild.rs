@@ -173,7 +173,7 @@ impl World<'_> {
         if let Err(error) = reporting.await {
             return self.fail(Rule::LaterData, "empty cluster", &format!("{error:#}"));
         }
-        self.delete_and_wait(CLUSTER, NAME, &empty["metadata"]["uid"]).await?;
+        self.delete_cluster(&empty["metadata"]["uid"]).await?;
         for secret in ["kv-client-ca", client::CONNECTION, "kv-root", KEY_SECRET] {
             self.objects.delete(SECRET, secret).await?;
         }

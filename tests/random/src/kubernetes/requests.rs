@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tests::scenario::{Poll, protected::age, until};
 
 use super::{
-    objects::{BACKUP, CLUSTER, EVENT, Kind, NAME, RESTORE, SECRET, set},
+    objects::{BACKUP, CLAIM, CLUSTER, EVENT, Kind, NAME, RESTORE, SECRET, set, text},
     plan::{Moment, Policy, Start, Store},
     settle::POLL,
     setup::version,
@@ -115,6 +115,10 @@ impl World<'_> {
             Policy::KeepOne => ("maxBackups", json!(1)),
         };
         set(&mut policy, field, value);
+        if change == Policy::KeepOne {
+            // A backup stays if any rule selects it.
+            set(&mut policy, "retention", Value::Null);
+        }
         // Only what the key has signed is restored.
         self.is_exposed |= change == Policy::Encrypt;
         self.note_fault();
@@ -199,7 +203,7 @@ impl World<'_> {
 
     /// Deletes the Cluster, and creates one with this `spec.restore`.
     pub async fn replace_cluster(&mut self, restore: Value) -> Result<()> {
-        self.delete_and_wait(CLUSTER, NAME, &json!(self.uid)).await?;
+        self.delete_cluster(&json!(self.uid)).await?;
         if self.has_final_backup_failed().await? {
             self.expect_anything();
         }
@@ -211,6 +215,21 @@ impl World<'_> {
         self.is_exposed = true;
         self.work.may_be_down = true;
         self.apply().await
+    }
+
+    /// Also deletes the volumes that `storage.keep` leaves, for which the next Cluster would wait.
+    pub async fn delete_cluster(&mut self, uid: &Value) -> Result<()> {
+        self.delete_and_wait(CLUSTER, NAME, uid).await?;
+        if self.spec["storage"]["keep"] == true {
+            let uid = text(uid);
+            let labels =
+                format!("app.kubernetes.io/component=member,etcd.coreos.com/cluster-uid={uid}");
+            for claim in self.objects.list(CLAIM, &labels).await? {
+                let metadata = &claim["metadata"];
+                self.delete_and_wait(CLAIM, text(&metadata["name"]), &metadata["uid"]).await?;
+            }
+        }
+        Ok(())
     }
 
     /// The manual lets the operator give up the final backup, if an Event says so.

@@ -82,6 +82,8 @@ impl World<'_> {
         } else if is_held_up {
             let details = format!("the operator has stopped a cluster that served ({faults})");
             self.fail(Rule::Serving, "request", &details)
+        } else if self.work.is_recovery_promised() {
+            self.fail(Rule::Forecast, "recovery", "the promised recovery does not end")
         } else {
             self.fail(Rule::Recovers, "work", "the work does not end, although no fault remains")
         }
@@ -89,6 +91,9 @@ impl World<'_> {
 
     /// Does what a user would do about a cluster that stays down. Returns whether there is anything.
     async fn intervene(&mut self) -> Result<bool> {
+        if self.work.is_recovery_promised() {
+            return Ok(false);
+        }
         let has_changed = self.spec["backup"] != self.settled_policy && !self.work.may_wait;
         if !(has_changed || self.work.may_wait) || self.observe().await?.is_some() {
             return Ok(false);
@@ -127,6 +132,8 @@ impl World<'_> {
         let work = std::mem::take(&mut self.work);
         let restored = self.judge_restores(&work).await?;
         self.judge_data(&work, &restored)?;
+        self.judge_forecast(&work)?;
+        Box::pin(self.judge_loss_report(&work)).await?;
         self.judge_backups(&work).await?;
         Box::pin(self.judge_ports()).await?;
         if let Some(stored) = work.stored.filter(|_| work.restores.is_empty()) {

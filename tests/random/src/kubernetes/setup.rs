@@ -6,13 +6,15 @@ use testbed::s3::{ACCESS_KEY, SECRET_KEY, Server};
 use tests::localkube::{layout::control_address, node::QUIET, workspace};
 
 use super::{
-    objects::SECRET,
+    objects::{SECRET, set},
     plan::{Config, Feature, Store},
     world::World,
 };
 
-/// The bucket of the first store.
-pub const NEAR: &str = "near";
+/// The bucket of the first store, until the copy takes its place.
+const NEAR: &str = "near";
+const NEAR_SECRET: &str = "near-credentials";
+const FAR_SECRET: &str = "far-credentials";
 
 /// The etcd of a minor version that the local Kubernetes has.
 pub fn version(minor: u8) -> &'static str {
@@ -23,23 +25,35 @@ pub fn version(minor: u8) -> &'static str {
     }
 }
 
-pub fn credentials(store: Store) -> &'static str {
-    match store {
-        Store::First => "near-credentials",
-        Store::Copy => "far-credentials",
-    }
-}
-
 /// `spec.storage` with the default class.
 pub fn storage() -> Value {
     json!({"volumeClaimTemplate": {"spec": {"resources": {"requests": {"storage": "8Gi"}}}}})
 }
 
-fn production() -> Result<Value> {
+fn production(has_bucket: bool) -> Result<Value> {
     let yaml = std::fs::read_to_string(workspace().join("deploy/examples/production.yaml"))?;
     let objects: Vec<Value> = serde_saphyr::from_multiple(&yaml)?;
     let cluster = objects.iter().find(|it| it["kind"] == "Cluster");
-    Ok(cluster.context("production.yaml has no Cluster")?["spec"].clone())
+    let mut spec = cluster.context("production.yaml has no Cluster")?["spec"].clone();
+    // The example's requests would not fit on one node.
+    set(&mut spec["pod"], "resources", Value::Null);
+    if !has_bucket {
+        revert_to_volume_and_copy(&mut spec);
+    }
+    Ok(spec)
+}
+
+/// Clusters that were created from the example of release 23fa460c still look like this.
+fn revert_to_volume_and_copy(spec: &mut Value) {
+    set(&mut spec["storage"], "keep", Value::Null);
+    set(&mut spec["pod"], "topologySpreadConstraints", Value::Null);
+    let policy = &mut spec["backup"];
+    for field in ["storageType", "s3", "retention"] {
+        set(policy, field, Value::Null);
+    }
+    policy["pv"] = json!({"volumeSizeInMB": 16384});
+    policy["maxBackups"] = json!(10);
+    policy["copy"] = json!({"retention": {"keepLast": 10, "keepDaily": 30}});
 }
 
 impl World<'_> {
@@ -58,21 +72,21 @@ impl World<'_> {
     pub async fn create(&mut self, config: &Config) -> Result<()> {
         let has = |feature| config.features.contains(&feature);
         let mut spec = if has(Feature::Production) {
-            production()?
+            production(has(Feature::Bucket))?
         } else {
             json!({"size": 1, "backup": {"pv": {"volumeSizeInMB": 1024}}})
         };
         spec["version"] = json!(version(config.minor));
-        // The example's requests would not fit on this one node.
-        spec["pod"] = json!({"nodeSelector": {QUIET.0: QUIET.1}});
+        spec["pod"]["nodeSelector"] = json!({QUIET.0: QUIET.1});
         for feature in &config.features {
             match feature {
                 Feature::Production | Feature::SavedSecrets => {}
                 Feature::ThreeMembers => spec["size"] = json!(3),
                 Feature::Volumes => spec["storage"] = storage(),
                 Feature::Bucket => {
-                    let bucket = self.bucket(Store::First).await?;
-                    spec["backup"] = json!({"storageType": "S3", "s3": bucket});
+                    set(&mut spec["backup"], "pv", Value::Null);
+                    spec["backup"]["storageType"] = json!("S3");
+                    spec["backup"]["s3"] = self.bucket(Store::First).await?;
                 }
                 Feature::ChangeLog => spec["backup"]["changeLog"] = json!({}),
                 Feature::Copy => spec["backup"]["copy"] = json!({}),
@@ -98,8 +112,17 @@ impl World<'_> {
 
     pub fn bucket_name(&self, store: Store) -> String {
         match store {
-            Store::First => NEAR.to_owned(),
+            Store::First => self.spec["backup"]["s3"]["bucket"].as_str().unwrap_or(NEAR).to_owned(),
             Store::Copy => self.far.clone(),
+        }
+    }
+
+    /// The name of a store's Secret. A copy that becomes the first store keeps its own, so the next copy gets the other.
+    pub fn credentials(&self, store: Store) -> &'static str {
+        let is_swapped = self.spec["backup"]["s3"]["credentialsSecret"] == FAR_SECRET;
+        match (store, is_swapped) {
+            (Store::First, false) | (Store::Copy, true) => NEAR_SECRET,
+            (Store::First, true) | (Store::Copy, false) => FAR_SECRET,
         }
     }
 
@@ -118,12 +141,15 @@ impl World<'_> {
         self.write_credentials(store, SECRET_KEY).await?;
         Ok(json!({
             "bucket": name, "endpoint": self.server().await.endpoint(), "region": "us-east-1",
-            "forcePathStyle": true, "credentialsSecret": credentials(store),
+            "forcePathStyle": true, "credentialsSecret": self.credentials(store),
         }))
     }
 
     pub async fn write_credentials(&self, store: Store, secret_key: &str) -> Result<()> {
         let data = json!({"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": secret_key});
-        self.objects.apply(SECRET, credentials(store), json!({"stringData": data})).await.map(drop)
+        self.objects
+            .apply(SECRET, self.credentials(store), json!({"stringData": data}))
+            .await
+            .map(drop)
     }
 }

@@ -128,6 +128,7 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::Restart => world.restart().await,
         Operation::Upgrade => world.upgrade(plan.config.minor).await,
         Operation::Change { policy } => world.change(policy).await,
+        Operation::PromoteCopy => world.promote_copy().await,
         Operation::AddVolumes => world.add_volumes().await,
         Operation::ChangeClass => world.change_class().await,
         Operation::AllowPlainClients => world.set_tls(Tls::Both).await,

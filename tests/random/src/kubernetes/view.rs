@@ -84,6 +84,11 @@ impl View {
         LATER_DATA.iter().any(|it| self.condition(it)["status"] == "True")
     }
 
+    /// The revision of the newest backup, or zero.
+    pub fn backed_up_revision(&self) -> i64 {
+        self.status()["backupServiceStatus"]["recentBackup"]["revision"].as_i64().unwrap_or(0)
+    }
+
     /// The IDs of the keys in the key file.
     pub fn key_ids(&self) -> Vec<String> {
         let keys = items(&self.status()["backupServiceStatus"]["keys"]).iter();

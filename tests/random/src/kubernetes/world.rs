@@ -52,10 +52,11 @@ pub struct World<'a> {
     /// The first state of the present Cluster.
     pub born: StateId,
     /// Writes without an answer, by their value, with the state that each would follow.
-    doubts: BTreeMap<String, StateId>,
+    pub doubts: BTreeMap<String, StateId>,
     /// States that the user has left on purpose.
     pub undone: BTreeSet<StateId>,
     pub checkpoints: Vec<Checkpoint>,
+    pub judged: JudgedReports,
 
     /// The faults that last until they are repaired.
     pub faults: Vec<Fault>,
@@ -78,6 +79,18 @@ pub struct World<'a> {
 pub struct Checkpoint {
     pub name: String,
     pub state: StateId,
+}
+
+/// What the status said about restores when the cluster was last at rest.
+#[derive(Default)]
+pub struct JudgedReports {
+    /// Identifies `lastRestore`.
+    pub restore: Value,
+    /// The first state at rest after that restore.
+    pub state: StateId,
+    pub lost_changes: Value,
+    /// Whether any spec since the last rest has had a change log.
+    pub has_had_log: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -113,6 +126,15 @@ pub struct Work {
     pub stored: Option<StateId>,
     /// The work is the recovery of the central rule, so no fault excuses anything.
     pub is_check: bool,
+    /// The plugin has promised that one of these states survives the loss with which the work began.
+    pub forecast: Vec<StateId>,
+}
+
+impl Work {
+    /// The plugin could not know of a second operation or fault.
+    pub fn is_recovery_promised(&self) -> bool {
+        self.count == 1 && !self.forecast.is_empty()
+    }
 }
 
 impl<'a> World<'a> {
@@ -136,6 +158,7 @@ impl<'a> World<'a> {
             doubts: BTreeMap::new(),
             undone: BTreeSet::new(),
             checkpoints: Vec::new(),
+            judged: JudgedReports::default(),
             faults: Vec::new(),
             lost_keys: String::new(),
             last_fault: None,
@@ -185,6 +208,7 @@ impl<'a> World<'a> {
     pub async fn apply(&mut self) -> Result<()> {
         let cluster = self.objects.apply(CLUSTER, NAME, json!({"spec": self.spec})).await?;
         text(&cluster["metadata"]["uid"]).clone_into(&mut self.uid);
+        self.judged.has_had_log |= self.has("/backup/changeLog");
         Ok(())
     }
 
@@ -284,11 +308,16 @@ impl<'a> World<'a> {
 
     /// The present state and those that have led to it, newest first.
     pub fn lineage(&self) -> Vec<StateId> {
-        let before = |id: &StateId| match self.ledger[*id].origin {
-            Origin::Empty => None,
-            Origin::Written(before) | Origin::Continued(before) => Some(before),
-        };
-        std::iter::successors(Some(self.ledger.current()), before).collect()
+        self.ledger.lineage(self.ledger.current())
+    }
+
+    /// The part of the lineage that has every write up to this revision.
+    pub fn states_back_to(&self, revision: i64) -> Vec<StateId> {
+        let mut states = self.lineage();
+        if let Some(oldest) = states.iter().position(|&id| self.ledger[id].revision <= revision) {
+            states.truncate(oldest + 1);
+        }
+        states
     }
 
     /// After two faults at once, the manual promises neither a certain state nor a recovery.

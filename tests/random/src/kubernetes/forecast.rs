@@ -1,0 +1,74 @@
+//! What `kubectl etcd status` says about the loss of all members.
+//!
+//! | Rule | What must hold |
+//! |---|---|
+//! | `Forecast` | The plugin promises no recovery unless `BackupHealthy` is true. If it has promised one, the cluster comes back with at least the newest backup in its status |
+//!
+//! A promise binds two minutes after the last fault, unless other work overlaps with the loss. In a check, `Protected`
+//! already demands more. The plugin is not asked with `--binaries`, or if it has not been built.
+
+use anyhow::Result;
+use serde_json::Value;
+use tests::{
+    plugin,
+    scenario::{TIMEOUT, within},
+};
+
+use super::{
+    objects::{NAME, items},
+    settle::NOTICE,
+    view::View,
+    world::{Work, World},
+};
+use crate::rules::Rule;
+
+impl World<'_> {
+    /// Returns the status from before the question, if the plugin promises a recovery.
+    pub async fn ask_for_forecast(&mut self) -> Result<Option<View>> {
+        let command = plugin::command(self.sandbox.namespace(), &["status", NAME, "-o", "json"]);
+        let (None, Ok(mut command)) = (self.site.binaries, command) else {
+            self.sandbox.say("    there is no plugin to ask");
+            return Ok(None);
+        };
+        let before = self.look().await?;
+        // The exit code is not zero if anything needs attention.
+        let output = within("the plugin's status", TIMEOUT, command.output()).await??;
+        let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        let answer = items(&report["ifYouLose"]).iter().find(|it| it["loss"] == "AllMembers");
+        let Some(answer) = answer else {
+            let details = format!("the plugin says nothing about losing all members: {output:?}");
+            return self.fail(Rule::Forecast, "answer", &details);
+        };
+        self.sandbox.say(&format!("    the plugin says {answer}"));
+        if answer["outcome"] != "Recovery" {
+            return Ok(None);
+        }
+        let after = self.look().await?;
+        let [was, is] = [&before, &after].map(|view| view.condition("BackupHealthy"));
+        if was == is && is["status"] != "True" {
+            return self.fail(Rule::Forecast, "unhealthy", &format!("the plugin says {answer}"));
+        }
+        Ok(Some(before))
+    }
+
+    /// Notes what the plugin promises, just before all members are lost.
+    pub async fn note_forecast(&mut self) -> Result<()> {
+        let has_noticed = self.last_fault.is_none_or(|it| it.elapsed() > NOTICE);
+        if self.is_at_rest()
+            && has_noticed
+            && let Some(view) = self.ask_for_forecast().await?
+        {
+            self.work.forecast = self.states_back_to(view.backed_up_revision());
+        }
+        Ok(())
+    }
+
+    pub fn judge_forecast(&mut self, work: &Work) -> Result<()> {
+        let lineage = self.lineage();
+        if work.is_recovery_promised() && !work.forecast.iter().any(|it| lineage.contains(it)) {
+            let details = format!("etcd has none of the promised states {:?}", work.forecast);
+            return self.fail(Rule::Forecast, "writes", &details);
+        }
+        Ok(())
+    }
+}
