@@ -81,7 +81,9 @@ fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
     let (spec, last) = (&cluster.spec, status.last_restore.as_ref());
     let is_carried_out = match last.map(|last| (&last.asked, last.cause)) {
         None => false,
-        Some((Some(asked), _)) if spec.restore.is_some() => *asked == restore::requested(cluster),
+        Some((Some(asked), _)) if spec.restore.is_some() => {
+            restore::is_still_requested(cluster, asked)
+        }
         // Earlier releases did not record what was asked for.
         Some((asked, cause)) => asked.is_some() || cause == RestoreCause::Manual,
     };
@@ -194,6 +196,9 @@ mod tests {
         for cause in ["Manual", "Recovery"] {
             let status = restored(cause, asked.as_deref());
             assert!(reasons(spec(5), &status).is_empty());
+            let mut in_a_bucket = spec(5);
+            in_a_bucket["restore"]["storageType"] = json!("S3");
+            assert!(reasons(in_a_bucket, &status).is_empty());
             assert_eq!(reasons(spec(6), &status), ["ClusterHasData"]);
         }
         let copy = json!({"adopt": {"endpoints": ["http://etcd:2379"], "mode": "Copy"}});

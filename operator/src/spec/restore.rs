@@ -188,6 +188,20 @@ pub fn requested(cluster: &Cluster) -> String {
     hash(&serde_json::to_string(&cluster.spec.restore).unwrap_or_default())
 }
 
+/// Whether `spec.restore` still asks for what [`requested`] has recorded. `storageType` does not count, because it must
+/// follow `spec.backup` to another store.
+pub fn is_still_requested(cluster: &Cluster, recorded: &str) -> bool {
+    let types =
+        [StorageType::PersistentVolume, StorageType::S3, StorageType::Gcs, StorageType::Azure];
+    let mut earlier = cluster.clone();
+    types.into_iter().any(|storage_type| {
+        if let Some(restore) = &mut earlier.spec.restore {
+            restore.storage_type = storage_type;
+        }
+        requested(&earlier) == recorded
+    })
+}
+
 /// The store for this cluster's own backups. The 2017 field `backupClusterName` refers to backups in the same store.
 fn own_place(cluster: &Cluster, defaults: &BackupDefaults) -> Result<ValidatedBackup, String> {
     let missing = "spec.backup is missing: set it to the location of the backups";
