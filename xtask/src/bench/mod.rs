@@ -18,6 +18,7 @@ mod lifecycle;
 mod log;
 mod members;
 mod moving;
+mod node_loss;
 mod operator;
 mod protection;
 mod rebuild;
@@ -63,6 +64,8 @@ pub(crate) enum Bench {
     Protection(protection::Options),
     /// What one operator needs for many clusters, which are simulated, and how soon it acts on a loss
     Fleet(fleet::Options),
+    /// How long the change log stops when the sidecar's node dies, beside the previous release
+    NodeLoss(node_loss::Options),
     /// Every benchmark at its smallest size, to see that it still runs
     Smallest(smallest::Options),
 }
@@ -102,6 +105,7 @@ impl Bench {
             Self::Rebuild(options) => Box::pin(rebuild::run(&options)).await?,
             Self::Protection(options) => Box::pin(protection::run(&options)).await?,
             Self::Fleet(options) => Box::pin(fleet::run(&options)).await?,
+            Self::NodeLoss(options) => Box::pin(node_loss::run(&options)).await?,
             Self::Smallest(options) => Box::pin(smallest::run(&options)).await?,
         }
         Ok(ExitCode::SUCCESS)

@@ -26,6 +26,7 @@ const LINES: &[&str] = &[
     "fleet --clusters=10 --minutes=1",
     "restore --runs=1 --megabytes=10 --lost-megabytes=1",
     "rebuild --runs=1 --megabytes=1 --backups=10",
+    "node-loss --runs=1 --without-previous",
     "operator --runs=1 --only=lifecycle",
     "operator --runs=1 --only=moving",
     "operator --runs=1 --only=tls",
