@@ -46,6 +46,7 @@ async fn tls_changes_only_through_members_that_serve_both() -> anyhow::Result<()
     let partly_plain = with_tls_modes("Plain", "Both");
     let partly_secure = with_tls_modes("Both", "Secure");
     let unrecorded = without_record();
+    let partial = json!({"static": only_clients["static"]});
     let cases = [
         (&none, &none, &auto, None),
         (&none, &auto, &own, None),
@@ -69,6 +70,9 @@ async fn tls_changes_only_through_members_that_serve_both() -> anyhow::Result<()
         (&partly_secure, &allow, &none, Some("TLS cannot be turned off")),
         (&secure, &auto, &allow, None),
         (&secure, &allow, &none, Some("TLS cannot be turned off")),
+        (&secure, &partial, &own_closed, Some("into a new cluster")),
+        (&secure, &partial, &none, Some("into a new cluster")),
+        (&secure, &partial, &only_clients, Some("into a new cluster")),
         (&unrecorded, &auto, &refuse, None),
         (&unrecorded, &allow, &none, Some("TLS cannot be turned off")),
         (&unrecorded, &none, &allow, Some("TLS.plainClients cannot be changed until")),
@@ -152,7 +156,10 @@ async fn check(
         }
         cluster.data["spec"] = spec(after);
         let answer = change(&clusters, &cluster).await?;
-        if !is_as_expected(answer.as_deref(), refusal) {
+        // This one refusal is not about the change: a new Cluster would get it too.
+        let refused_change = answer.as_ref().filter(|it| !it.contains("needs certificates"));
+        let lacks_warning = refused_change.is_some_and(|it| !it.contains("do not force"));
+        if lacks_warning || !is_as_expected(answer.as_deref(), refusal) {
             failures.push(format!("from {before} to {after} with {status}: {answer:?}"));
         }
     }

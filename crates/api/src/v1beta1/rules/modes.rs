@@ -30,7 +30,8 @@ pub(super) const TLS_CHANGES: [Rule; 7] = [
         rule: "!has(self.spec.TLS) || !has(self.spec.TLS.plainClients) || !has(self.spec.TLS.static) || \
                has(self.spec.TLS.static.operatorSecret) && self.spec.TLS.static.?member.peerSecret.hasValue()",
         message: "TLS.plainClients needs certificates for both clients and peers: set static.operatorSecret, \
-                  static.member.clientSecret and static.member.peerSecret, or use auto: {}",
+                  static.member.clientSecret and static.member.peerSecret, or use auto: {}; if members already run \
+                  with only some of them, restore a backup into a new cluster with spec.restore",
     },
     Rule {
         rule: with_members!(
@@ -40,7 +41,8 @@ pub(super) const TLS_CHANGES: [Rule; 7] = [
         ),
         message: "TLS cannot be changed once the cluster has members, except for plainClients: revert the change; to \
                   replace certificates, update the same Secrets; for other TLS settings, turn TLS off and on again, \
-                  as in docs/tls.md",
+                  as in docs/tls.md; if TLS covers only clients or only peers, restore a backup into a new cluster \
+                  with spec.restore instead",
     },
     Rule {
         rule: with_members!(
@@ -56,7 +58,8 @@ pub(super) const TLS_CHANGES: [Rule; 7] = [
              oldSelf.?status.records.modes.mostSecure.orValue('Secure') != 'Secure'"
         ),
         message: "TLS cannot be turned off until every member serves plain clients: revert the change, or set \
-                  TLS.plainClients: Allow first and follow the status message",
+                  TLS.plainClients: Allow first and follow the status message; if TLS covers only clients or only \
+                  peers, restore a backup into a new cluster with spec.restore instead",
     },
     Rule {
         rule: "has(oldSelf.spec.TLS) || !has(self.spec.TLS) || \

@@ -3,6 +3,9 @@
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::ValidationRule;
 use serde::Serialize;
 
+/// `kubectl apply --force`, Argo CD and Flux answer a refused change by deleting the object and creating it again.
+const DO_NOT_FORCE: &str = "; do not force the change, because that deletes the Cluster";
+
 /// One entry of `x-kubernetes-validations`.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Rule {
@@ -18,6 +21,9 @@ impl From<Rule> for kube::core::Rule {
 
 impl From<Rule> for ValidationRule {
     fn from(Rule { rule, message }: Rule) -> Self {
-        Self { rule: rule.to_owned(), message: Some(message.to_owned()), ..Self::default() }
+        // A rule that reads the earlier spec would accept a recreated Cluster, so forcing would seem to help.
+        let warning = if rule.contains("oldSelf.spec") { DO_NOT_FORCE } else { "" };
+        let message = Some(format!("{message}{warning}"));
+        Self { rule: rule.to_owned(), message, ..Self::default() }
     }
 }
