@@ -1,4 +1,4 @@
-# Argo CD's health check for a Cluster, as a patch for its ConfigMap:
+# Argo CD's health checks for a Cluster, a Backup and an EtcdRestore, as a patch for its ConfigMap:
 #
 #   kubectl -n argocd patch configmap argocd-cm --type=merge --patch-file deploy/argocd/health.yaml
 data:
@@ -23,6 +23,8 @@ data:
       return health("Degraded", active.Stalled)
     elseif outage[status.phase or ""] then
       return health("Degraded", status)
+    elseif active.LaterData then
+      return health("Degraded", active.LaterData)
     elseif status.phase == "Paused" or status.phase == "Hibernated" then
       return health("Suspended", status)
     elseif active.Reconciling then
@@ -33,3 +35,12 @@ data:
       return health("Degraded", active.Degraded)
     end
     return health("Progressing", status)
+  resource.customizations.health.etcd.coreos.com_Backup: |
+    local status = obj.status or {}
+    local by_phase = {Stored = "Healthy", Verified = "Healthy", Proven = "Healthy", Failed = "Degraded"}
+    return {status = by_phase[status.phase or ""] or "Progressing", message = status.message or ""}
+  resource.customizations.health.etcd.coreos.com_EtcdRestore: |
+    local status = obj.status or {}
+    -- A request that stays in Git is skipped on purpose after a rebuild.
+    local by_phase = {Succeeded = "Healthy", Skipped = "Healthy", Failed = "Degraded"}
+    return {status = by_phase[status.phase or ""] or "Progressing", message = status.message or ""}
