@@ -2,6 +2,8 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: backups.etcd.coreos.com
 spec:
   group: etcd.coreos.com

@@ -2,6 +2,8 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: clusters.etcd.coreos.com
 spec:
   group: etcd.coreos.com
@@ -3049,7 +3051,7 @@ spec:
                   rule: has(self.volumeClaimTemplate)
               version:
                 description: |-
-                  etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. If unset, a version is chosen when the cluster is created, recorded in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to any patch, or one minor version up, never down. The condition UnsupportedVersion reports a version that cannot be run or reached.
+                  etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. If unset, a version is chosen when the cluster is created, recorded in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to any patch, or one minor version up, never down. The condition UnsupportedVersion reports a version that cannot be run or reached. With restore.ifNoBackup, an unset version comes from the backup that is restored.
 
                   You can change the version during an upgrade, and go back until the last member has left the old minor version. A recovery during an upgrade starts with the old version, unless you set another one. If a member exits in an upgrade from 3.6 to 3.7, the operator tries once more, and then replaces it if the cluster has three or more members.
                 maxLength: 64
@@ -4438,53 +4440,53 @@ spec:
           rule: >-
             self.metadata.name.size() <= 48 &&
             self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: "version cannot go down to a lower minor version, because etcd has migrated its data: set it to status.currentVersion or later, or restore an earlier backup into a new cluster"
+        - message: "version cannot go down to a lower minor version, because etcd has migrated its data: set it to status.currentVersion or later, or restore an earlier backup into a new cluster; do not force the change, because that deletes the Cluster"
           rule: "!has(self.spec.version) || !has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || (has(oldSelf.spec.version) && oldSelf.spec.version == self.spec.version) || int(self.spec.version.replace('v', '').split('.')[1]) >= int((has(oldSelf.status.currentVersion) ? oldSelf.status.currentVersion : has(oldSelf.spec.version) ? oldSelf.spec.version : self.spec.version).replace('v', '').split('.')[1])"
         - message: "etcd.jwt and the variable ETCD_AUTH_TOKEN configure the same thing: remove ETCD_AUTH_TOKEN from pod.etcdEnv"
           rule: "!has(self.spec.etcd) || !has(self.spec.etcd.jwt) || !has(self.spec.pod) || !has(self.spec.pod.etcdEnv) || self.spec.pod.etcdEnv.all(v, v.name != 'ETCD_AUTH_TOKEN')"
-        - message: "etcd.jwt cannot be added or removed once the cluster has members, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster"
+        - message: "etcd.jwt cannot be added or removed once the cluster has members, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster; do not force the change, because that deletes the Cluster"
           rule: "!has(oldSelf.status) || (!has(oldSelf.status.served) || !oldSelf.status.served) && (!has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0) || (has(self.spec.etcd) && has(self.spec.etcd.jwt)) == (has(oldSelf.spec.etcd) && has(oldSelf.spec.etcd.jwt))"
-        - message: "ETCD_AUTH_TOKEN cannot switch between simple tokens and JWT once the cluster has data, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster"
+        - message: "ETCD_AUTH_TOKEN cannot switch between simple tokens and JWT once the cluster has data, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster; do not force the change, because that deletes the Cluster"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || (has(self.spec.pod) && has(self.spec.pod.etcdEnv) && self.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt')))) == (has(oldSelf.spec.pod) && has(oldSelf.spec.pod.etcdEnv) && oldSelf.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt'))))"
-        - message: "TLS.plainClients needs certificates for both clients and peers: set static.operatorSecret, static.member.clientSecret and static.member.peerSecret, or use auto: {}"
+        - message: "TLS.plainClients needs certificates for both clients and peers: set static.operatorSecret, static.member.clientSecret and static.member.peerSecret, or use auto: {}; if members already run with only some of them, restore a backup into a new cluster with spec.restore"
           rule: "!has(self.spec.TLS) || !has(self.spec.TLS.plainClients) || !has(self.spec.TLS.static) || has(self.spec.TLS.static.operatorSecret) && self.spec.TLS.static.?member.peerSecret.hasValue()"
-        - message: "TLS cannot be changed once the cluster has members, except for plainClients: revert the change; to replace certificates, update the same Secrets; for other TLS settings, turn TLS off and on again, as in docs/tls.md"
+        - message: "TLS cannot be changed once the cluster has members, except for plainClients: revert the change; to replace certificates, update the same Secrets; for other TLS settings, turn TLS off and on again, as in docs/tls.md; if TLS covers only clients or only peers, restore a backup into a new cluster with spec.restore instead; do not force the change, because that deletes the Cluster"
           rule: >-
             oldSelf.?status.nextMember.orValue(0) == 0 || !has(self.spec.TLS) ||
             !has(oldSelf.spec.TLS) || has(self.spec.TLS.static) == has(oldSelf.spec.TLS.static) &&
             (!has(self.spec.TLS.static) || self.spec.TLS.static == oldSelf.spec.TLS.static)
-        - message: "TLS cannot be turned on in one step, because that would lock out the present clients: add it with TLS.plainClients: Allow, move the clients to TLS, and then set Refuse"
+        - message: "TLS cannot be turned on in one step, because that would lock out the present clients: add it with TLS.plainClients: Allow, move the clients to TLS, and then set Refuse; do not force the change, because that deletes the Cluster"
           rule: >-
             oldSelf.?status.nextMember.orValue(0) == 0 || has(oldSelf.spec.TLS) ||
             !has(self.spec.TLS) || self.spec.TLS.?plainClients.orValue('') == 'Allow'
-        - message: "TLS cannot be turned off until every member serves plain clients: revert the change, or set TLS.plainClients: Allow first and follow the status message"
+        - message: "TLS cannot be turned off until every member serves plain clients: revert the change, or set TLS.plainClients: Allow first and follow the status message; if TLS covers only clients or only peers, restore a backup into a new cluster with spec.restore instead; do not force the change, because that deletes the Cluster"
           rule: >-
             oldSelf.?status.nextMember.orValue(0) == 0 || has(self.spec.TLS) ||
             !has(oldSelf.spec.TLS) || oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' &&
             oldSelf.?status.records.modes.mostSecure.orValue('Secure') != 'Secure'
-        - message: "TLS is still being turned off, and some members have the earlier certificates: add it as it was, or wait until the cluster is Ready"
+        - message: "TLS is still being turned off, and some members have the earlier certificates: add it as it was, or wait until the cluster is Ready; do not force the change, because that deletes the Cluster"
           rule: >-
             has(oldSelf.spec.TLS) || !has(self.spec.TLS) ||
             oldSelf.?status.records.modes.mostSecure.orValue('Plain') == 'Plain' || has(self.spec.TLS.static) ==
             oldSelf.?status.records.modes.hasStaticCertificates.orValue(false)
-        - message: "plain clients cannot be refused before all members serve TLS: keep TLS.plainClients: Allow until the cluster is Ready and the clients have moved"
+        - message: "plain clients cannot be refused before all members serve TLS: keep TLS.plainClients: Allow until the cluster is Ready and the clients have moved; do not force the change, because that deletes the Cluster"
           rule: "!has(self.spec.TLS) || self.spec.TLS.?plainClients.orValue('') == 'Allow' || oldSelf.spec.?TLS.plainClients.orValue('') != 'Allow' || oldSelf.?status.records.modes.leastSecure.orValue('Both') != 'Plain'"
-        - message: "TLS.plainClients cannot be changed until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption"
+        - message: "TLS.plainClients cannot be changed until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption; do not force the change, because that deletes the Cluster"
           rule: >-
             oldSelf.?status.nextMember.orValue(0) == 0 ||
             oldSelf.?status.records.modes.hasValue() || (self.spec.?TLS.plainClients.orValue('') == 'Allow') ==
             (oldSelf.spec.?TLS.plainClients.orValue('') == 'Allow')
-        - message: "storage cannot be added until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption"
+        - message: "storage cannot be added until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption; do not force the change, because that deletes the Cluster"
           rule: >-
             oldSelf.?status.nextMember.orValue(0) == 0 || has(oldSelf.spec.storage) ||
             !has(self.spec.storage) || oldSelf.?status.records.modes.hasValue()
-        - message: "storage cannot be removed once a volume may hold data, because all volumes would be deleted: revert the change, or restore a backup into a new cluster with spec.restore"
+        - message: "storage cannot be removed once a volume may hold data, because all volumes would be deleted: revert the change, or restore a backup into a new cluster with spec.restore; do not force the change, because that deletes the Cluster"
           rule: >-
             oldSelf.?status.nextMember.orValue(0) == 0 || has(self.spec.storage) ||
             !has(oldSelf.spec.storage) || !oldSelf.?status.records.modes.hasVolumes.orValue(true)
-        - message: "storageClassName and accessModes cannot be changed until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption"
+        - message: "storageClassName and accessModes cannot be changed until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption; do not force the change, because that deletes the Cluster"
           rule: "!oldSelf.?status.served.orValue(false) || oldSelf.?status.restore.backup.hasValue() || !self.spec.?storage.volumeClaimTemplate.hasValue() || !oldSelf.spec.?storage.volumeClaimTemplate.hasValue() || oldSelf.?status.records.modes.hasValue() || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && (!has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || self.spec.storage.volumeClaimTemplate.spec.storageClassName == oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && has(self.spec.storage.volumeClaimTemplate.spec.accessModes) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes) && (!has(self.spec.storage.volumeClaimTemplate.spec.accessModes) || self.spec.storage.volumeClaimTemplate.spec.accessModes == oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)"
-        - message: "storageClassName cannot be removed once a volume of that class holds data, because all volumes would be replaced: revert the change, or name the class that you want"
+        - message: "storageClassName cannot be removed once a volume of that class holds data, because all volumes would be replaced: revert the change, or name the class that you want; do not force the change, because that deletes the Cluster"
           rule: "!oldSelf.?status.served.orValue(false) || oldSelf.?status.restore.backup.hasValue() || !self.spec.?storage.volumeClaimTemplate.hasValue() || !oldSelf.spec.?storage.volumeClaimTemplate.hasValue() || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || !has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) || !oldSelf.?status.records.modes.hasStorageClass.orValue(false)"
         - message: "restore.ifNoBackup restores the cluster's own backups: set restore.backupClusterName to metadata.name and omit restore.backup and restore.location, or remove ifNoBackup"
           rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || has(self.spec.restore.backupClusterName) && self.spec.restore.backupClusterName == self.metadata.name"

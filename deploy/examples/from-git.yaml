@@ -3,6 +3,8 @@
 #   bucket-credentials   AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
 #   kv-key               key.txt, from `age-keygen -o key.txt`
 #   kv-password          of type kubernetes.io/basic-auth, with the username root
+# Copy the Cluster's annotations sync-options and prune to whatever creates them from Git, such as an ExternalSecret.
+# Otherwise the Cluster can outlive its Secrets, and then stores no backup.
 # A rebuild generates a new CA and client password, so clients must read them from the Secret kv-connection.
 # docs/rebuild.md has the steps.
 apiVersion: etcd.coreos.com/v1beta1
@@ -10,8 +12,13 @@ kind: Cluster
 metadata:
   name: kv
   annotations:
-    # Argo CD prunes in the foreground, which can prevent the final backup.
+    # Kubernetes refuses to delete this Cluster, once you have applied deploy/deletion-protection.yaml.
+    etcd.coreos.com/deletion-protection: "true"
+    # Argo CD and Flux keep the Cluster if it is removed from Git.
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
+    # Flux keeps what you add with kubectl, such as spec.paused or an approval.
+    kustomize.toolkit.fluxcd.io/ssa: merge
 spec:
   size: 3
   TLS:

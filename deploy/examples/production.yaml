@@ -9,7 +9,9 @@ kind: Secret
 metadata:
   name: far-credentials
   annotations:
+    # Without this Secret, a Cluster that Argo CD or Flux has kept could store no backup.
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 stringData:
   AWS_ACCESS_KEY_ID: FILL-IN
   AWS_SECRET_ACCESS_KEY: FILL-IN
@@ -19,8 +21,13 @@ kind: Cluster
 metadata:
   name: production
   annotations:
-    # Argo CD keeps the cluster if this file or its Application is removed.
+    # Kubernetes refuses to delete this Cluster, once you have applied deploy/deletion-protection.yaml.
+    etcd.coreos.com/deletion-protection: "true"
+    # Argo CD and Flux keep the Cluster if it is removed from Git.
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
+    # Flux keeps what you add with kubectl, such as spec.paused or an approval.
+    kustomize.toolkit.fluxcd.io/ssa: merge
 spec:
   size: 3
   TLS:

@@ -116,17 +116,19 @@ fn write_or_compare(deploy: &Path, files: Vec<File>, check: bool) -> Result<()> 
 }
 
 fn definitions() -> Result<Vec<File>> {
-    let clusters = serde_saphyr::to_string(&api::crd::cluster())
-        .context("printing the definition of clusters as YAML")?;
-    let backups = serde_saphyr::to_string(&api::crd::backup())
-        .context("printing the definition of backups as YAML")?;
-    let restores = serde_saphyr::to_string(&api::crd::etcd_restore())
-        .context("printing the definition of restores as YAML")?;
-    Ok(vec![
-        ("crds/clusters.etcd.coreos.com.yaml", format!("{HEADER}{clusters}")),
-        ("crds/backups.etcd.coreos.com.yaml", format!("{HEADER}{backups}")),
-        ("crds/etcdrestores.etcd.coreos.com.yaml", format!("{HEADER}{restores}")),
-    ])
+    let mut files = Vec::new();
+    for (path, mut crd) in [
+        ("crds/clusters.etcd.coreos.com.yaml", api::crd::cluster()),
+        ("crds/backups.etcd.coreos.com.yaml", api::crd::backup()),
+        ("crds/etcdrestores.etcd.coreos.com.yaml", api::crd::etcd_restore()),
+    ] {
+        // Pruning a CRD would delete all of its objects, including protected Clusters.
+        let annotations = crd.metadata.annotations.get_or_insert_default();
+        annotations.insert("kustomize.toolkit.fluxcd.io/prune".into(), "disabled".into());
+        let yaml = serde_saphyr::to_string(&crd).with_context(|| format!("printing {path}"))?;
+        files.push((path, format!("{HEADER}{yaml}")));
+    }
+    Ok(files)
 }
 
 /// `deploy/crds` and `deploy/operator` in one file, with the image of this version.

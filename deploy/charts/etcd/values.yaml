@@ -13,6 +13,9 @@ clusterName: ""
 # What a new, empty cluster does if pods or PVCs of a StatefulSet <release>-etcd exist, as after swapping a subchart.
 # Wait: it starts no member, which is recommended. Empty: it starts, with the warning StartedEmpty.
 ifStatefulSetExists: ""
+# True: Kubernetes refuses to delete the Cluster, even in a forced sync. Recommended. An administrator must apply the
+# operator's deploy/deletion-protection.yaml once.
+deletionProtection: false
 # The DNS domain of Kubernetes.
 clusterDomain: cluster.local
 

@@ -23,7 +23,7 @@ async fn install_yaml_and_the_first_example_apply_to_an_empty_kubernetes() -> Re
             let manifests = std::fs::read_to_string(deploy(file))?;
             let apply = ["apply", "--server-side", "--validate=strict", "--filename=-"];
             server.kubectl(&apply, &manifests).await.context(file)?;
-            wait_for_definitions(server).await?;
+            wait_for_definitions(server).await;
         }
         Ok(())
     })
@@ -43,16 +43,40 @@ async fn both_charts_install_on_an_empty_kubernetes() -> Result<()> {
             helm.env("KUBECONFIG", server.kubeconfig());
             helm.args(["install", chart, "--namespace", chart, "--create-namespace"]);
             run(helm.arg(deploy("charts").join(chart)), TIMEOUT).await?;
-            wait_for_definitions(server).await?;
+            wait_for_definitions(server).await;
         }
         Ok(())
     })
     .await
 }
 
-async fn wait_for_definitions(server: &ApiServer) -> Result<()> {
+#[tokio::test]
+async fn deleting_the_crd_does_not_hang_on_a_protected_cluster() -> Result<()> {
+    on_an_empty_api_server(async |server, _| {
+        for file in [
+            "crds/clusters.etcd.coreos.com.yaml",
+            "deletion-protection.yaml",
+            "examples/from-git.yaml",
+        ] {
+            let manifests = std::fs::read_to_string(deploy(file))?;
+            server.kubectl(&["create", "--filename=-"], &manifests).await.context(file)?;
+            wait_for_definitions(server).await;
+        }
+        let refusal = async || {
+            let outcome = server.kubectl(&["delete", "--dry-run=server", "etcd/kv"], "").await;
+            outcome.err().filter(|error| format!("{error:#}").contains("is protected"))
+        };
+        Box::pin(testbed::until("the policy is in force", refusal)).await;
+        server.kubectl(&["delete", "crd", "clusters.etcd.coreos.com"], "").await.map(drop)
+    })
+    .await
+}
+
+/// `kubectl wait` fails at once if a new CRD has no conditions yet.
+async fn wait_for_definitions(server: &ApiServer) {
     let wait = ["wait", "--for=condition=Established", "--timeout=2m", "crd", "--all"];
-    server.kubectl(&wait, "").await.map(drop)
+    let established = async || server.kubectl(&wait, "").await.ok();
+    Box::pin(testbed::until("the CRDs are established", established)).await;
 }
 
 /// Runs a test with an API server and a temporary folder.

@@ -2,13 +2,16 @@
 //! of refusals, the examples, the kustomizations. `name_lookups` checks the binaries that are released with them,
 //! and `kubeconfigs` compares the plugin with kubectl.
 //!
-//! Nearly all requests are dry runs. The tests store only the definitions, a `ConfigMap`, and paused clusters and a
-//! `Backup` in namespaces of their own. The tests run inside the local Kubernetes, as `cargo xtask kube exec` does.
+//! Nearly all requests are dry runs. The tests store only the definitions, the policy against deletion, a `ConfigMap`,
+//! and clusters without members and a `Backup` in namespaces of their own. They run inside the local Kubernetes, as
+//! `cargo xtask kube exec` does.
 
 #![allow(clippy::indexing_slicing, reason = "a missing field of JSON reads as null")]
 
 mod changes;
 mod cost;
+mod deletion;
+mod flux;
 mod installing;
 mod kubeconfigs;
 mod manifests;
@@ -300,6 +303,10 @@ async fn accept_all(client: &Client, manifests: &str) -> anyhow::Result<()> {
     for manifest in documents(manifests)? {
         let object: DynamicObject = serde_json::from_value(manifest)?;
         let types = object.types.clone().context("a document has no kind")?;
+        // The local Kubernetes has no cert-manager.
+        if types.api_version == "cert-manager.io/v1" {
+            continue;
+        }
         let name = object.name_any();
         accept(client, &types, object).await.with_context(|| format!("{} {name}", types.kind))?;
     }
@@ -373,6 +380,27 @@ async fn kubectl(args: &[&str]) -> anyhow::Result<String> {
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "kubectl {args:?}: {stderr}");
     Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Runs a line of the manual, or of a message, in `namespace`.
+async fn run_line(namespace: &str, line: &str) -> anyhow::Result<String> {
+    let line = line.replace("--context old ", "").replace("-n shop ", "");
+    let script = line.replace("kubectl ", &format!("kubectl -n {namespace} "));
+    Ok(tests::command::run(tests::command::command("sh").args(["-ec", &script]), LIMIT).await?)
+}
+
+/// The Cluster of an example, named `kv`. It is paused, so that an operator on this Kubernetes leaves it alone.
+fn paused_example(file: &str) -> anyhow::Result<Value> {
+    let objects = documents(&fs::read_to_string(deploy("examples").join(file))?)?;
+    let mut cluster =
+        objects.into_iter().find(|it| it["kind"] == "Cluster").context("no Cluster")?;
+    cluster["metadata"]["name"] = json!("kv");
+    cluster["spec"]["paused"] = json!(true);
+    Ok(cluster)
+}
+
+async fn apply(namespace: &str, flags: &str, object: &Value) -> anyhow::Result<String> {
+    run_line(namespace, &format!("kubectl apply {flags} -f - <<'END'\n{object}\nEND")).await
 }
 
 fn documents(manifests: &str) -> anyhow::Result<Vec<Value>> {

@@ -1,4 +1,4 @@
-//! Lists whose rows have a name are merged row by row when several field managers apply them.
+//! How server-side apply merges lists and maps.
 
 use anyhow::ensure;
 use api::v1beta1::Cluster;
@@ -8,7 +8,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::{in_a_namespace, in_time};
+use crate::{apply, in_a_namespace, in_time};
 
 #[tokio::test]
 async fn two_field_managers_keep_each_others_rows_of_one_list() -> anyhow::Result<()> {
@@ -43,6 +43,36 @@ async fn apply_both(client: Client, namespace: &str) -> anyhow::Result<()> {
         ensure!(rows == 2, "{list} has {rows} rows: {pod}");
     }
     Ok(())
+}
+
+/// An emptied map becomes null. The fields must not be nullable, because the operator reads null as off.
+#[tokio::test]
+async fn emptying_a_map_never_turns_its_feature_off_and_the_manuals_values_are_accepted()
+-> anyhow::Result<()> {
+    in_a_namespace("emptied-", async |_, namespace| {
+        for (field, before, advised) in [
+            ("changeLog", "{maxLoss: 10s}", "{maxLoss: 2s}"),
+            ("drill", "{rto: 2m}", r#"{schedule: "30 3 * * *"}"#),
+        ] {
+            ensure!(include_str!("../../../docs/git.md").contains(&format!("{field}: {advised}")));
+            let flags = format!("--server-side -o jsonpath={{.spec.backup.{field}}}");
+            for value in [before, "{}", advised] {
+                let mut cluster = cluster(&json!({}));
+                cluster["metadata"]["name"] = json!(field.to_lowercase());
+                cluster["spec"]["backup"] = json!({"pv": {"volumeSizeInMB": 64}});
+                cluster["spec"]["backup"][field] = serde_saphyr::from_str(value)?;
+                match apply(namespace, &flags, &cluster).await {
+                    Ok(stored) => ensure!(stored.starts_with('{'), "{field} is off: {stored}"),
+                    Err(error) => ensure!(
+                        value == "{}" && error.to_string().contains("must be of type object"),
+                        error
+                    ),
+                }
+            }
+        }
+        Ok(())
+    })
+    .await
 }
 
 fn cluster(pod: &Value) -> Value {

@@ -15,6 +15,9 @@ metadata:
     # Uninstalling deletes no data.
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    {{- if .Values.deletionProtection }}
+    etcd.coreos.com/deletion-protection: "true"
+    {{- end }}
     # The operator looks for its pods and PVCs, because a chart that is only rendered cannot.
     etcd.coreos.com/replaces-statefulset: {{ include "etcd.publicName" . | toJson }}
     {{- with .Values.ifStatefulSetExists }}

@@ -71,10 +71,11 @@ async fn a_swapped_subchart_waits_beside_the_old_data_and_is_not_pruned() -> Res
 }
 
 #[tokio::test]
-async fn argo_cd_keeps_what_helm_keeps_and_the_production_example() -> Result<()> {
+async fn argo_cd_keeps_what_helm_keeps_and_the_production_examples() -> Result<()> {
     let helm = Helm::new("shop").await?;
     let production = include_str!("../../../../deploy/examples/production.yaml");
     let mut kept: Vec<Value> = serde_saphyr::from_multiple(production)?;
+    kept.push(serde_saphyr::from_str(include_str!("../../../../deploy/examples/from-git.yaml"))?);
     let root = json!({"auth": {"rbac": {"create": true, "rootPassword": "plum"}}});
     for (name, values) in [("etcd", root), ("etcd-operator", Value::Null)] {
         let mut objects = helm.render(&chart(name)?, &values).await?;

@@ -68,6 +68,16 @@ async fn values_of_a_released_chart_render_the_same_objects() -> Result<()> {
 }
 
 #[tokio::test]
+async fn deletion_protection_sets_the_annotation() -> Result<()> {
+    let values = json!({"deletionProtection": true});
+    let objects = Helm::new("shop").await?.render(&chart("etcd")?, &values).await?;
+    let cluster = object(&objects, "Cluster")?;
+    let value = cluster.pointer("/metadata/annotations/etcd.coreos.com~1deletion-protection");
+    ensure!(value == Some(&json!("true")) && ignored(cluster).is_empty(), "{cluster}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn unknown_values_are_listed_at_any_depth() -> Result<()> {
     let tls = json!({"secureTransport": true, "enableAuthentication": true});
     let cases = json!([
