@@ -1,5 +1,6 @@
 //! `status`: the state of a cluster on one screen. It needs only the right to read the Cluster.
 
+mod deletion;
 mod external;
 mod freshness;
 mod outlook;
@@ -19,6 +20,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
+use self::deletion::Protection;
 use self::freshness::overdue;
 use self::outlook::Answer;
 use self::placement::Placement;
@@ -57,8 +59,9 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()
             let now = output::now();
             let placement = Box::pin(Placement::read(kubernetes, &cluster)).await;
             let answers = outlook::answers(&cluster, &placement, &kubernetes.kubectl(), now);
-            print(&cluster, &answers, args.output, now)?;
-            !attention(&cluster, now).is_empty()
+            let protection = Box::pin(Protection::read(kubernetes, &cluster)).await;
+            print(&cluster, &answers, &protection, args.output, now)?;
+            !attention(&cluster, &protection, now).is_empty()
         }
         Target::External(installation) => {
             Box::pin(external::run(kubernetes, &installation, args.output)).await?
@@ -70,20 +73,29 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()
 fn print(
     cluster: &Cluster,
     answers: &[Answer],
+    protection: &Protection,
     format: Option<Format>,
     now: Timestamp,
 ) -> Result<()> {
-    let Some(format) = format else { return output::line(&screen(cluster, answers, now)) };
+    let Some(format) = format else {
+        return output::line(&screen(cluster, answers, protection, now));
+    };
     let mut object = serde_json::to_value(cluster)?;
     if let Some(fields) = object.as_object_mut() {
-        fields.insert("attention".into(), attention(cluster, now).into());
+        fields.insert("attention".into(), attention(cluster, protection, now).into());
+        fields.insert("deletionProtection".into(), protection.name().into());
         fields.insert("ifYouLose".into(), serde_json::to_value(answers)?);
         fields.extend(rebuild::command(cluster).map(|command| ("rebuild".into(), command.into())));
     }
     output::object(format, &object)
 }
 
-fn screen(cluster: &Cluster, answers: &[Answer], now: Timestamp) -> String {
+fn screen(
+    cluster: &Cluster,
+    answers: &[Answer],
+    protection: &Protection,
+    now: Timestamp,
+) -> String {
     let status = cluster.status.clone().unwrap_or_default();
     let phase = style(status.phase.map_or("Unknown", Phase::as_str)).bold();
     let phase = if status.phase == Some(Phase::Running) { phase.green() } else { phase.yellow() };
@@ -103,9 +115,11 @@ fn screen(cluster: &Cluster, answers: &[Answer], now: Timestamp) -> String {
         lines.extend(table(&status.member_statuses));
         lines.push(String::new());
     }
-    lines.extend(text::facts(&facts(cluster, &status, now)));
+    let mut facts = facts(cluster, &status, now);
+    facts.extend(protection.fact());
+    lines.extend(text::facts(&facts));
     lines.extend(text::facts(&outlook::table(answers)));
-    lines.extend(text::verdict(&attention(cluster, now)));
+    lines.extend(text::verdict(&attention(cluster, protection, now)));
     lines.join("\n")
 }
 
@@ -240,7 +254,7 @@ fn dropped_changes(dropped: &DroppedChanges, now: Timestamp) -> Option<String> {
 }
 
 /// What the user should look at, each problem once.
-fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
+fn attention(cluster: &Cluster, protection: &Protection, now: Timestamp) -> Vec<String> {
     let status = cluster.status.clone().unwrap_or_default();
     let mut all = Vec::new();
     if status.observed_generation != cluster.metadata.generation {
@@ -289,5 +303,6 @@ fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
             span(late)
         ));
     }
+    all.extend(protection.problem());
     all
 }

@@ -32,7 +32,16 @@ fn cluster(conditions: &Value) -> Cluster {
 
 fn screen(cluster: &Cluster, now: Timestamp) -> String {
     let placement = Placement { zones: Err("forbidden".into()), first_bucket: None, copy: None };
-    super::screen(cluster, &outlook::answers(cluster, &placement, "kubectl", now), now)
+    super::screen(
+        cluster,
+        &outlook::answers(cluster, &placement, "kubectl", now),
+        &Protection::Off,
+        now,
+    )
+}
+
+fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
+    super::attention(cluster, &Protection::Off, now)
 }
 
 fn now() -> Timestamp {
