@@ -1,6 +1,7 @@
-//! The order in which hidden objects come back.
+//! How hidden objects are found, and the order in which they come back.
 
-use archive::hidden;
+use archive::{Error, hidden};
+use futures::TryStreamExt;
 
 use crate::{
     canned::{Server, answer, refusal},
@@ -42,4 +43,18 @@ async fn manifests_come_back_last_and_not_after_a_failure() {
     assert!(is_done && order == ["data", "data", "manifest", "manifest"], "{order:?}");
     let (is_done, order) = undeleted("20260102t000000z/data").await;
     assert!(!is_done && order.iter().all(|kind| kind == "data"), "{order:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn versions_in_the_format_of_google_count_as_unsupported() {
+    if !is_inside("undeletion::versions_in_the_format_of_google_count_as_unsupported") {
+        return;
+    }
+    for (root, is_unsupported) in [("ListBucketResult", true), ("Nonsense", false)] {
+        let list = format!("<{root}><IsTruncated>false</IsTruncated></{root}>");
+        let server = Server::start(move |_| answer(200, "", &list)).await;
+        let store = bucket(&server, "").await;
+        let error = store.hidden(&key("v1"), None).try_next().await.err().unwrap();
+        assert_eq!(matches!(error, Error::Unsupported(_)), is_unsupported, "{error}");
+    }
 }

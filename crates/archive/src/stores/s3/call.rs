@@ -55,6 +55,10 @@ impl Call {
         self.rights == READING
     }
 
+    pub(super) fn lists_versions(self) -> bool {
+        self.rights == Self::LIST_VERSIONS.rights
+    }
+
     pub(super) fn is_write(self) -> bool {
         !self.may_miss && !self.is_list
     }

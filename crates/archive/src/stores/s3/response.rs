@@ -148,6 +148,13 @@ impl<'a> Response<'a> {
             // failure you should retry the upload" (AWS, `PutObject`).
             "ConditionalRequestConflict" => Error::Unavailable(self.words()),
             "NotImplemented" => Error::Unsupported(self.words()),
+            // Google's S3 endpoint lists versions in a format of its own.
+            "" if self.status == 200
+                && call.lists_versions()
+                && self.message.contains("ListBucketResult") =>
+            {
+                Error::Unsupported("listing versions in the format of S3".to_owned())
+            }
             _ => self.by_status(what, call, key),
         }
     }
