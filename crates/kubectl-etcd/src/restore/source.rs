@@ -10,6 +10,7 @@ use kube::ResourceExt;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use super::earlier;
 use super::moment::Moment;
 use crate::args::RestoreArgs;
 use crate::kubernetes::Kubernetes;
@@ -106,7 +107,12 @@ impl Source {
     ) -> Result<Self> {
         let scope = sidecar::scope(cluster);
         let sidecar = Sidecar::of(kubernetes, cluster).await?;
-        let moment = Box::pin(Moment::find(&sidecar, &scope, at, args)).await?;
+        let moment = Box::pin(Moment::find(&sidecar, &scope, at, args)).await;
+        let moment = moment.inspect_err(|error| {
+            if let Some(advice) = earlier::advice(cluster).filter(|_| error.is::<Exited>()) {
+                output::note(&advice);
+            }
+        })?;
         let revision = moment.revision;
         let description = moment.to_string();
         let mut flags: Vec<_> = scope.into_iter().chain([format!("--at={revision}")]).collect();
