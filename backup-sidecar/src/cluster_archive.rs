@@ -11,6 +11,7 @@ pub(crate) mod merged;
 pub(crate) mod needed;
 mod pages;
 mod pins;
+pub(crate) mod stored_spec;
 pub(crate) mod survey;
 
 use std::sync::Arc;

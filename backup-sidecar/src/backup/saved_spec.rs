@@ -1,8 +1,9 @@
 //! The spec that a backup holds. A rebuild uses it, and must not undo a change of TLS or of the volumes.
 
-use api::saved::SPEC;
-use archive::{attachments, internal::Extensions, manifest::Manifest, store::Store};
+use archive::{manifest::Manifest, store::Store};
 use serde_json::{Value, json};
+
+use crate::cluster_archive::stored_spec;
 
 /// The settings whose change needs a backup, even of an idle cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,14 +22,7 @@ impl MemberSettings {
         store: &dyn Store,
         backup: &Manifest,
     ) -> archive::Result<bool> {
-        let attached = Extensions::of(backup).attachments;
-        let saved = if attached.valid().is_some_and(|it| it.files.contains_key(SPEC)) {
-            let files = attachments::read(store, backup).await?.unwrap_or_default();
-            let spec = files.contents().find(|(name, _)| name.to_string() == SPEC);
-            spec.and_then(|(_, file)| serde_json::from_slice(file).ok())
-        } else {
-            backup.spec.clone()
-        };
+        let saved = stored_spec::read(store, backup).await?;
         Ok(saved.is_some_and(|spec| Self::of(&spec) != *self))
     }
 }

@@ -6,14 +6,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::internal::survey::{Holding, Namesake, SHUTDOWN, Survey};
+use api::internal::survey::{Holding, Namesake, SHUTDOWN, STOPPED_AFTER, Survey};
 use api::selection::{Purpose, Selection};
 use archive::{Error, Result, inventory, key::Key, layout::ArchivePath, store::Store};
 use archive_reader::{Catalog, Target};
 use futures::TryStreamExt;
 use jiff::Timestamp;
 
-use super::{ClusterArchive, both::Stores, with_timeout};
+use super::{ClusterArchive, both::Stores, stored_spec, with_timeout};
 use crate::clock;
 
 /// The operator waits 90 seconds for the answer, and should learn which store hangs.
@@ -75,7 +75,8 @@ pub(crate) async fn survey(
     }
     let catalog = stores.catalog().await?;
     let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
-    let selection = Box::pin(catalog.select(target, uid, Purpose::NewCluster, plan)).await?;
+    let mut selection = Box::pin(catalog.select(target, uid, Purpose::NewCluster, plan)).await?;
+    stored_spec::add_client_settings(stores, &mut selection).await?;
     let selected = match &selection {
         Selection::Found(found) => catalog.backups.iter().find(|one| one.stored == found.backup),
         _ => None,
@@ -113,6 +114,9 @@ fn namesake(archive: &ArchivePath, listed: &[Listed], catalog: &Catalog) -> Name
         uid: archive.uid().to_owned(),
         silent_seconds: ages.into_iter().min().filter(|_| !has_ended),
         is_deleted: reason == Some("final"),
+        has_log: newest.map(|backup| {
+            last_piece.is_some_and(|time| backup.start_time.duration_since(time) < STOPPED_AFTER)
+        }),
         remains: last_data.filter(|_| last_data > restorable),
     }
 }

@@ -51,6 +51,10 @@ pub const LOST: &str = "Lost";
 /// True while drills restore the data from each store in time. Only with `spec.backup.drill`.
 pub const RESTORE_PROVEN: &str = "RestoreProven";
 
+/// True while the live spec and the newest backup would bring the same cluster back after a loss. Only with
+/// `spec.restore.ifNoBackup`. It affects no other condition.
+pub const REBUILDABLE: &str = "Rebuildable";
+
 /// True while the cluster is restored from a backup; the message says which one, and what is lost.
 pub const RECOVERING: &str = "Recovering";
 
@@ -100,6 +104,14 @@ pub mod reason {
     pub const RESTORE_VERSION_UNFIT: &str = "RestoreVersionUnfit";
     /// A restore fails for another reason; the message says which.
     pub const RESTORE_FAILS: &str = "RestoreFails";
+    /// A rebuild waits for a Secret that the spec names.
+    pub const SECRET_MISSING: &str = "SecretMissing";
+    /// A rebuild would bring the same cluster back.
+    pub const SPEC_FITS_BACKUP: &str = "SpecFitsBackup";
+    /// A rebuild would fail, or bring back a cluster that differs.
+    pub const REBUILD_AT_RISK: &str = "RebuildAtRisk";
+    /// There is no healthy backup to compare the spec with.
+    pub const NO_HEALTHY_BACKUP: &str = "NoHealthyBackup";
     /// The quorum is back without a restore.
     pub const QUORUM_BACK: &str = "QuorumBack";
     /// There is no backup that can be restored.

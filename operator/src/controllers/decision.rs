@@ -11,7 +11,6 @@ use planner::{Circumstances, Plan, UnusableCertificates};
 use crate::apply::modes::obstacles;
 use crate::apply::modes::wanted::with_modes;
 use crate::apply::sidecar::BackupContext;
-use crate::apply::volume_sizes::with_possible_size;
 use crate::apply::way::WayCheck;
 use crate::apply::{needed_backup, restore_source, volume_sizes};
 use crate::certificates::cache::Certificates;
@@ -106,6 +105,7 @@ pub async fn decide(
     let backups = backup_context(&cluster, ctx);
     (current.observed.source, current.chosen) =
         Box::pin(restore_source::find(&current, &backups, history)).await;
+    cluster.problems.extend(history.start.problem.take());
     let check =
         WayCheck { client, cluster: &cluster, current: &current, init_image: &ctx.init_image };
     current.way = Box::pin(check.run(&report, &mut history.no_room, now())).await;
@@ -121,7 +121,7 @@ pub async fn decide(
 fn validated(current: &ClusterState, ctx: &Context, history: &History) -> ValidatedCluster {
     let tls = current.certificates.tls.clone();
     let cluster = ValidatedCluster { tls, ..validate(&current.cluster) };
-    let cluster = with_modes(with_possible_size(cluster, &current.claims), current);
+    let cluster = with_modes(cluster, current);
     let problems = certificate_problems(&current.certificates)
         .chain(volume_sizes::problems(&cluster, current, &history.refused_sizes))
         .chain(freeze::problem(&current.cluster))

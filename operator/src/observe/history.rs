@@ -24,6 +24,7 @@ use crate::observe::seen_revision::HighestSeen;
 use crate::observe::shared_nodes::VolumeNodes;
 use crate::observe::short_reads::ShortReads;
 use crate::observe::start::StartCheck;
+use crate::observe::waits::Waits;
 use crate::sidecar::comparison::Comparisons;
 use crate::sidecar::pins::BackupPin;
 
@@ -76,6 +77,8 @@ pub struct History {
     pub modes_dropped: Option<Timestamp>,
     /// The highest revision that a member has reported.
     pub highest_seen: HighestSeen,
+    /// Since when the cluster waits for things that may still arrive.
+    pub waits: Waits,
     /// Since when writes fail.
     pub refused_writes: RefusedWrites,
     /// The kind and the name of another owner's object that the last report has named.

@@ -11,7 +11,7 @@ use crate::k8s::events::ClusterEvent;
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
 use crate::observe::lost_status;
-use crate::spec::if_no_backup;
+use crate::spec::{SpecProblem, if_no_backup};
 
 /// What a check of the stores leaves to the reconcile.
 #[derive(Default)]
@@ -20,6 +20,12 @@ pub struct StartCheck {
     pub record: Option<StartRecord>,
     /// The Event that goes with that change.
     pub event: Option<ClusterEvent>,
+    /// The backup's etcd version, if the status must get it.
+    pub version: Option<String>,
+    /// What is missing, and may still arrive.
+    pub problem: Option<SpecProblem>,
+    /// The warnings about the selected backup.
+    pub warnings: Vec<String>,
     /// When the source will have been silent for long enough.
     pub due_in: Option<Duration>,
 }

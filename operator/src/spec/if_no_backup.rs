@@ -30,6 +30,16 @@ pub fn is_undecided(cluster: &Cluster) -> bool {
     policy(cluster).is_some() && !has_begun && !starts_empty(cluster)
 }
 
+/// Whether a restored cluster gets the etcd version of its backup.
+pub fn inherits_version(cluster: &Cluster) -> bool {
+    policy(cluster).is_some() && cluster.spec.version.is_none() && !starts_empty(cluster)
+}
+
+/// That version, once it is recorded. It is in `status.currentVersion`, which no earlier CRD drops.
+pub fn inherited_version(cluster: &Cluster) -> Option<String> {
+    cluster.status.as_ref().filter(|_| inherits_version(cluster))?.current_version.clone()
+}
+
 /// The data that the user has chosen: `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`.
 pub fn choice(cluster: &Cluster) -> Option<&str> {
     policy(cluster)?;

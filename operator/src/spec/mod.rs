@@ -118,7 +118,8 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
     // Until the cluster has data, the version can still be corrected.
     let serving = cluster.status.as_ref().filter(|status| status.served);
     let running = serving.and_then(|status| status.current_version.clone());
-    let version = running.clone().unwrap_or_else(|| wanted_version(spec));
+    let version = running.clone().or_else(|| if_no_backup::inherited_version(cluster));
+    let version = version.unwrap_or_else(|| wanted_version(spec));
     let mut problems: Vec<SpecProblem> =
         version_problem(spec, running.as_deref()).into_iter().collect();
     problems.extend(field_problems(spec, serving.is_some()));
@@ -488,5 +489,20 @@ mod tests {
     fn a_backup_policy_is_supported() {
         let validated = fresh(&json!({"size": 3, "backup": {"pv": {"volumeSizeInMB": 512}}}));
         assert!(validated.problems.is_empty());
+    }
+
+    #[test]
+    fn only_a_rebuild_without_a_version_starts_with_the_recorded_one() {
+        for (policy, version, expected) in [
+            (Some("Wait"), None, "3.5.17"),
+            (Some("Wait"), Some("3.6.15"), "3.6.15"),
+            (None, None, image::DEFAULT_VERSION),
+        ] {
+            let cluster = serde_json::json!({
+                "metadata": {"name": "kv"}, "status": {"currentVersion": "3.5.17"},
+                "spec": {"size": 1, "version": version, "restore": {"ifNoBackup": policy}},
+            });
+            assert_eq!(validate(&serde_json::from_value(cluster).unwrap()).version, expected);
+        }
     }
 }

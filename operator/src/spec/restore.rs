@@ -179,7 +179,9 @@ pub fn asked(cluster: &Cluster, defaults: &BackupDefaults) -> Option<String> {
     let restore = cluster.spec.restore.as_ref()?;
     let own = own_place(cluster, defaults).ok().filter(|_| restore.location.is_none());
     let choice = if_no_backup::choice(cluster).unwrap_or_default();
-    let text = serde_json::to_string(restore).ok()? + choice;
+    // If a wrong `spec.version` is removed, the backup must be selected again for its version.
+    let version = restore.if_no_backup.and(cluster.spec.version.as_deref()).unwrap_or_default();
+    let text = serde_json::to_string(restore).ok()? + choice + version;
     Some(hash(&format!("{text} {}", own.map(|own| own.store).unwrap_or_default())))
 }
 

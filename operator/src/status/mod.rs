@@ -2,6 +2,7 @@
 
 pub mod alarms;
 pub mod backups;
+pub mod causes;
 pub mod condition;
 pub mod conditions;
 pub mod credentials;
@@ -16,6 +17,7 @@ pub mod outcome;
 pub mod plain_clients;
 pub mod pod_readiness;
 pub mod ready;
+pub mod rebuildable;
 pub mod recovery;
 pub mod rollout_events;
 pub mod root_user;
@@ -68,7 +70,7 @@ pub fn status(
     after.members = Some(MembersStatus { ready, unready });
     after.current_version = before
         .current_version
-        .filter(|_| before.served)
+        .filter(|_| before.served || spec::if_no_backup::inherits_version(&current.cluster))
         .or(started.then(|| cluster.version.clone()));
     after.target_version = before.upgrade.map(|upgrade| upgrade.to.version);
     after.proven_pods =

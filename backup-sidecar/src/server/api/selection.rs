@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 
 use super::{answers::json, failure::Failure, parameters::Parameters, state::Api};
+use crate::cluster_archive::stored_spec;
 
 pub(super) async fn get(
     State(api): State<Api>,
@@ -22,6 +23,10 @@ pub(super) async fn get(
     let uid = parameters.text("uid");
     let catalog = stores.catalog().await?;
     let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
-    let selection = Box::pin(catalog.select(target, uid, purpose, plan)).await?;
+    let mut selection = Box::pin(catalog.select(target, uid, purpose, plan)).await?;
+    // These restores only warn of a difference, so they go ahead without the spec.
+    if let Err(error) = stored_spec::add_client_settings(stores, &mut selection).await {
+        tracing::warn!("cannot read the spec in the selected backup: {error}");
+    }
     json(StatusCode::OK, &selection)
 }

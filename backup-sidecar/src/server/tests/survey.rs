@@ -39,9 +39,15 @@ async fn a_final_backup_ends_a_cluster_and_its_data_remains_without_the_manifest
     let old = ArchivePath::new("shop", "kv", "old").unwrap();
     let mut last = manifest(&old, 7, time, time);
     last.reason = Reason::Final;
+    last.spec = Some(serde_json::json!({"size": 1, "TLS": {"auto": {}}}));
     put(store, &old, &last, GZIPPED.into()).await;
     let survey: Survey = site.get(PATH).await.json();
-    assert!(matches!(survey.selection, Selection::Found(_)), "{survey:?}");
+    let for_other_restores = site.get("/v1/selection/latest?for=new-cluster").await.json();
+    for selection in [&survey.selection, &for_other_restores] {
+        let Selection::Found(selected) = selection else { panic!("{selection:?}") };
+        assert!(selected.clients.unwrap().requires_tls);
+    }
+    assert_eq!(survey.clusters[0].has_log, Some(false));
     assert_eq!((survey.clusters[0].is_deleted, survey.clusters[0].remains), (true, None));
 
     store.delete(&old.manifest(last.id).unwrap()).await.unwrap();

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::internal::rebuild::ClientSettings;
 use crate::sidecar::{RestorePoint, StoredBackup};
 
 /// The selected data, or why there is none.
@@ -51,12 +52,22 @@ pub struct Selected {
     /// The UIDs of the other clusters of the name that have backups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_uids: Vec<String>,
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clients: Option<ClientSettings>,
 }
 
 impl Selected {
     /// A backup that is the only one of its name.
     pub fn new(backup: StoredBackup) -> Self {
         let highest_revision = backup.revision;
-        Self { backup, point: None, previous: None, highest_revision, other_uids: Vec::new() }
+        Self {
+            backup,
+            point: None,
+            previous: None,
+            highest_revision,
+            other_uids: Vec::new(),
+            clients: None,
+        }
     }
 }

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
 use crate::apply::restore_source::selection::{self, Unselected};
-use crate::apply::restore_source::{self, in_place::query};
+use crate::apply::restore_source::{self, differences, in_place::query};
 use crate::apply::sidecar::BackupContext;
 use crate::error::SidecarError;
 use crate::observe::backups::reference;
@@ -117,7 +117,9 @@ pub async fn check(
     }
     let backup = reference(stored);
     pins::pin(&server, &backup).await.map_err(Unchecked::Waiting)?;
-    let mut data = SelectedData::new(pinned(&backup), checked.point.revision, checked.message);
+    let warnings = differences::warnings(cluster, &selected, false);
+    let message = differences::with_warnings(checked.message, &warnings);
+    let mut data = SelectedData::new(pinned(&backup), checked.point.revision, message);
     data.highest_revision = if external {
         data.revision.max(selected.highest_revision)
     } else {

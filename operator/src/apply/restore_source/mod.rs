@@ -11,6 +11,7 @@
 
 pub mod check;
 mod copy;
+mod differences;
 pub mod in_place;
 mod no_data;
 mod repeat;
@@ -21,7 +22,7 @@ use std::sync::Arc;
 
 use api::cluster::Cluster;
 use api::labels;
-use api::selection::Purpose;
+use api::selection::{Purpose, Selected};
 use api::v1beta1::{LastRestoreStatus, PinnedBackup, RestoreCause, RestoreLocation};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::runtime::reflector::ObjectRef;
@@ -36,6 +37,7 @@ use crate::clock;
 use crate::error::{Error, SidecarError};
 use crate::k8s::with_timeout;
 use crate::observe::backups::reference;
+use crate::observe::earlier_cluster::EarlierCluster;
 use crate::observe::history::History;
 use crate::observe::restore_kind::{Origin, RestoreKind, Server};
 use crate::observe::start::StartCheck;
@@ -135,7 +137,11 @@ fn asks_for_another(cluster: &Cluster, defaults: &BackupDefaults) -> bool {
     let recorded = cluster.status.as_ref().and_then(|status| status.restore.as_ref());
     let recorded = recorded.filter(|restore| restore.cause == RestoreCause::Manual);
     let Some(recorded) = recorded.and_then(|restore| restore.asked.as_ref()) else { return false };
-    restore::asked(cluster, defaults).is_some_and(|asked| asked != *recorded)
+    // Earlier releases have left the version out of the hash.
+    let mut without_version = cluster.clone();
+    without_version.spec.version = None;
+    let differs = |it| restore::asked(it, defaults).is_some_and(|asked| asked != *recorded);
+    differs(cluster) && differs(&without_version)
 }
 
 /// Selects a backup, which from now on is not pruned.
@@ -183,6 +189,10 @@ async fn select(
         } else {
             selection::message(&query, &selected)
         };
+        let mut warnings = differences::warnings(&current.cluster, &selected, is_from_git);
+        warnings.extend(unused_volumes(current, &selected, at).filter(|_| revision.is_none()));
+        let message = differences::with_warnings(message, &warnings);
+        history.start.warnings = warnings;
         (selected, revision, message)
     };
     let backup = reference(&selected.backup);
@@ -191,6 +201,17 @@ async fn select(
     let message = copy::message(current, &backup).unwrap_or(message);
     let asked = restore::asked(&current.cluster, &at.memory.defaults);
     Ok((backup, SelectedBackup { message, highest: selected.highest_revision, asked, revision }))
+}
+
+/// Members accept writes until they stop, which is after their final backup.
+fn unused_volumes(
+    current: &ClusterState,
+    selected: &Selected,
+    at: &BackupContext<'_>,
+) -> Option<String> {
+    let earlier = EarlierCluster::find(at.caches, &current.cluster)?;
+    (earlier.uid == selected.backup.cluster_uid)
+        .then(|| format!("{} may hold later writes, which are not restored", earlier.names()))
 }
 
 /// Pins the recorded backup again and again until it is read.
@@ -437,5 +458,20 @@ mod tests {
         let followed = read(&new);
         assert_eq!((&*followed.cluster, followed.claim), ("kv", None));
         assert_eq!(followed.place.store, lost.place.copy.unwrap().store);
+    }
+
+    #[test]
+    fn a_rebuild_selects_again_only_if_its_version_is_removed_or_changed() {
+        let restore = json!({"backupClusterName": "copy", "ifNoBackup": "Wait"});
+        let with = |version: Option<&str>, asked: Option<&str>| {
+            let mut cluster = cluster("Manual", asked, &restore);
+            cluster.spec.version = version.map(str::to_owned);
+            cluster
+        };
+        let set = Some("3.5.17");
+        for (before, after, again) in [(set, None, true), (set, set, false), (None, set, false)] {
+            let hash = restore::asked(&with(before, None), &defaults());
+            assert_eq!(asks_for_another(&with(after, hash.as_deref()), &defaults()), again);
+        }
     }
 }

@@ -2,15 +2,17 @@
 //!
 //! The planner sees a restore that waits, until it gets a backup or the status records an empty start.
 
-mod secrets;
 #[cfg(test)]
 mod tests;
 mod verdict;
 
 use api::cluster::Cluster;
+use api::condition::{DEGRADED, reason};
+use api::internal::rebuild::Finding;
 use api::internal::survey::Survey;
 use api::selection::Selected;
 
+use crate::apply::restore_source::differences;
 use crate::apply::restore_source::no_data::NoData;
 use crate::apply::restore_source::selection::{self, Unselected};
 use crate::apply::restore_source::start::verdict::{Facts, Verdict, Volumes};
@@ -23,8 +25,8 @@ use crate::observe::earlier_cluster::EarlierCluster;
 use crate::observe::start::StartCheck;
 use crate::sidecar::client::SidecarClient;
 use crate::spec::backup::KeySecret;
-use crate::spec::if_no_backup;
 use crate::spec::restore::BackupQuery;
+use crate::spec::{SpecProblem, if_no_backup};
 
 /// The query for the data that the user has chosen, if any.
 pub(super) fn with_choice(query: BackupQuery, cluster: &Cluster) -> BackupQuery {
@@ -76,10 +78,18 @@ pub(super) async fn select(
 ) -> Result<Selected, NoData> {
     let before = if_no_backup::record(cluster);
     let mut record = verdict::with_writers(before.clone(), survey, clock::now());
+    let findings = differences::of_survey(cluster, survey);
     let mut missing_secrets = Vec::new();
-    for name in secrets::needed(cluster, survey) {
-        if !exists(&name, at).await.map_err(|error| NoData::Yet(error.message()))? {
-            missing_secrets.push(name);
+    for secret in findings.iter().filter_map(Finding::secret) {
+        let is_there = match secret.kind {
+            // The key counts only if the stores were read with it. Otherwise no signature was checked.
+            None => query.place.key.is_some(),
+            Some(_) => {
+                exists(&secret.name, at).await.map_err(|error| NoData::Yet(error.message()))?
+            }
+        };
+        if !is_there {
+            missing_secrets.push(secret);
         }
     }
     let volumes = EarlierCluster::find(at.caches, cluster).map(|earlier| Volumes {
@@ -93,13 +103,23 @@ pub(super) async fn select(
         stores: store_names(query),
         survey,
         volumes,
-        has_key: query.place.key.is_some(),
+        findings: &findings,
         missing_secrets,
         running_source: record.running_source.clone(),
     };
     let selected = match facts.verdict() {
         Verdict::Restore(selected) => Ok(selected.clone()),
         Verdict::Blocked(why) => Err(NoData::Missing(why)),
+        Verdict::RecordVersion(version) => {
+            check.version = Some(version);
+            Err(NoData::Yet("recording the etcd version of the backup".into()))
+        }
+        Verdict::AwaitSecrets(why) => {
+            let (reason, message) = (reason::SECRET_MISSING, why.clone());
+            check.problem =
+                Some(SpecProblem { condition: DEGRADED, reason, message, blocks: false });
+            Err(NoData::Yet(why))
+        }
         Verdict::AwaitSilence { left, why } => {
             check.due_in = Some(left);
             Err(NoData::Yet(why))

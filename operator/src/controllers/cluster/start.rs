@@ -1,28 +1,38 @@
 //! What is recorded and reported before a new cluster gets its first member.
 
-use planner::{PodData, Step};
+use planner::{PodData, RecordChange, Step};
 
 use crate::controllers::context::Context;
 use crate::controllers::decision::Decision;
 use crate::error::Error;
 use crate::k8s::cluster_status;
+use crate::k8s::events::ClusterEvent;
 use crate::observe::history::History;
 use crate::observe::replaced_stateful_set;
 
-/// Records what the check for `spec.restore.ifNoBackup` has found. Returns whether the status was written. The write fails
+/// Records and reports what the search for a backup has found. Returns whether the status was written. The write fails
 /// if the Cluster has changed since the check.
 pub async fn record(
     decided: &Decision,
     ctx: &Context,
     history: &mut History,
 ) -> Result<bool, Error> {
-    let record = history.start.record.take();
-    if record.is_none() || decided.cluster.desired.paused {
+    let cluster = &decided.current.cluster;
+    let begins = matches!(decided.plan.step, Some(Step::SaveRecord(RecordChange::Restore(_))));
+    if begins && !history.start.warnings.is_empty() {
+        let note = history.start.warnings.join("; ");
+        let event = ClusterEvent { warning: true, reason: "RestoreDiffers", note, pod: None };
+        ctx.event_recorder.publish(cluster.as_ref(), &[event]).await;
+    }
+    let (record, version) = (history.start.record.take(), history.start.version.take());
+    if record.is_none() && version.is_none() || decided.cluster.desired.paused {
         return Ok(false);
     }
-    let cluster = &decided.current.cluster;
     let mut status = cluster.status.clone().unwrap_or_default();
-    status.records_mut().start = record;
+    if record.is_some() {
+        status.records_mut().start = record;
+    }
+    status.current_version = version.or(status.current_version.take());
     let written = Box::pin(cluster_status::write(&ctx.client, cluster, status)).await?;
     ctx.event_recorder.publish(written.as_ref(), history.start.event.as_slice()).await;
     Ok(true)

@@ -1,9 +1,9 @@
 //! What the backups bring back once no member is left.
 
 use api::cluster::{Cluster, ClusterSpec, IfNoBackup, PlainClients};
-use api::condition::{BACKUP_HEALTHY, RESTORE_PROVEN, reason, status};
+use api::condition::{BACKUP_HEALTHY, REBUILDABLE, RESTORE_PROVEN, reason, status};
 use api::current::ClusterStatus;
-use api::objects;
+use api::internal::rebuild::{BackupFacts, Finding, SecretSource, compare};
 use api::v1beta1::{BackupPolicy, QuorumLossPolicy};
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -80,7 +80,11 @@ impl Backups<'_> {
         } else {
             Forecast::new(Outcome::NothingBack, "backups go only to a volume; add a bucket")
         };
-        forecast.notes.extend(unsaved_secrets(self.cluster, policy));
+        let findings = findings(self.cluster);
+        let unsaved =
+            findings.iter().filter(|it| it.secret().is_none_or(|secret| !secret.is_saved));
+        let notes = unsaved.map(ToString::to_string);
+        forecast.notes.extend(notes.filter(|note| !forecast.message.contains(note)));
         forecast
             .notes
             .extend(forgotten_settings(&self.cluster.spec).into_iter().map(str::to_owned));
@@ -99,11 +103,13 @@ impl Backups<'_> {
         if let Some(why) = self.missing_evidence().or(doubts.first().copied()) {
             return Forecast::new(Outcome::Unproven, why);
         }
-        let needs_export = policy
-            .encryption
-            .as_ref()
-            .is_some_and(|it| it.key_secret.is_none() || it.include_secrets);
         let is_from_manifest = if_no_backup(&self.cluster.spec).is_some();
+        let findings = findings(self.cluster);
+        if let Some(why) = self.rebuild_fault(&findings).filter(|_| is_from_manifest) {
+            return Forecast::new(Outcome::Unproven, &why);
+        }
+        let needs_export =
+            findings.iter().filter_map(Finding::secret).any(|it| it.source == SecretSource::Backup);
         let step = match (is_from_manifest, needs_export) {
             (true, false) => "once its manifest and Secrets are applied again",
             (true, true) => "once you have brought back its Secrets",
@@ -116,6 +122,9 @@ impl Backups<'_> {
         let mut forecast =
             Forecast::new(Outcome::Rebuild, &format!("a rebuild that loses {lost}, {step}"));
         forecast.needs_user = !is_from_manifest || needs_export;
+        if is_from_manifest {
+            forecast.notes.push("this checks the live spec, not the one in Git".to_owned());
+        }
         if [placement.first_bucket, placement.copy].contains(&Some(Site::Inside)) {
             forecast.needs_user = true;
             forecast
@@ -133,6 +142,14 @@ impl Backups<'_> {
             );
         }
         forecast
+    }
+
+    /// The operator also knows the newest backup, but an earlier release does not report on it.
+    fn rebuild_fault(&self, findings: &[Finding]) -> Option<String> {
+        match self.status.conditions.iter().find(|it| it.type_ == REBUILDABLE) {
+            Some(reported) => (reported.status != status::TRUE).then(|| reported.message.clone()),
+            None => findings.iter().find(|it| it.is_fault()).map(ToString::to_string),
+        }
     }
 
     /// Why the status does not show that a restore would work now.
@@ -174,39 +191,12 @@ fn no_backups() -> Forecast {
     Forecast::new(Outcome::NothingBack, "there are no backups; set spec.backup")
 }
 
-/// What a rebuild or its clients need, and no backup gives back.
-fn unsaved_secrets(cluster: &Cluster, policy: &BackupPolicy) -> Vec<String> {
-    let (spec, encryption) = (&cluster.spec, policy.encryption.as_ref());
-    let are_saved = encryption.is_some_and(|it| it.include_secrets);
-    let has_generated_ca = spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
-    let mut notes = Vec::new();
-    if let Some(secret) =
-        encryption.filter(|it| it.escrow.is_empty()).and_then(|it| it.key_secret.as_ref())
-    {
-        notes.push(format!(
-            "the key has no escrow, so keep a copy of the Secret {secret} outside Kubernetes"
-        ));
-    }
-    if has_generated_ca && !are_saved {
-        notes.push(
-            "no backup includes the CA, so clients will need new certificates (includeSecrets)"
-                .to_owned(),
-        );
-    }
-    if spec.tls.as_ref().is_some_and(|tls| tls.static_tls.is_some()) {
-        notes.push(
-            "no backup includes the Secrets of TLS.static, so keep them outside Kubernetes"
-                .to_owned(),
-        );
-    }
-    // With a generated CA, the operator logs in by its certificate.
-    let auth = spec.auth.as_ref().filter(|auth| auth.enabled == Some(true));
-    if let Some(auth) = auth.filter(|_| !are_saved && !has_generated_ca) {
-        let secret =
-            auth.root_secret.clone().unwrap_or_else(|| objects::root_secret(&cluster.name_any()));
-        notes.push(format!("no backup includes root's password, so keep a copy of the Secret {secret} outside Kubernetes"));
-    }
-    notes
+/// What the spec alone says about a rebuild.
+fn findings(cluster: &Cluster) -> Vec<Finding> {
+    let mut spec = cluster.spec.clone();
+    // Without `ifNoBackup`, a rebuild gets another `spec.restore`.
+    spec.restore.take_if(|restore| restore.if_no_backup.is_none());
+    compare(&cluster.name_any(), &spec, &BackupFacts::expected(&spec))
 }
 
 /// Settings that are meant to be temporary.

@@ -168,3 +168,21 @@ fn settings_that_change_the_result_are_named() {
         production().with(pointer, value).says(words);
     }
 }
+
+#[test]
+fn a_rebuild_from_git_is_not_promised_if_the_spec_does_not_fit_the_backups() {
+    let from_git = || production().with("/spec/restore", json!({"ifNoBackup": "Wait"}));
+    from_git().says("once you have brought back its Secrets");
+    from_git().says("not the one in Git");
+
+    let lost_password = from_git().with("/spec/TLS", ()).with("/spec/backup/encryption", ());
+    let lost_password = lost_password.with("/spec/auth", json!({"enabled": true}));
+    assert_eq!(lost_password.outcomes()[3..], [Recovery, Unproven]);
+    assert_eq!(lost_password.text().matches("root's password").count(), 1);
+
+    from_git()
+        .with("/status/conditions/1/type", "Rebuildable")
+        .with("/status/conditions/1/status", "False")
+        .with("/status/conditions/1/message", "too small")
+        .says("NOT PROVEN: too small");
+}

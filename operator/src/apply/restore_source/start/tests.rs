@@ -1,8 +1,9 @@
 //! Each rule of `spec.restore.ifNoBackup`, and their order.
 
-use api::annotations::{RESTORE_FROM, SOURCE_STOPPED, START_EMPTY};
+use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY};
 use api::cluster::{Cluster, IfNoBackup};
 use api::current::StartRecord;
+use api::internal::rebuild::{ClientSettings, Finding};
 use api::internal::survey::{Holding, Namesake, Survey};
 use api::selection::{Selected, Selection};
 use api::sidecar::StoredBackup;
@@ -10,8 +11,9 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, from_value, json};
 
+use super::unanswered;
 use super::verdict::{Facts, Verdict, Volumes, with_writers};
-use super::{secrets, unanswered};
+use crate::apply::restore_source::differences;
 use crate::apply::restore_source::selection::Unselected;
 use crate::error::SidecarError;
 
@@ -43,6 +45,7 @@ fn lost() -> Case {
     let cluster = json!({
         "metadata": {"name": "kv", "namespace": "shop", "uid": "new"},
         "spec": {"size": 1, "backup": {}, "restore": {"backupClusterName": "kv", "ifNoBackup": "StartEmpty"}},
+        "status": {"currentVersion": "3.6.16"},
     });
     let survey = Survey {
         stores: vec![Holding::Objects; 2],
@@ -123,7 +126,8 @@ impl Case {
     }
 
     fn verdict(&self) -> String {
-        let needed = secrets::needed(&self.cluster, &self.survey).into_iter();
+        let findings = differences::of_survey(&self.cluster, &self.survey);
+        let needed = findings.iter().filter_map(Finding::secret);
         let volumes = Volumes {
             uid: "old".into(),
             names: "data-kv-0000".into(),
@@ -135,12 +139,19 @@ impl Case {
             stores: vec!["s3://near".into(), "s3://far".into()],
             survey: &self.survey,
             volumes: self.has_volumes.then_some(volumes),
-            has_key: self.secrets.contains(&"kv-backup-key"),
-            missing_secrets: needed.filter(|name| !self.secrets.contains(&name.as_str())).collect(),
+            findings: &findings,
+            missing_secrets: needed
+                .filter(|it| !self.secrets.contains(&it.name.as_str()))
+                .collect(),
             running_source: self.record.running_source.clone(),
         };
         match facts.verdict() {
-            Verdict::Restore(selected) => format!("restore {}", selected.backup.id),
+            Verdict::Restore(selected) => {
+                let warnings = differences::warnings(&self.cluster, selected, true);
+                format!("restore {} {warnings:?}", selected.backup.id)
+            }
+            Verdict::RecordVersion(version) => format!("record {version}"),
+            Verdict::AwaitSecrets(why) => format!("await: {why}"),
             Verdict::StartEmpty(note) => format!("empty: {note}"),
             Verdict::AwaitSilence { left, why } => format!("wait {left:?}: {why}"),
             Verdict::Blocked(why) => format!("blocked: {why}"),
@@ -190,6 +201,7 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         (lost().volumes().annotated(SOURCE_STOPPED, "new"), "blocked", "take-over=old"),
         (lost().volumes().annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (lost().volumes().deleted(), "restore", "b2"),
+        (lost().volumes().listed(0, 900), "blocked", "take-over=old"),
         (selecting(Selection::Ambiguous { why: "two".into() }), "blocked", "new/SOURCE-UID"),
         (unusable(false).deleted(), "blocked", "restore-from=new/old/b1"),
         (unusable(true), "blocked", "--secrets-only"),
@@ -221,7 +233,8 @@ fn a_restore_waits_for_the_secrets_of_its_backup() {
         (with_ca().secret("kv-backup-key").secret("kv-client-ca"), "restore", "b2"),
         (with_auth(), "blocked", "(kv-root)"),
         (with_auth().spec("TLS", json!({"auto": {}})), "restore", "b2"),
-        (lost().spec("auth", json!({"rootSecret": "own"})), "blocked", "(own)"),
+        (lost().spec("auth", json!({"rootSecret": "own"})), "await", "(own)"),
+        (with_auth(), "blocked", "set spec.TLS to {auto: {}}:"),
     ]);
 }
 
@@ -257,4 +270,52 @@ fn an_earlier_sidecar_image_is_named_and_a_failing_store_is_asked_again() {
     for reason in ["NoBucket", "Credentials", "Unavailable"] {
         assert!(matches!(refused(reason), Unselected::Failed(_)), "{reason}");
     }
+}
+
+#[test]
+fn only_secrets_that_the_spec_names_may_still_arrive() {
+    let own_key = || {
+        let case = lost().spec("backup", json!({"encryption": {"keySecret": "own"}}));
+        case.with(|it| it.survey.is_encrypted = true)
+    };
+    check(vec![
+        (own_key(), "await", "(own)"),
+        (own_key().listed(0, 5), "await", "(own)"),
+        (own_key().listed(0, 5).listed(130, 9), "blocked", "kept writing"),
+        (own_key().spec("auth", json!({"enabled": true})), "blocked", "(own, kv-root)"),
+        (own_key().secret("own"), "restore", "b2"),
+    ]);
+}
+
+#[test]
+fn data_that_needed_tls_is_not_served_without_it_by_accident() {
+    let served = |requires_tls| {
+        let mut selected = Selected::new(backup());
+        selected.clients = Some(ClientSettings { requires_tls, has_password: false });
+        selecting(Selection::Found(Box::new(selected)))
+    };
+    check(vec![
+        (served(true), "blocked", "allow-plain-clients=new"),
+        (served(true).annotated(RESTORE_FROM, "new/old"), "blocked", "set spec.TLS;"),
+        (served(true).status(json!({"nextMember": 3})), "blocked", "delete this Cluster first"),
+        (served(true).annotated(ALLOW_PLAIN_CLIENTS, "old"), "blocked", "only over TLS"),
+        (served(true).annotated(ALLOW_PLAIN_CLIENTS, "new"), "restore", "only over TLS"),
+        (
+            served(true).spec("TLS", json!({"auto": {}, "plainClients": "Allow"})),
+            "restore",
+            "Refuse",
+        ),
+        (served(true).spec("TLS", json!({"auto": {}})), "restore", "[]"),
+        (served(false), "restore", "[]"),
+        (lost(), "restore", "not known"),
+    ]);
+}
+
+#[test]
+fn the_version_of_the_backup_is_recorded_before_the_restore() {
+    check(vec![
+        (lost().status(json!({})), "record", "3.6.16"),
+        (lost().status(json!({"currentVersion": "3.7.3"})), "record", "3.6.16"),
+        (lost().status(json!({})).spec("version", json!("3.7.3")), "restore", "from etcd 3.6.16"),
+    ]);
 }

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use api::annotations::{RESTORE_FROM, SOURCE_STOPPED, START_EMPTY, TAKE_OVER};
+use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY, TAKE_OVER};
 use api::cluster::{Cluster, IfNoBackup};
 use api::current::StartRecord;
+use api::internal::rebuild::{Finding, NeededSecret, SecretSource};
 use api::internal::survey::{Holding, STOPPED_AFTER, Survey};
 use api::selection::{Selected, Selection};
 use api::sidecar::StoredBackup;
@@ -14,7 +15,7 @@ use kube::ResourceExt;
 
 use crate::record::restore::whole_seconds;
 use crate::spec::confirmation::is_confirmed;
-use crate::spec::{if_no_backup, restore};
+use crate::spec::if_no_backup;
 
 /// The sidecar of a lost cluster may write for this long while its pod terminates.
 const LAST_WRITES: SignedDuration = SignedDuration::from_mins(2);
@@ -32,9 +33,9 @@ pub(super) struct Facts<'a> {
     pub stores: Vec<String>,
     pub survey: &'a Survey,
     pub volumes: Option<Volumes>,
-    /// Whether the stores were read with a key. Without one, no signature was checked.
-    pub has_key: bool,
-    pub missing_secrets: Vec<String>,
+    /// The comparison of the spec with the selected backup.
+    pub findings: &'a [Finding],
+    pub missing_secrets: Vec<&'a NeededSecret>,
     /// See [`StartRecord::running_source`].
     pub running_source: Option<String>,
 }
@@ -50,6 +51,10 @@ pub(super) struct Volumes {
 
 pub(super) enum Verdict<'a> {
     Restore(&'a Selected),
+    /// The restore begins once the status has this etcd version.
+    RecordVersion(String),
+    /// A secret manager may still deliver them.
+    AwaitSecrets(String),
     /// With the note of its Event.
     StartEmpty(String),
     /// This wait ends by itself.
@@ -114,10 +119,13 @@ impl<'a> Facts<'a> {
             Err(why) => return Verdict::Blocked(format!("{why}; {}", self.how_to_start_empty())),
         };
         let backup = &selected.backup;
-        let obstacle = self.later_remains(backup).or_else(|| self.secrets_problem(backup));
-        obstacle
-            .map(Verdict::Blocked)
-            .or_else(|| self.running())
+        if let Some(why) = self.later_remains(backup).or_else(|| self.spec_problem(backup)) {
+            return Verdict::Blocked(why);
+        }
+        // What needs the user comes before what may end by itself.
+        let waits = [self.secrets(backup), self.running(), self.version()].into_iter().flatten();
+        waits
+            .min_by_key(|it| !matches!(it, Verdict::Blocked(_)))
             .unwrap_or(Verdict::Restore(selected))
     }
 
@@ -218,31 +226,66 @@ impl<'a> Facts<'a> {
         })
     }
 
-    fn secrets_problem(&self, backup: &StoredBackup) -> Option<String> {
-        let id = &backup.id;
-        let missing_key = match (restore::key_secret(self.cluster), self.survey.is_encrypted) {
-            (None, true) => {
-                return Some(format!(
-                    "backup {id} is encrypted, but the spec names no key: set spec.backup.encryption as it was, and \
-                     omit spec.restore.keySecret"
-                ));
+    /// Whether etcd can start on the data is left to the first member, which reads the version in the database.
+    fn spec_problem(&self, backup: &StoredBackup) -> Option<String> {
+        let problem = self.findings.iter().find_map(|finding| match finding {
+            Finding::NoKey => Some(finding.to_string()),
+            Finding::NotEncrypted => Some(format!(
+                "{finding}: if you trust it, set spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}"
+            )),
+            Finding::WithoutTls if !is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS) => {
+                Some(format!(
+                    "{finding}{}; to serve it without TLS: {}",
+                    self.how_to_add_tls(),
+                    self.annotate(ALLOW_PLAIN_CLIENTS, &self.uid())
+                ))
             }
-            (Some(_), false) => {
-                return Some(format!(
-                    "backup {id} is not encrypted, although the spec names a key: if you trust it, set \
-                     spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}"
-                ));
-            }
-            (key, _) => key.filter(|_| !self.has_key).map(|key| key.name),
-        };
-        let missing: Vec<_> =
-            missing_key.iter().chain(&self.missing_secrets).map(String::as_str).collect();
-        (!missing.is_empty()).then(|| {
-            format!(
-                "backup {id} needs Secrets that are missing ({}): create them as they were, or {RECOVER_SECRETS}",
-                missing.join(", ")
-            )
-        })
+            _ => None,
+        })?;
+        Some(format!("backup {}: {problem}", backup.id))
+    }
+
+    fn secrets(&self, backup: &StoredBackup) -> Option<Verdict<'a>> {
+        let missing = &self.missing_secrets;
+        if missing.is_empty() {
+            return None;
+        }
+        let names: Vec<_> = missing.iter().map(|secret| secret.name.as_str()).collect();
+        let mut why = format!(
+            "backup {} needs Secrets that are missing ({}): create them as they were",
+            backup.id,
+            names.join(", ")
+        );
+        if missing.iter().any(|secret| secret.is_saved || secret.source == SecretSource::Backup) {
+            why = format!("{why}, or {RECOVER_SECRETS}");
+        }
+        if missing.iter().any(|secret| secret.source == SecretSource::Nowhere) {
+            why = format!(
+                "{why}; no backup includes root's password, so if it is lost, set spec.TLS to {{auto: {{}}}}{}: the \
+                 operator then logs in with a certificate, and sets new passwords",
+                self.how_to_add_tls()
+            );
+        }
+        let may_arrive = missing.iter().all(|secret| secret.source == SecretSource::User);
+        Some(if may_arrive { Verdict::AwaitSecrets(why) } else { Verdict::Blocked(why) })
+    }
+
+    /// Kept volumes use up member numbers, and admission then treats the cluster as one with members.
+    fn how_to_add_tls(&self) -> &'static str {
+        if self.cluster.status.as_ref().is_some_and(|status| status.next_member > 0) {
+            " (delete this Cluster first, which has no data yet)"
+        } else {
+            ""
+        }
+    }
+
+    fn version(&self) -> Option<Verdict<'a>> {
+        let version = self.findings.iter().find_map(|finding| match finding {
+            Finding::VersionFromBackup(version) => Some(version.to_string()),
+            _ => None,
+        })?;
+        let recorded = self.cluster.status.as_ref().and_then(|it| it.current_version.as_ref());
+        (recorded != Some(&version)).then_some(Verdict::RecordVersion(version))
     }
 
     fn running(&self) -> Option<Verdict<'a>> {
