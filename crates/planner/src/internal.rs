@@ -1,4 +1,5 @@
 //! What only our own crates share. It may change in any release.
 
 pub use crate::modes::{Mode, Modes, Storage};
+pub use crate::rollout::rollout_needs_user;
 pub use crate::tls_modes::{PresentModes, TlsMode, TlsModes};

@@ -28,7 +28,9 @@ pub(crate) fn obstacle(view: &ClusterView<'_>) -> Option<String> {
         );
     }
     let rollout = view.observed.record.rollout.as_ref();
-    rollout.map(|rollout| format!("{} has not finished", rollout.name()))
+    rollout.map(|rollout| {
+        format!("{} has not finished; if it is stuck, revert the change", rollout.name())
+    })
 }
 
 /// Records the hibernation. The error says what it waits for.

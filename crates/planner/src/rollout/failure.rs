@@ -22,6 +22,7 @@ use crate::desired::Desired;
 use crate::observed::{MemberPod, MemberVolume, Observed, PodState};
 use crate::revision::{ImageChange, ImageFailure, MemberRevision, Rollout, Unschedulable};
 use crate::rollout::members::is_interrupted;
+use crate::rollout::refusal::Refused;
 use crate::rollout::target;
 use crate::version::Version;
 
@@ -166,7 +167,8 @@ pub(super) fn blocked_by(
         return None;
     }
     if let Some(why) = &observed.pod_refusal {
-        return Some((recreating, format!("Kubernetes refuses a pod with this template: {why}")));
+        let object = Refused::of(why).object();
+        return Some((recreating, format!("Kubernetes refuses {object}: {why}")));
     }
     let why = |number, revision: &MemberRevision| {
         let unschedulable = revision.unschedulable.as_ref().filter(|it| is_late(it, now));

@@ -1,4 +1,4 @@
-//! Why a rollout waits for a person.
+//! Why a rollout does not go on, and whether only a person can help.
 
 use jiff::Timestamp;
 
@@ -7,12 +7,27 @@ use crate::desired::Desired;
 use crate::observed::Observed;
 use crate::rollout::failure::blocked_by;
 use crate::rollout::prepare::pull_problem;
+use crate::rollout::refusal::Refused;
+use crate::rollout::target::target;
 
 /// Why the members do not get the spec's image or template.
 pub fn rollout_problem(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
     let all = [problem(desired, observed, now), failed_template(desired, observed)];
     let all: Vec<String> = all.into_iter().flatten().collect();
     (!all.is_empty()).then(|| all.join("; "))
+}
+
+/// Whether the [`rollout_problem`] stays until a person acts. A node, a volume or an image may still arrive, and the
+/// failure of an earlier spec is about to be forgotten.
+pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    let has_stopped = observed.record.rollout.as_ref().is_some_and(|rollout| {
+        rollout.stopped.is_some()
+            && target(desired, observed).to.is_none_or(|to| to == rollout.to)
+            && rollout.template.as_ref().is_none_or(|it| *it == desired.template)
+    });
+    let is_refused = observed.pod_refusal.as_deref().map(Refused::of) == Some(Refused::Pod)
+        && blocked_by(desired, observed, now).is_some();
+    has_stopped || is_refused || failed_template(desired, observed).is_some()
 }
 
 /// Why new pods do not get the spec's template.
@@ -48,8 +63,8 @@ pub(super) fn problem(desired: &Desired, observed: &Observed, now: Timestamp) ->
 /// What a person can do when the new pod with this number does not start.
 fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> String {
     let new = desired.cluster.member(number);
-    if observed.pod_refusal.is_some() {
-        return format!("{new} keeps its current pod ({why}): correct spec.pod");
+    if let Some(refusal) = &observed.pod_refusal {
+        return format!("{new} keeps its current pod ({why}): {}", Refused::of(refusal).remedy());
     }
     let recreating = observed.record.rollout.as_ref().and_then(|rollout| rollout.recreating);
     let is_there = |old: &u32| *old != number && observed.pods.contains_key(old);

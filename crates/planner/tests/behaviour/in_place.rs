@@ -9,6 +9,7 @@ use planner::{
 use crate::archive::backup;
 use crate::builder::{Cluster, FIRST, ago, now};
 use crate::hibernation::{ALL, ending, in_pods, last};
+use crate::template_rollout::{FOURTH, SECOND, recreating, template_changed};
 
 pub(crate) fn target() -> BackupRef {
     backup("b-target", 100, 60)
@@ -135,4 +136,16 @@ fn data_that_never_serves_gives_way_to_the_data_from_before() {
         plan(&starting, &failing).step,
         Some(Step::SaveRecord(RecordChange::Restore(restoring(last()))))
     );
+}
+
+#[test]
+fn a_request_that_waits_for_a_stuck_change_says_to_revert_it() {
+    let changing = template_changed(3).rollout(recreating(SECOND));
+    let mut stuck = changing.waiting(FOURTH).recreated(FOURTH).unschedulable(FOURTH, 60);
+    stuck.observed.archive = in_pods().observed.archive;
+    let mut requested = running(0);
+    requested.recorded = None;
+    let message = plan(&stuck, &requested).message;
+    let (_, why) = message.split_once("an EtcdRestore is waiting").unwrap();
+    assert!(why.ends_with("revert the change"), "{message}");
 }

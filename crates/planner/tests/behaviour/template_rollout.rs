@@ -80,6 +80,10 @@ impl Cluster {
             .edit_revision(number, |it| it.unschedulable.as_mut().unwrap().kept_apart_from = nodes)
     }
 
+    fn needs_user(&self) -> bool {
+        planner::internal::rollout_needs_user(&self.desired, &self.observed, now())
+    }
+
     pub(crate) fn problem(&self) -> Option<String> {
         planner::rollout_problem(&self.desired, &self.observed, now())
     }
@@ -234,6 +238,7 @@ fn no_member_is_removed_for_an_unschedulable_new_one_and_the_message_says_what_t
     }
     assert!(waits.contains(&waiting(60).problem().unwrap()));
     assert_eq!(waiting(60).phase(), Phase::Upgrading);
+    assert!(!waiting(60).needs_user(), "a node or a volume may still arrive");
     // A change of the image does not wait for the new pod.
     let mut other = waiting(60).rollout(Rollout { to: image(NEW), ..recreating(SECOND) });
     other.desired.image = Some(image(NEW));
@@ -373,4 +378,34 @@ fn a_waiting_pod_with_an_earlier_template_is_deleted() {
     let outdated =
         cluster.edit_revision(FOURTH, |revision| revision.template = Some("earlier".into()));
     assert_eq!(outdated.step(), Some(Step::DeletePod { number: FOURTH }));
+}
+
+#[test]
+fn each_refusal_of_a_new_member_has_its_own_remedy() {
+    let (claim, pod) = ("persistentvolumeclaims", "pods");
+    for (kind, why, remedy, needs_user) in [
+        (claim, "exceeded quota: all", "raise the quota", false),
+        (claim, "maximum storage usage is 1Gi", "correct spec.storage", false),
+        (pod, "exceeded quota: all", "raise the quota", false),
+        (pod, "no PriorityClass with name high was found", "create what is missing", false),
+        (pod, "violates PodSecurity", "correct spec.pod", true),
+    ] {
+        let mut cluster = replacing(SECOND);
+        cluster.observed.pod_refusal = Some(format!("{kind} \"new\" is forbidden: {why}"));
+        let problem = cluster.problem().unwrap();
+        assert!(problem.contains(&format!("): {remedy}")), "{problem}");
+        assert_eq!(problem.contains("PVC"), kind == claim, "{problem}");
+        assert_eq!(cluster.needs_user(), needs_user, "{problem}");
+    }
+}
+
+#[test]
+fn a_stopped_upgrade_needs_the_user_only_until_the_spec_changes() {
+    let stopped = Rollout { to: image(NEW), stopped: Some("it exits".into()), ..template_only() };
+    let mut cluster = template_changed(3).rollout(stopped);
+    assert!(!cluster.needs_user(), "the version was reverted");
+    cluster.desired.image = Some(image(NEW));
+    assert!(cluster.needs_user());
+    cluster.desired.template = "corrected".into();
+    assert!(!cluster.needs_user());
 }
