@@ -203,7 +203,11 @@ pub fn problems(
         return problem(reason::VOLUMES_CHANGING, message);
     }
     let wanted = cluster.storage.as_ref().and_then(size)?;
-    for claim in current.claims.values().filter(|claim| is_short(claim, wanted)) {
+    // A volume can be larger than its request, as a local disk is.
+    let is_small = |claim: &PersistentVolumeClaim| {
+        is_short(claim, wanted) && capacity(claim).and_then(bytes) < bytes(wanted)
+    };
+    for claim in current.claims.values().filter(|claim| is_small(claim)) {
         if let Some(why) = refusals.why(claim, wanted) {
             let (name, has) = (claim.name_any(), requested(claim).unwrap_or("its size"));
             let message = format!(
@@ -214,8 +218,7 @@ pub fn problems(
             return problem(reason::VOLUME_NOT_GROWN, message);
         }
     }
-    let growing =
-        current.claims.values().find(|claim| is_short(claim, wanted) || is_growing(claim))?;
+    let growing = current.claims.values().find(|claim| is_small(claim) || is_growing(claim))?;
     let name = growing.name_any();
     if let Some(why) = failure(growing) {
         let has = capacity(growing).unwrap_or("its size");

@@ -25,7 +25,7 @@ pub fn read(
         let (pod, claim) = (pods.get(number), claims.get(number));
         let tls = pod.map(|pod| tls_of_pod(pod)).or_else(|| annotated_tls(claim?.annotations()));
         let storage = if pod.is_none_or(|pod| is_on_a_claim(pod)) {
-            let requested = claim.and_then(|claim| requested_volume(claim));
+            let requested = claim.and_then(|claim| present_volume(claim, &of_spec));
             Storage::Volume(requested.as_ref().unwrap_or(&of_spec).annotation())
         } else {
             Storage::Pod
@@ -33,6 +33,19 @@ pub fn read(
         (*number, Mode { tls: tls.unwrap_or(cluster.tls_progress.modes.new), storage })
     };
     pods.keys().chain(claims.keys()).map(mode).collect()
+}
+
+/// A PVC that got the spec's class by default is as good as one that asked for it.
+fn present_volume(
+    claim: &PersistentVolumeClaim,
+    of_spec: &RequestedVolume,
+) -> Option<RequestedVolume> {
+    let mut volume = requested_volume(claim)?;
+    let class = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.clone());
+    if class.is_some() && class == of_spec.storage_class_name {
+        volume.storage_class_name = class;
+    }
+    Some(volume)
 }
 
 /// What the spec asked for when this PVC was created.

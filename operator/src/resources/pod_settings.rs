@@ -2,7 +2,7 @@
 //!
 //! Only this file and `placement` read these settings, so the operator can compare a pod with the desired one.
 
-use api::quantity::bytes;
+use api::internal::rebuild::quota;
 use api::v1beta1::{AutoCompaction, EtcdSettings, PodPolicy};
 use k8s_openapi::api::core::v1::{
     EnvVar, Pod, PodSecurityContext, PodSpec, SeccompProfile, Toleration,
@@ -124,15 +124,8 @@ pub fn etcd_env(policy: &PodPolicy) -> impl Iterator<Item = EnvVar> {
 /// The settings in `spec.etcd`, with the defaults. The default quota is at most half of the volume, which also has
 /// to hold etcd's log and a second copy of the database during a defragmentation.
 pub fn etcd_settings(cluster: &ValidatedCluster) -> EtcdSettings {
-    let settings = cluster.etcd.settings();
-    let volume = cluster.storage.as_ref().and_then(crate::spec::size).and_then(bytes);
-    let half = volume.and_then(|bytes| u64::try_from(bytes / 2).ok());
-    match half.filter(|_| cluster.etcd.quota_backend_bytes.is_none()) {
-        Some(half) => {
-            EtcdSettings { quota_backend_bytes: settings.quota_backend_bytes.min(half), ..settings }
-        }
-        None => settings,
-    }
+    let volume = cluster.storage.as_ref().and_then(crate::spec::size);
+    EtcdSettings { quota_backend_bytes: quota(&cluster.etcd, volume), ..cluster.etcd.settings() }
 }
 
 /// The flags for `spec.etcd`. They include the defaults, since etcd's own defaults differ between versions and a

@@ -1,6 +1,7 @@
 //! What keeps the members from the storage or the TLS mode of the spec.
 
 use api::condition::{STORAGE_READY, TLS_READY, reason};
+use api::quantity::bytes;
 use api::{annotations, objects};
 use planner::internal::TlsMode;
 
@@ -9,25 +10,34 @@ use crate::observe::known_user::KnownUser;
 use crate::observe::state::ClusterState;
 use crate::resources::pod_settings::etcd_settings;
 use crate::spec::confirmation::is_confirmed;
-use crate::spec::{SpecProblem, ValidatedCluster};
+use crate::spec::{self, SpecProblem, ValidatedCluster};
 
 const MIB: u64 = 1024 * 1024;
 
-/// One member whose database exceeds its quota stops all writes. A tenth stays free for those during the change.
+/// One member whose database exceeds its quota or its volume stops all writes. A tenth stays free for those during the
+/// change.
 pub fn too_small(cluster: &ValidatedCluster, current: &ClusterState) -> Option<SpecProblem> {
     let quota = etcd_settings(cluster).quota_backend_bytes;
+    let volume = cluster.storage.as_ref().and_then(spec::size).and_then(bytes);
+    let volume = volume.and_then(|it| u64::try_from(it).ok()).unwrap_or(u64::MAX);
+    let room = quota.min(volume);
     let databases = current.observed.space.databases.iter();
     let shrinking = databases
-        .filter(|(number, it)| cluster.modes.has_other_storage(**number) && quota < it.quota);
+        .filter(|(number, it)| cluster.modes.has_other_storage(**number) && room < it.quota);
     let size = shrinking.map(|(_, database)| database.size).max()?;
-    (size > quota / 10 * 9).then(|| SpecProblem {
+    let (limit, or_quota) = if volume < quota {
+        ("that volume", "")
+    } else {
+        ("its quota there", ", half of which is the default quota, or spec.etcd.quotaBackendBytes")
+    };
+    (size > room / 10 * 9).then(|| SpecProblem {
         condition: STORAGE_READY,
         reason: reason::VOLUME_TOO_SMALL,
         message: format!(
-            "no member is moved to a new volume, because the database has {} MiB and its quota there would be {} MiB: \
-             raise the size in spec.storage, half of which is the default quota, or spec.etcd.quotaBackendBytes",
+            "no member is moved to a new volume, because the database has {} MiB and {limit} would be {} MiB: raise \
+             the size in spec.storage{or_quota}",
             size.div_ceil(MIB),
-            quota / MIB
+            room / MIB
         ),
         blocks: false,
     })

@@ -12,16 +12,18 @@ use serde_json::{Value, from_value, json};
 
 use super::wanted::with_modes;
 use super::{obstacles, record};
+use crate::apply::volume_sizes;
 use crate::certificates::issued;
 use crate::certificates::problem::CertificateProblem;
 use crate::k8s::fake_api_server::FakeApiServer;
 use crate::observe::known_user::KnownUser;
+use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::state::{ClusterState, fixture};
 use crate::observe::volumes::is_on_a_claim;
 use crate::resources::member_start::MemberStart;
 use crate::resources::pod::member_pod;
 use crate::spec::modes::{self, tls_annotation};
-use crate::spec::{ValidatedCluster, validate};
+use crate::spec::{ValidatedCluster, size, validate};
 use crate::status::plain_clients::with_plain_clients;
 
 const CLUSTER: &str = "/apis/etcd.coreos.com/v1beta1/namespaces/shop/clusters/kv";
@@ -280,6 +282,71 @@ fn no_member_gets_a_volume_that_is_too_small() {
         assert_eq!(is_on_a_claim(&joiner(&cluster, 1)), fits, "{volume}");
         assert!(cluster.blocked().is_none());
     }
+}
+
+/// One member with 36 MiB of data. Its PVC asked for 1Gi of the default class, and got 1700Gi of the class `local`.
+fn on_a_large_disk(spec: &Value) -> ClusterState {
+    let mut current = serving(spec, Some([Plain; 3]), &[Plain]);
+    let status = Arc::make_mut(&mut current.cluster).status.as_mut().unwrap();
+    status.records_mut().modes.as_mut().unwrap().has_volumes = true;
+    let claim = json!({
+        "metadata": {"annotations": {REQUESTED_VOLUME: r#"{"accessModes":["ReadWriteOnce"]}"#}},
+        "spec": {"storageClassName": "local", "resources": {"requests": {"storage": "1Gi"}}},
+        "status": {"phase": "Bound", "capacity": {"storage": "1700Gi"}},
+    });
+    current.pods.clear();
+    current.claims.insert(0, Arc::new(from_value(claim).unwrap()));
+    let database = Database { size: 36 * MIB, in_use: MIB, quota: 512 * MIB, defragmented: None };
+    current.observed.space.databases.insert(0, database);
+    current
+}
+
+fn new_size(current: &ClusterState) -> String {
+    size(&validated(current).storage.unwrap()).unwrap().to_owned()
+}
+
+#[test]
+fn a_new_class_gets_the_size_of_the_spec_but_a_replacement_or_a_recovery_does_not_shrink() {
+    assert_eq!(new_size(&on_a_large_disk(&storage_spec("local", "1Gi"))), "1700Gi");
+    let mut current = on_a_large_disk(&storage_spec("fast", "1Gi"));
+    assert_eq!(new_size(&current), "1Gi");
+    current.observed.record.restore = Some(planner::Restore {
+        cause: planner::RestoreCause::Recovery(1),
+        first: 1,
+        stage: planner::RestoreStage::Saving { survivor: 0, order: 0 },
+        refused: [].into(),
+    });
+    assert_eq!(new_size(&current), "1700Gi");
+}
+
+#[test]
+fn a_change_of_class_waits_if_the_database_does_not_fit_the_size_of_the_spec() {
+    let mut with_quota = storage_spec("fast", "32Mi");
+    with_quota["etcd"] = json!({"quotaBackendBytes": "512Mi"});
+    for spec in [storage_spec("fast", "64Mi"), with_quota] {
+        let current = on_a_large_disk(&spec);
+        let cluster = validated(&current);
+        let problem = cluster.problems.iter().find(|it| it.reason == reason::VOLUME_TOO_SMALL);
+        assert!(problem.unwrap().message.contains("would be 32 MiB"), "{problem:?}");
+        assert!(!cluster.modes.has_other_storage(0));
+        assert_eq!(new_size(&current), "1700Gi", "a lost member must still be replaced");
+    }
+}
+
+#[test]
+fn naming_the_class_that_the_volumes_have_by_default_changes_nothing() {
+    let mut spec = storage_spec("local", "1Gi");
+    let moves = |spec: &Value| validated(&on_a_large_disk(spec)).modes.has_other_storage(0);
+    assert!(!moves(&spec));
+    spec["storage"]["volumeClaimTemplate"]["spec"]["accessModes"] = json!(["ReadWriteOncePod"]);
+    assert!(moves(&spec));
+}
+
+#[test]
+fn a_volume_that_is_larger_than_its_request_is_no_problem() {
+    let current = on_a_large_disk(&storage_spec("local", "1Gi"));
+    let problem = volume_sizes::problems(&validated(&current), &current, &RefusedSizes::default());
+    assert_eq!(problem, None);
 }
 
 #[test]

@@ -6,13 +6,24 @@ use api::current::MemberModes;
 use planner::internal::{Mode, Modes, Storage, TlsMode};
 
 use crate::apply::modes::obstacles;
+use crate::apply::volume_sizes::with_possible_size;
 use crate::observe::state::ClusterState;
 use crate::spec::ValidatedCluster;
 use crate::spec::modes::{RequestedVolume, recorded};
 
-/// Adds the members' modes. Without a record, admission has refused every change, and all pods follow the spec.
+/// Adds the members' modes, and the size of new volumes.
 #[must_use]
-pub fn with_modes(mut cluster: ValidatedCluster, current: &ClusterState) -> ValidatedCluster {
+pub fn with_modes(cluster: ValidatedCluster, current: &ClusterState) -> ValidatedCluster {
+    let cluster = with_wanted_modes(cluster, current);
+    // Members move to the spec's size only after their databases were found to fit. Nothing checks a backup that way.
+    let mut measured = current.observed.space.databases.keys();
+    let is_moving = current.observed.record.restore.is_none()
+        && measured.any(|number| cluster.modes.has_other_storage(*number));
+    if is_moving { cluster } else { with_possible_size(cluster, &current.claims) }
+}
+
+/// Without a record, admission has refused every change, and all pods follow the spec.
+fn with_wanted_modes(mut cluster: ValidatedCluster, current: &ClusterState) -> ValidatedCluster {
     let Some(record) = recorded(&current.cluster) else { return cluster };
     let members = crate::observe::modes::read(&cluster, &current.pods, &current.claims);
     let has_data_in_pods = members.values().any(|mode| mode.storage == Storage::Pod);
