@@ -61,6 +61,7 @@ pub mod state;
 pub mod suspects;
 pub mod unlabelled_pods;
 pub mod volumes;
+pub mod waits;
 pub mod votes;
 
 use std::collections::{BTreeMap, BTreeSet};

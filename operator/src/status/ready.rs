@@ -1,5 +1,8 @@
 //! The conditions `Ready`, `Reconciling` and `Stalled`, which `kubectl wait`, Helm and Flux use. They have the
-//! meaning that the library kstatus defines, and follow from the other conditions. Pure.
+//! meaning that the library kstatus defines, and name the cause that ranks highest. Pure.
+
+#[cfg(test)]
+mod pair_tests;
 
 use api::condition::{self, reason, status};
 use api::current::ClusterStatus;
@@ -9,21 +12,15 @@ use api::v1beta1::{
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use crate::observe::waits::Waits;
+use crate::status::causes::{Cause, Need};
 use crate::status::conditions::since;
 
 /// Default of `progressDeadlineSeconds` of a Deployment.
 const PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
 
-/// What a condition says about the way to the spec. [`first`] chooses the one that is reported.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Progress {
-    /// Something is missing that may still appear, such as a Secret or room in a quota.
-    Waiting,
-    /// The operator or Kubernetes works on the change.
-    Working,
-    /// The user has to change something.
-    Stopped,
-}
+/// Type, status, reason and message of a new condition.
+type DerivedCondition<'a> = (&'static str, &'static str, &'a str, &'a str);
 
 /// Adds the three conditions to the status of a cluster whose spec has this size.
 #[must_use]
@@ -31,127 +28,82 @@ pub fn with_ready(
     mut after: ClusterStatus,
     before: &ClusterStatus,
     size: i32,
+    causes: &[Cause],
+    waits: &mut Waits,
     now: Timestamp,
 ) -> ClusterStatus {
     let generation = after.observed_generation;
-    let is_ready = |it: &Condition| (&*it.type_, &*it.status) == (condition::READY, status::TRUE);
-    let was_ready =
-        before.conditions.iter().any(|it| is_ready(it) && it.observed_generation == generation);
-    let has_size = after.reached_size == size;
-    let was_ready = was_ready && after.phase != Some(Phase::Failed);
-    let mut derived = derived_conditions(&after.conditions, was_ready, has_size, now);
-    let is_asleep =
-        |it: &Condition| it.type_ == condition::AVAILABLE && it.reason == reason::HIBERNATED;
-    let is_paused_asleep =
-        after.phase == Some(Phase::Paused) && after.conditions.iter().any(is_asleep);
-    if after.phase == Some(Phase::Hibernated) || is_paused_asleep {
-        // Helm and Flux wait for as long as `Ready` is False, and True would say that the cluster serves.
-        derived.retain(|(type_, ..)| *type_ != condition::READY);
+    if let Some(stalled) = find(before, condition::STALLED) {
+        waits.resume_overdue(&stalled.reason, stalled.observed_generation);
     }
-    let new = derived.into_iter().map(|(type_, status, because)| Condition {
+    let awaited = causes.iter().filter(|it| it.need == Need::Arrival);
+    waits.note(awaited.map(|it| it.reason.as_str()), generation, now);
+
+    let of_members = highest(causes.iter().filter(|it| it.concerns_members()), waits);
+    let progress = highest(causes.iter(), waits).map(|cause| progress(cause, waits, now));
+    let derived = ready(&after, before, size, of_members).into_iter().chain(progress);
+    let new = derived.map(|(type_, status, reason, message)| Condition {
         type_: type_.to_owned(),
         status: status.to_owned(),
+        reason: reason.to_owned(),
+        message: message.to_owned(),
         observed_generation: generation,
         last_transition_time: since(type_, status, &before.conditions, now),
-        ..because.clone()
     });
     let new: Vec<Condition> = new.collect();
     after.conditions.extend(new);
     after
 }
 
-/// Type and status of a new condition, and the condition that is its reason.
-type DerivedCondition<'a> = (&'static str, &'static str, &'a Condition);
-
-/// `was_ready`: the cluster was ready for the same generation of the spec.
-fn derived_conditions(
-    all: &[Condition],
-    was_ready: bool,
-    has_size: bool,
-    now: Timestamp,
-) -> Vec<DerivedCondition<'_>> {
-    let find = |type_: &str| all.iter().find(|one| one.type_ == type_);
-    let Some(available) = find(condition::AVAILABLE) else { return Vec::new() };
-    let is_of_members = |one: &&Condition| one.type_ != condition::BACKUP_HEALTHY;
-    let of_members = first(all.iter().filter(is_of_members));
-    let serves = available.status == status::TRUE;
-    let ready = if serves && has_size && (was_ready || of_members.is_none()) {
-        (condition::READY, status::TRUE, available)
-    } else {
-        let degraded = find(condition::DEGRADED).filter(|it| it.status == status::TRUE);
-        let idle = find(condition::PROGRESSING).filter(|it| it.reason != reason::AS_SPECIFIED);
-        let because = of_members.map(|(_, one)| one).or(degraded).or(idle).unwrap_or(available);
-        (condition::READY, status::FALSE, because)
-    };
-    let progress = first(all.iter()).map(|(progress, one)| {
-        let waited = now.duration_since(one.last_transition_time.0);
-        let is_stopped = progress == Progress::Stopped
-            || progress == Progress::Waiting && waited >= PROGRESS_DEADLINE;
-        let type_ = if is_stopped { condition::STALLED } else { condition::RECONCILING };
-        (type_, status::TRUE, one)
-    });
-    [ready].into_iter().chain(progress).collect()
+/// The only ranking of causes: by their need, then the longest wait, then the first in the list.
+fn highest<'a>(causes: impl Iterator<Item = &'a Cause>, waits: &Waits) -> Option<&'a Cause> {
+    causes.min_by_key(|cause| (cause.need, waiting_since(cause, waits)))
 }
 
-/// A cause that only the user can end outranks any that waits or works. Of those that wait, the oldest stalls first.
-fn first<'a>(all: impl Iterator<Item = &'a Condition>) -> Option<(Progress, &'a Condition)> {
-    let mut all: Vec<_> = all.filter_map(|one| Some((progress(one)?, one))).collect();
-    if all.iter().any(|(progress, one)| *progress == Progress::Stopped && is_lasting(one)) {
-        all.retain(|(progress, _)| *progress == Progress::Stopped);
+fn waiting_since(cause: &Cause, waits: &Waits) -> Option<Timestamp> {
+    waits.since(&cause.reason).filter(|_| cause.need == Need::Arrival)
+}
+
+fn progress<'a>(cause: &'a Cause, waits: &Waits, now: Timestamp) -> DerivedCondition<'a> {
+    let is_overdue = |since| now.duration_since(since) >= PROGRESS_DEADLINE;
+    let is_stalled =
+        cause.need == Need::User || waiting_since(cause, waits).is_some_and(is_overdue);
+    let type_ = if is_stalled { condition::STALLED } else { condition::RECONCILING };
+    (type_, status::TRUE, &cause.reason, &cause.message)
+}
+
+fn ready<'a>(
+    after: &'a ClusterStatus,
+    before: &ClusterStatus,
+    size: i32,
+    cause: Option<&'a Cause>,
+) -> Option<DerivedCondition<'a>> {
+    let available = find(after, condition::AVAILABLE)?;
+    let is_paused_asleep =
+        after.phase == Some(Phase::Paused) && available.reason == reason::HIBERNATED;
+    if after.phase == Some(Phase::Hibernated) || is_paused_asleep {
+        // Helm and Flux wait for as long as `Ready` is False, and True would say that the cluster serves.
+        return None;
     }
-    all.into_iter().min_by_key(|(progress, one)| {
-        (*progress, (*progress == Progress::Waiting).then_some(one.last_transition_time.0))
-    })
+    let stays_ready = after.phase != Some(Phase::Failed)
+        && find(before, condition::READY).is_some_and(|it| {
+            it.status == status::TRUE && it.observed_generation == after.observed_generation
+        });
+    let serves = available.status == status::TRUE && after.reached_size == size;
+    if serves && (stays_ready || cause.is_none()) {
+        return Some((condition::READY, status::TRUE, &available.reason, &available.message));
+    }
+    if let Some(cause) = cause {
+        return Some((condition::READY, status::FALSE, &cause.reason, &cause.message));
+    }
+    let degraded = find(after, condition::DEGRADED).filter(|it| it.status == status::TRUE);
+    let idle = find(after, condition::PROGRESSING).filter(|it| it.reason != reason::AS_SPECIFIED);
+    let because = degraded.or(idle).unwrap_or(available);
+    Some((condition::READY, status::FALSE, &because.reason, &because.message))
 }
 
-/// Whether a stop remains after everything that the cluster waits for or works on.
-fn is_lasting(stop: &Condition) -> bool {
-    // These may only repeat that a Secret is missing.
-    let echoes = [reason::WAITING, reason::AUTH_REQUIRED, reason::QUORUM_LOST];
-    // The replacement of a member or the running upgrade may end these.
-    let passing = [reason::CORRUPT, reason::VOLUME_GOING, reason::VERSION_CHANGE];
-    !echoes.contains(&stop.reason.as_str()) && !passing.contains(&stop.reason.as_str())
-}
-
-/// The progress that a condition stands for. `None` if the condition is good, or becomes so without any change.
-fn progress(of: &Condition) -> Option<Progress> {
-    use condition::{
-        AUTH_READY, BACKUP_HEALTHY, DEGRADED, PROGRESSING, STORAGE_READY, TLS_READY, UNRECOVERABLE,
-        UNSUPPORTED_FIELD, UNSUPPORTED_VERSION,
-    };
-    use reason::{
-        APPROVAL_REQUIRED, AS_SPECIFIED, CORRUPT, FAILED_CREATE, FREEZE_TIMED_OUT, HIBERNATED,
-        INVALID_POLICY, KUBERNETES_REFUSED, LAST_BACKUP_MISSING, NAME_CLASH, NO_BACKUP_POLICY,
-        NO_QUORUM, PAUSED, RESTORE_FAILS, RESTORE_STORE_FAILS, VOLUME_GROWING, VOLUME_NOT_KEPT,
-        VOLUME_PENDING, VOLUMES_CHANGING,
-    };
-    let progress = match (&*of.type_, &*of.status, &*of.reason) {
-        (PROGRESSING, status::FALSE, AS_SPECIFIED | HIBERNATED | PAUSED | NO_QUORUM) => {
-            return None;
-        }
-        (PROGRESSING, status::FALSE, RESTORE_STORE_FAILS | RESTORE_FAILS)
-        | (DEGRADED, status::TRUE, FAILED_CREATE | KUBERNETES_REFUSED)
-        | (STORAGE_READY, status::FALSE, VOLUME_PENDING)
-        | (TLS_READY | AUTH_READY, status::FALSE, _)
-            if of.reason != APPROVAL_REQUIRED =>
-        {
-            Progress::Waiting
-        }
-        (PROGRESSING, status::TRUE, _)
-        | (STORAGE_READY, status::FALSE, VOLUME_GROWING | VOLUME_NOT_KEPT | VOLUMES_CHANGING) => {
-            Progress::Working
-        }
-        (PROGRESSING | STORAGE_READY | TLS_READY, status::FALSE, _)
-        | (UNRECOVERABLE | UNSUPPORTED_FIELD | UNSUPPORTED_VERSION, status::TRUE, _)
-        | (
-            DEGRADED,
-            status::TRUE,
-            NAME_CLASH | CORRUPT | FREEZE_TIMED_OUT | NO_BACKUP_POLICY | LAST_BACKUP_MISSING,
-        )
-        | (BACKUP_HEALTHY, status::FALSE, INVALID_POLICY) => Progress::Stopped,
-        _ => return None,
-    };
-    Some(progress)
+fn find<'a>(status: &'a ClusterStatus, type_: &str) -> Option<&'a Condition> {
+    status.conditions.iter().find(|it| it.type_ == type_)
 }
 
 /// The conditions that follow from the phase of an `EtcdRestore`.
@@ -233,16 +185,14 @@ mod tests {
 
     const NOW: &str = "2026-11-24T03:00:00Z";
 
-    /// Parses conditions in the form `Type=Status/Reason`. They are one minute old, and with `!` eleven minutes.
+    /// Parses conditions in the form `Type=Status/Reason`.
     fn conditions(text: &str) -> Vec<Condition> {
         let one = |text: &str| {
             let (type_, rest) = text.split_once('=').unwrap();
             let (status, rest) = rest.split_once('/').unwrap();
-            let minutes = if rest.ends_with('!') { 11 } else { 1 };
-            let since = NOW.parse::<Timestamp>().unwrap() - SignedDuration::from_mins(minutes);
             serde_json::from_value(json!({
-                "type": type_, "status": status, "reason": rest.trim_end_matches('!'),
-                "message": "why", "lastTransitionTime": since, "observedGeneration": 2,
+                "type": type_, "status": status, "reason": rest,
+                "message": "why", "lastTransitionTime": NOW, "observedGeneration": 2,
             }))
             .unwrap()
         };
@@ -257,12 +207,23 @@ mod tests {
         status
     }
 
+    /// The only cause is the work that `Progressing` reports.
+    fn completed(after: ClusterStatus, before: &ClusterStatus) -> ClusterStatus {
+        let work = find(&after, condition::PROGRESSING).filter(|it| it.status == status::TRUE);
+        let cause = work.cloned().map(|it| Cause {
+            need: Need::Work,
+            reason: it.reason,
+            message: it.message,
+        });
+        with_ready(after, before, 3, cause.as_slice(), &mut Waits::default(), NOW.parse().unwrap())
+    }
+
     /// The conditions that are added to those in `now`, for a cluster of size 3 that had the conditions `before`.
     fn added(before: &str, reached: i32, now: &str) -> String {
         let status = |conditions| status_with(2, reached, conditions);
         let after = status(conditions(now));
         let known = after.conditions.len();
-        let after = with_ready(after, &status(conditions(before)), 3, NOW.parse().unwrap());
+        let after = completed(after, &status(conditions(before)));
         let new = after.conditions[known..].iter();
         let new = new.map(|one| format!("{}={}/{}", one.type_, one.status, one.reason));
         new.collect::<Vec<_>>().join(" ")
@@ -341,81 +302,12 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_object_stalls_the_cluster_after_a_while_and_a_wrong_spec_at_once() {
-        let blocked = "Available=False/Waiting Progressing=False/Waiting Degraded=True/Waiting";
-        for (situation, now, expected) in [
-            (
-                "the Secret comes with the cluster",
-                format!("{blocked} TLSReady=False/CertificateMissing"),
-                "Ready=False/CertificateMissing Reconciling=True/CertificateMissing",
-            ),
-            (
-                "the Secret never came",
-                format!("{blocked} TLSReady=False/CertificateMissing!"),
-                "Ready=False/CertificateMissing Stalled=True/CertificateMissing",
-            ),
-            (
-                "a quota is spent",
-                "Available=False/Creating Progressing=True/Creating Degraded=True/FailedCreate"
-                    .into(),
-                "Ready=False/FailedCreate Reconciling=True/FailedCreate",
-            ),
-            (
-                "the version cannot be run",
-                format!("{blocked} UnsupportedVersion=True/VersionTooOld"),
-                "Ready=False/Waiting Stalled=True/Waiting",
-            ),
-            (
-                "the version cannot be reached",
-                format!("{SERVES} {SETTLED} UnsupportedVersion=True/VersionChange"),
-                "Ready=False/VersionChange Stalled=True/VersionChange",
-            ),
-            (
-                "another upgrade is finished first",
-                format!(
-                    "{SERVES} Progressing=True/Upgrading UnsupportedVersion=True/VersionChange"
-                ),
-                "Ready=False/Upgrading Reconciling=True/Upgrading",
-            ),
-            (
-                "an upgrade stopped",
-                format!("{SERVES} Progressing=False/UpgradeStopped"),
-                "Ready=False/UpgradeStopped Stalled=True/UpgradeStopped",
-            ),
-            (
-                "nothing is left of the data",
-                "Available=False/QuorumLost Progressing=False/QuorumLost Degraded=True/QuorumLost \
-                 Unrecoverable=True/NoUsableBackup"
-                    .into(),
-                "Ready=False/QuorumLost Stalled=True/QuorumLost",
-            ),
-            (
-                "a volume grows",
-                format!("{SERVES} {SETTLED} StorageReady=False/VolumeGrowing"),
-                "Ready=False/VolumeGrowing Reconciling=True/VolumeGrowing",
-            ),
-            (
-                "the backup policy is invalid, and the cluster serves clients",
-                format!("{SERVES} {SETTLED} BackupHealthy=False/InvalidPolicy"),
-                "Ready=True/QuorumHealthy Stalled=True/InvalidPolicy",
-            ),
-            (
-                "backups fail",
-                format!("{SERVES} {SETTLED} BackupHealthy=False/Denied"),
-                "Ready=True/QuorumHealthy",
-            ),
-        ] {
-            assert_eq!(added("", 3, &now), expected, "{situation}");
-        }
-    }
-
-    #[test]
     fn ready_for_an_earlier_spec_is_not_ready_for_this_one() {
         let status = |generation, text: &str| status_with(generation, 3, conditions(text));
         for (generation, expected) in [(2, "True"), (3, "False")] {
             let now = format!("{SERVES} Progressing=True/Healing");
             let after = status(generation, &now);
-            let after = with_ready(after, &status(2, READY), 3, NOW.parse().unwrap());
+            let after = completed(after, &status(2, READY));
             let ready = after.conditions.iter().find(|one| one.type_ == condition::READY).unwrap();
             assert_eq!(ready.status, expected);
             assert_eq!(ready.observed_generation, Some(generation));
@@ -445,26 +337,6 @@ mod tests {
             assert_eq!(all.collect::<Vec<_>>().join(" "), expected);
             assert_eq!(after.observed_generation, Some(1));
             assert!(has_status(&Backup { status: Some(after), ..before }, &status));
-        }
-    }
-
-    #[test]
-    fn a_cause_that_needs_the_user_outranks_any_that_waits() {
-        for waits in [
-            "Progressing=True/Healing",
-            "TLSReady=False/CertificateMissing",
-            "StorageReady=False/VolumeGrowing",
-        ] {
-            for (cause, reason) in [
-                ("Degraded=True/NameClash", "NameClash"),
-                ("Degraded=True/LastBackupMissing", "LastBackupMissing"),
-                ("Unrecoverable=True/NoUsableBackup", "NoUsableBackup"),
-                ("BackupHealthy=False/InvalidPolicy", "InvalidPolicy"),
-                ("AuthReady=False/SecretUnusable!", "SecretUnusable"),
-            ] {
-                let found = added(READY, 3, &format!("{SERVES} {waits} {cause}"));
-                assert_eq!(found, format!("{READY} Stalled=True/{reason}"), "{waits}");
-            }
         }
     }
 }

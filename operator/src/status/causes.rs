@@ -1,0 +1,215 @@
+//! Lists what keeps a cluster from reaching its spec, and what each cause needs in order to end. Pure.
+//!
+//! The conditions alone do not say that: one condition may hold several causes, and several may repeat one.
+
+use api::annotations::RECOVER_FROM;
+use api::condition::{
+    AUTH_READY, BACKUP_HEALTHY, DEGRADED, PROGRESSING, STORAGE_READY, TLS_READY, UNSUPPORTED_FIELD,
+    UNSUPPORTED_VERSION, reason, status,
+};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use planner::internal::rollout_needs_user;
+use planner::{Archive, Phase, Plan, PodState, RestoreSource};
+
+use crate::observe::pods::restore::failure_reason;
+use crate::observe::state::ClusterState;
+use crate::spec::{SpecProblem, ValidatedCluster, in_place};
+
+/// What ends a cause. An earlier variant outranks a later one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Need {
+    /// Only a person can help.
+    User,
+    /// Something is missing that may still appear, such as a Secret, a node or room in a quota.
+    Arrival,
+    /// The operator or Kubernetes is working on it.
+    Work,
+}
+
+/// One thing that keeps a cluster from reaching its spec.
+#[derive(Clone, Debug)]
+pub struct Cause {
+    /// What ends it.
+    pub need: Need,
+    /// The reason for the conditions.
+    pub reason: String,
+    /// The cause and its remedy.
+    pub message: String,
+}
+
+impl Cause {
+    fn new(need: Need, reason: &str, message: &str) -> Self {
+        Self { need, reason: reason.to_owned(), message: message.to_owned() }
+    }
+
+    /// A cluster with an invalid backup policy still serves as its spec says.
+    pub fn concerns_members(&self) -> bool {
+        self.reason != reason::INVALID_POLICY
+    }
+}
+
+/// What one reconcile has found.
+pub struct Situation<'a> {
+    /// The spec and its problems.
+    pub cluster: &'a ValidatedCluster,
+    /// What was read.
+    pub current: &'a ClusterState,
+    /// The plan as it is reported.
+    pub plan: &'a Plan,
+}
+
+impl Situation<'_> {
+    /// All causes, given the other conditions of the new status.
+    pub fn causes(&self, conditions: &[Condition], now: Timestamp) -> Vec<Cause> {
+        let failed_rollout = self.failed_rollout(now);
+        let has_failed = failed_rollout.is_some();
+        let others =
+            conditions.iter().filter(|it| !has_failed || it.reason != reason::UPGRADE_STOPPED);
+        let reported = others.filter_map(|it| {
+            Some(Cause::new(self.of_condition(it, conditions)?, &it.reason, &it.message))
+        });
+        let problems = self.cluster.problems.iter();
+        let problems = problems
+            .filter_map(|it| Some(Cause::new(self.of_problem(it)?, it.reason, &it.message)));
+        reported.chain(problems).chain(failed_rollout).chain(self.missing_source()).collect()
+    }
+
+    /// For the causes that are no [`SpecProblem`].
+    fn of_condition(&self, condition: &Condition, all: &[Condition]) -> Option<Need> {
+        match (&*condition.type_, &*condition.status, &*condition.reason) {
+            (PROGRESSING, status::TRUE, _) if self.is_held_up() => Some(Need::Arrival),
+            (PROGRESSING, status::TRUE, _) => Some(Need::Work),
+            (PROGRESSING, _, why) => self.of_standstill(why, all),
+            (DEGRADED, status::TRUE, reason::FAILED_CREATE)
+            | (AUTH_READY, status::FALSE, reason::AUTH_REQUIRED) => Some(Need::Arrival),
+            (DEGRADED, status::TRUE, reason::CORRUPT) => Some(self.unless_members_change()),
+            (BACKUP_HEALTHY, status::FALSE, reason::INVALID_POLICY) => Some(Need::User),
+            _ => None,
+        }
+    }
+
+    /// For the reasons of `Progressing` while that is false. `None` if all is well, or it only repeats another cause.
+    fn of_standstill(&self, why: &str, all: &[Condition]) -> Option<Need> {
+        let lacks_credentials = all
+            .iter()
+            .any(|it| [TLS_READY, AUTH_READY].contains(&&*it.type_) && it.status == status::FALSE);
+        let is_new = !self.current.observed.has_served();
+        match why {
+            reason::AS_SPECIFIED | reason::HIBERNATED | reason::PAUSED | reason::NO_QUORUM => None,
+            reason::AUTH_REQUIRED if lacks_credentials => None,
+            reason::WAITING if is_new && self.cluster.blocked().is_some() => None,
+            reason::WAITING if is_new && self.awaits_running_etcd() => Some(Need::Arrival),
+            reason::QUORUM_LOST if !self.recovery_needs_user() => Some(Need::Arrival),
+            reason::RESTORE_DISK_FAILS | reason::RESTORE_VERSION_UNFIT
+                if self.leaves_failed_restore() =>
+            {
+                Some(Need::Work)
+            }
+            // `failed_rollout` adds the stops that need the user.
+            reason::UPGRADE_STOPPED | reason::RESTORE_STORE_FAILS | reason::RESTORE_FAILS => {
+                Some(Need::Arrival)
+            }
+            _ => Some(Need::User),
+        }
+    }
+
+    /// `None` for a mere warning.
+    fn of_problem(&self, problem: &SpecProblem) -> Option<Need> {
+        use reason::{
+            APPROVAL_REQUIRED, KUBERNETES_REFUSED, LAST_BACKUP_MISSING, NAME_CLASH,
+            NO_BACKUP_POLICY, SECRET_MISSING, VERSION_CHANGE, VOLUME_GOING, VOLUME_GROWING,
+            VOLUME_NOT_KEPT, VOLUME_PENDING, VOLUMES_CHANGING, WAITING,
+        };
+        match (problem.condition, problem.reason) {
+            // Authentication is switched last. Until then, the cause is whatever keeps the members from running.
+            (AUTH_READY, WAITING) => match self.plan.phase {
+                Phase::Running => Some(Need::Arrival),
+                Phase::Paused if self.current.observed.has_served() => Some(Need::Work),
+                _ => None,
+            },
+            (TLS_READY, WAITING) if problem.blocks => Some(Need::User),
+            (TLS_READY | AUTH_READY, why) if why != APPROVAL_REQUIRED => Some(Need::Arrival),
+            (_, VOLUME_PENDING | KUBERNETES_REFUSED | SECRET_MISSING) => Some(Need::Arrival),
+            (_, VOLUME_GROWING | VOLUME_NOT_KEPT | VOLUMES_CHANGING) => Some(Need::Work),
+            (_, VOLUME_GOING) => Some(self.unless_members_change()),
+            (_, VERSION_CHANGE) if self.version_may_change() => Some(Need::Work),
+            (TLS_READY | STORAGE_READY | UNSUPPORTED_FIELD | UNSUPPORTED_VERSION, _)
+            | (_, NAME_CLASH | NO_BACKUP_POLICY | LAST_BACKUP_MISSING) => Some(Need::User),
+            _ => problem.blocks.then_some(Need::User),
+        }
+    }
+
+    /// `Progressing` does not show it while a member is healed.
+    fn failed_rollout(&self, now: Timestamp) -> Option<Cause> {
+        let (desired, observed) = (&self.cluster.desired, &self.current.observed);
+        let is_at_rest = matches!(self.plan.phase, Phase::Paused | Phase::Hibernated);
+        let is_stopping = desired.hibernated && observed.record.rollout.is_none();
+        if is_at_rest || is_stopping || !rollout_needs_user(desired, observed, now) {
+            return None;
+        }
+        let why = planner::rollout_problem(desired, observed, now)?;
+        Some(Cause::new(Need::User, reason::UPGRADE_STOPPED, &why))
+    }
+
+    /// The plan does not show it while another problem blocks the cluster.
+    fn missing_source(&self) -> Option<Cause> {
+        let RestoreSource::Missing(why) = self.first_source()? else { return None };
+        (self.plan.phase == Phase::Failed).then(|| Cause::new(Need::User, reason::WAITING, why))
+    }
+
+    /// What a new cluster has found for `spec.restore`.
+    fn first_source(&self) -> Option<&RestoreSource> {
+        let observed = &self.current.observed;
+        let has_begun = observed.has_served() || observed.record.restore.is_some();
+        (self.current.cluster.spec.restore.is_some() && !has_begun).then_some(&observed.source)
+    }
+
+    /// Whether a new member waits for a node, or the first one for a store.
+    fn is_held_up(&self) -> bool {
+        let mut revisions = self.current.observed.revisions.values();
+        let awaits_store = matches!(self.first_source(), Some(RestoreSource::Unresolved(_)))
+            && self.cluster.problems.iter().all(|it| it.reason != reason::SECRET_MISSING);
+        matches!(self.plan.phase, Phase::Creating | Phase::Scaling)
+            && (revisions.any(|it| it.unschedulable.is_some()) || awaits_store)
+    }
+
+    /// Whether the etcd of `spec.adopt` has not answered, perhaps for want of its Secret.
+    fn awaits_running_etcd(&self) -> bool {
+        matches!(self.current.copied, Some(Err(_)))
+            || self.cluster.desired.adopts.is_some() && self.current.etcd.list.is_none()
+    }
+
+    /// Otherwise the recovery waits for the sidecar or for survivors, as most do for a moment.
+    fn recovery_needs_user(&self) -> bool {
+        let asks_for = |annotation| self.plan.message.contains(annotation);
+        self.plan.phase == Phase::Unrecoverable
+            || self.current.observed.archive == Archive::NoPolicy
+            || asks_for(planner::APPROVAL)
+            || asks_for(RECOVER_FROM)
+    }
+
+    /// A restore in place goes back by itself, and any other is retried after a change of the spec.
+    fn leaves_failed_restore(&self) -> bool {
+        let failed = self.current.pods.iter().filter(|(_, pod)| failure_reason(pod).is_some());
+        let mut failed = failed.filter_map(|(number, _)| self.current.observed.pods.get(number));
+        in_place::running(&self.current.cluster).is_some()
+            || failed.all(|pod| pod.terminating || pod.state == PodState::Outdated)
+    }
+
+    /// The spec's version may be within reach from the one that the members are getting.
+    fn version_may_change(&self) -> bool {
+        let record = &self.current.observed.record;
+        let running = record.rollout.as_ref().filter(|it| it.stopped.is_none());
+        record.restore.is_some() || running.is_some_and(|it| it.from.version != it.to.version)
+    }
+
+    /// For a cause that leaves with its member.
+    fn unless_members_change(&self) -> Need {
+        use Phase::{Creating, Healing, Recovering, Scaling, Upgrading};
+        match self.plan.phase {
+            Creating | Healing | Recovering | Scaling | Upgrading => Need::Work,
+            _ => Need::User,
+        }
+    }
+}

@@ -1,0 +1,378 @@
+//! Every cause alone, beside every other and after every other, from the facts of a reconcile to the conditions.
+
+use std::sync::Arc;
+
+use api::condition::{
+    AUTH_READY, BACKUP_HEALTHY, DEGRADED, IGNORED_FIELD, READY, RECONCILING, STALLED,
+    STORAGE_READY, TLS_READY, UNSUPPORTED_FIELD, UNSUPPORTED_VERSION,
+};
+use api::current::ClusterStatus;
+use jiff::{SignedDuration, Timestamp};
+use planner::{
+    Archive, FailedTemplate, Image, MemberRevision, Membership, Phase, Plan, Record, Requeue,
+    RestoreSource, Rollout, Unschedulable,
+};
+use serde_json::{from_value, json};
+
+use self::Fact::{Backups, Blocker, Planned, Problem, RolledBack};
+use super::{find, with_ready};
+use crate::observe::state::ClusterState;
+use crate::observe::waits::Waits;
+use crate::spec::{SpecProblem, ValidatedCluster, validate};
+use crate::status::alarms::tests::current;
+use crate::status::causes::Need::{self, Arrival, User, Work};
+use crate::status::causes::Situation;
+use crate::status::conditions::conditions;
+
+#[derive(Clone, Copy, Debug)]
+enum Fact {
+    /// A problem with this condition and reason.
+    Problem(&'static str, &'static str),
+    /// The same, which also keeps a new cluster from starting.
+    Blocker(&'static str, &'static str),
+    /// The plan has this phase. A cluster has only one plan.
+    Planned(Phase, Detail),
+    /// The reason why `BackupHealthy` is false.
+    Backups(&'static str),
+    RolledBack,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Detail {
+    Nothing,
+    NoNode,
+    NoNodeForSuccessor,
+    FullQuota,
+    SilentSidecar,
+    NoPolicy,
+    Unapproved,
+    SilentStore,
+    SilentEtcd,
+    NoBackup,
+    TwoHistories,
+}
+
+const CAUSES: &[(Fact, Need)] = &[
+    (Blocker(UNSUPPORTED_VERSION, "VersionTooOld"), User),
+    (Blocker(UNSUPPORTED_FIELD, "NotImplemented"), User),
+    (Blocker(DEGRADED, "ServiceClash"), User),
+    (Blocker(DEGRADED, "FreezeTimedOut"), User),
+    (Blocker(TLS_READY, "Waiting"), User),
+    (Problem(UNSUPPORTED_VERSION, "VersionChange"), User),
+    (Problem(DEGRADED, "NameClash"), User),
+    (Problem(DEGRADED, "NoBackupPolicy"), User),
+    (Problem(DEGRADED, "LastBackupMissing"), User),
+    (Problem(TLS_READY, "ApprovalRequired"), User),
+    (Problem(STORAGE_READY, "VolumeTooSmall"), User),
+    (Problem(STORAGE_READY, "VolumeNotGrown"), User),
+    (Backups("InvalidPolicy"), User),
+    (RolledBack, User),
+    (Planned(Phase::Failed, Detail::Nothing), User),
+    (Planned(Phase::Failed, Detail::NoBackup), User),
+    (Planned(Phase::Unrecoverable, Detail::Nothing), User),
+    (Planned(Phase::QuorumLost, Detail::NoPolicy), User),
+    (Planned(Phase::QuorumLost, Detail::Unapproved), User),
+    (Planned(Phase::QuorumLost, Detail::TwoHistories), User),
+    (Blocker(TLS_READY, "CertificateMissing"), Arrival),
+    (Blocker(TLS_READY, "CertificateUnusable"), Arrival),
+    (Blocker(AUTH_READY, "TokenKeyUnusable"), Arrival),
+    (Problem(AUTH_READY, "SecretUnusable"), Arrival),
+    (Problem(AUTH_READY, "AuthRequired"), Arrival),
+    (Problem(DEGRADED, "KubernetesRefused"), Arrival),
+    (Problem(STORAGE_READY, "VolumePending"), Arrival),
+    (Problem(DEGRADED, "SecretMissing"), Arrival),
+    (Planned(Phase::Creating, Detail::SilentStore), Arrival),
+    (Planned(Phase::Failed, Detail::SilentEtcd), Arrival),
+    (Planned(Phase::Scaling, Detail::NoNode), Arrival),
+    (Planned(Phase::Scaling, Detail::FullQuota), Arrival),
+    (Planned(Phase::Upgrading, Detail::NoNodeForSuccessor), Arrival),
+    (Planned(Phase::QuorumLost, Detail::SilentSidecar), Arrival),
+    (Problem(STORAGE_READY, "VolumeGrowing"), Work),
+    (Problem(STORAGE_READY, "VolumeNotKept"), Work),
+    (Problem(STORAGE_READY, "VolumesChanging"), Work),
+    (Planned(Phase::Creating, Detail::Nothing), Work),
+    (Planned(Phase::Scaling, Detail::Nothing), Work),
+    (Planned(Phase::Upgrading, Detail::Nothing), Work),
+    (Planned(Phase::Healing, Detail::Nothing), Work),
+    (Planned(Phase::Recovering, Detail::Nothing), Work),
+];
+
+impl Fact {
+    fn message(self) -> String {
+        format!("{self:?}")
+    }
+}
+
+fn at(minute: i64) -> Timestamp {
+    Timestamp::UNIX_EPOCH + SignedDuration::from_mins(1000 + minute)
+}
+
+fn image(version: &str) -> Image {
+    Image { reference: format!("etcd:{version}"), version: version.parse().unwrap() }
+}
+
+fn rollout(to: &str) -> Rollout {
+    Rollout {
+        from: image("3.5.35"),
+        to: image(to),
+        template: None,
+        began: at(-1),
+        attempt: 0,
+        backup: None,
+        rolling: true,
+        again: [].into(),
+        replaced: [].into(),
+        recreating: Some(3),
+        stopped: None,
+    }
+}
+
+/// What one reconcile has found.
+struct Found {
+    cluster: ValidatedCluster,
+    current: ClusterState,
+    plan: Plan,
+    is_refused: bool,
+    backups: Option<&'static str>,
+}
+
+impl Found {
+    fn new(facts: &[Fact]) -> Self {
+        let current = current("");
+        let (phase, requeue) = (Phase::Running, Requeue::Later);
+        let mut found = Self {
+            cluster: validate(&current.cluster),
+            current,
+            plan: Plan { phase, message: String::new(), step: None, image_to_pull: None, requeue },
+            is_refused: false,
+            backups: None,
+        };
+        for &fact in facts {
+            found.add(fact);
+        }
+        // As the planner does.
+        if let Some(problem) = found.cluster.blocked()
+            && !found.current.observed.has_served()
+        {
+            found.plan.phase = Phase::Failed;
+            found.plan.message.clone_from(&problem.message);
+        }
+        found
+    }
+
+    fn add(&mut self, fact: Fact) {
+        let message = fact.message();
+        match fact {
+            Problem(condition, reason) | Blocker(condition, reason) => {
+                let blocks = matches!(fact, Blocker(..));
+                self.cluster.problems.push(SpecProblem { condition, reason, message, blocks });
+            }
+            Planned(phase, detail) => {
+                self.plan.phase = phase;
+                self.plan.message.clone_from(&message);
+                self.add_detail(detail, message);
+            }
+            Backups(reason) => self.backups = Some(reason),
+            RolledBack => {
+                let template = self.cluster.desired.template.clone();
+                let record = &mut self.current.observed.record;
+                record.last_good_template = Some("earlier".into());
+                record.failed_template = Some(FailedTemplate { template, why: message });
+            }
+        }
+    }
+
+    fn add_detail(&mut self, detail: Detail, why: String) {
+        let observed = &mut self.current.observed;
+        observed.archive = Archive::Unknown(why.clone());
+        match detail {
+            Detail::Nothing | Detail::SilentSidecar => {}
+            Detail::NoNode => self.add_unschedulable_pod(why),
+            Detail::NoNodeForSuccessor => {
+                observed.record.rollout = Some(rollout("3.5.35"));
+                self.add_unschedulable_pod(why);
+            }
+            Detail::FullQuota => self.is_refused = true,
+            Detail::NoPolicy => observed.archive = Archive::NoPolicy,
+            Detail::Unapproved => self.plan.message.push_str(planner::APPROVAL),
+            Detail::SilentStore => self.rebuild(RestoreSource::Unresolved(why)),
+            Detail::SilentEtcd => {
+                self.current.copied = Some(Err(why));
+                self.rebuild(RestoreSource::None);
+            }
+            Detail::NoBackup => self.rebuild(RestoreSource::Missing(why)),
+            Detail::TwoHistories => self.plan.message.push_str(api::annotations::RECOVER_FROM),
+        }
+    }
+
+    fn add_unschedulable_pod(&mut self, why: String) {
+        let pod = planner::MemberPod {
+            role: planner::PodRole::Seed,
+            terminating: false,
+            shutting_down: false,
+            marked: false,
+            published: false,
+            node: planner::NodeState::Ready,
+            state: planner::PodState::Pending(why.clone()),
+        };
+        let revision = MemberRevision {
+            image: image("3.5.35"),
+            reports: None,
+            storage_version: None,
+            lag: None,
+            change: None,
+            pull: None,
+            template: Some(self.cluster.desired.template.clone()),
+            must_recreate: false,
+            unschedulable: Some(Unschedulable { why, since: at(-1), kept_apart_from: 0 }),
+            failure: None,
+        };
+        self.current.observed.pods.insert(4, pod);
+        self.current.observed.revisions.insert(4, revision);
+    }
+
+    fn rebuild(&mut self, source: RestoreSource) {
+        Arc::make_mut(&mut self.current.cluster).spec.restore = from_value(json!({})).unwrap();
+        let observed = &mut self.current.observed;
+        let Record { last_good_template, failed_template, .. } = observed.record.clone();
+        observed.record = Record { last_good_template, failed_template, ..Record::default() };
+        observed.membership = Membership::Unknown;
+        observed.source = source;
+    }
+}
+
+/// What lasts from one reconcile to the next.
+#[derive(Default)]
+struct Operator {
+    status: ClusterStatus,
+    waits: Waits,
+    generation: i64,
+}
+
+impl Operator {
+    /// Reports what was found at this minute, and returns whether that sets `Stalled`.
+    fn stalls(&mut self, found: &Found, minute: i64) -> bool {
+        let Found { cluster, current, plan, .. } = found;
+        let (before, now) = (&self.status, at(minute));
+        let mut after = ClusterStatus::default();
+        after.observed_generation = Some(self.generation);
+        after.conditions =
+            conditions(cluster, current, plan, found.is_refused, &before.conditions, now);
+        if let Some(reason) = found.backups {
+            let condition = json!({"type": BACKUP_HEALTHY, "status": "False", "reason": reason,
+                "message": Backups(reason).message(), "lastTransitionTime": now});
+            after.conditions.push(from_value(condition).unwrap());
+        }
+        let causes = Situation { cluster, current, plan }.causes(&after.conditions, now);
+        self.status = with_ready(after, before, 0, &causes, &mut self.waits, now);
+        find(&self.status, STALLED).is_some()
+    }
+
+    fn names(&self, type_: &str, fact: Fact) -> bool {
+        find(&self.status, type_).is_some_and(|it| it.message.contains(&fact.message()))
+    }
+}
+
+fn pairs() -> impl Iterator<Item = [(Fact, Need); 2]> {
+    CAUSES.iter().flat_map(|first| CAUSES.iter().map(|second| [*first, *second]))
+}
+
+/// Checks from this minute on that one of the causes in `winners` is reported as its need demands.
+fn check(operator: &mut Operator, facts: &[Fact], winners: &[Fact], need: Need, start: i64) {
+    let found = Found::new(facts);
+    for minute in [0, 9, 10, 600] {
+        let expected = need == User || need == Arrival && minute >= 10;
+        assert_eq!(operator.stalls(&found, start + minute), expected, "{facts:?} at {minute}");
+        let type_ = if expected { STALLED } else { RECONCILING };
+        let is_named = winners.iter().any(|it| operator.names(type_, *it));
+        assert!(is_named, "{facts:?}: {:?}", find(&operator.status, type_));
+    }
+}
+
+#[test]
+fn of_every_pair_of_causes_the_higher_one_is_reported_with_its_own_remedy() {
+    for pair in pairs().filter(|pair| !matches!(pair, [(Planned(..), _), (Planned(..), _)])) {
+        let is_needed = |need: &Need| pair.iter().any(|it| it.1 == *need);
+        let need = [User, Arrival, Work].into_iter().find(is_needed).unwrap();
+        let winners: Vec<Fact> = pair.iter().filter(|it| it.1 == need).map(|it| it.0).collect();
+        let mut operator = Operator::default();
+        check(&mut operator, &pair.map(|it| it.0), &winners, need, 0);
+        let explains_ready = |it: &Fact| matches!(it, Backups(_)) || operator.names(READY, *it);
+        assert!(winners.iter().any(explains_ready), "{pair:?}");
+    }
+}
+
+#[test]
+fn no_cause_inherits_the_time_of_the_one_before() {
+    for [(first, _), (second, need)] in pairs().filter(|[a, b]| a.0.message() != b.0.message()) {
+        let mut operator = Operator::default();
+        operator.stalls(&Found::new(&[first]), 0);
+        check(&mut operator, &[second], &[second], need, 60);
+    }
+}
+
+#[test]
+fn a_warning_neither_stalls_nor_hides_a_cause() {
+    for warning in [
+        Problem(DEGRADED, "ServiceClash"),
+        Problem(DEGRADED, "OldEtcdServes"),
+        Problem(DEGRADED, "ClientsRefused"),
+        Problem(DEGRADED, "SecretUnusable"),
+        Problem(IGNORED_FIELD, "ClusterHasData"),
+        Backups("Denied"),
+    ] {
+        let mut operator = Operator::default();
+        assert!(!operator.stalls(&Found::new(&[warning]), 0));
+        assert!(find(&operator.status, RECONCILING).is_none());
+        for &(cause, need) in CAUSES {
+            check(&mut Operator::default(), &[warning, cause], &[cause], need, 0);
+        }
+    }
+}
+
+#[test]
+fn authentication_that_waits_for_the_members_leaves_the_status_to_their_cause() {
+    let waiting = Problem(AUTH_READY, "Waiting");
+    for &(cause, need) in CAUSES.iter().filter(|it| matches!(it.0, Planned(..))) {
+        let mut operator = Operator::default();
+        check(&mut operator, &[waiting, cause], &[cause], need, 0);
+        assert!(operator.names(READY, cause), "{cause:?}");
+    }
+    check(&mut Operator::default(), &[waiting], &[waiting], Arrival, 0);
+}
+
+#[test]
+fn the_longest_wait_stalls_across_a_restart_and_until_the_spec_changes() {
+    let (old, new) =
+        (Problem(STORAGE_READY, "VolumePending"), Problem(AUTH_READY, "SecretUnusable"));
+    let (mut operator, both) = (Operator::default(), Found::new(&[new, old]));
+    assert!(!operator.stalls(&Found::new(&[old]), 0));
+    assert!(operator.stalls(&both, 10) && operator.names(STALLED, old));
+    operator.waits = Waits::default();
+    assert!(operator.stalls(&both, 11) && operator.names(STALLED, old));
+    operator.generation += 1;
+    assert!(!operator.stalls(&both, 12));
+}
+
+#[test]
+fn a_cause_that_the_running_work_may_end_does_not_stall() {
+    let stalls = |found: &Found| Operator::default().stalls(found, 0);
+    let (going, upgrading) =
+        (Problem(STORAGE_READY, "VolumeGoing"), Planned(Phase::Upgrading, Detail::Nothing));
+    assert!(stalls(&Found::new(&[going])) && !stalls(&Found::new(&[going, upgrading])));
+
+    let corrupt = |facts| Found { current: current("alarm:CORRUPT "), ..Found::new(facts) };
+    assert!(stalls(&corrupt(&[])));
+    assert!(!stalls(&corrupt(&[Planned(Phase::Healing, Detail::Nothing)])));
+
+    let mut next_step = Found::new(&[Problem(UNSUPPORTED_VERSION, "VersionChange"), upgrading]);
+    next_step.current.observed.record.rollout = Some(rollout("3.6.16"));
+    assert!(!stalls(&next_step));
+}
+
+#[test]
+fn an_invalid_backup_policy_stalls_a_cluster_that_is_ready() {
+    let mut operator = Operator::default();
+    assert!(operator.stalls(&Found::new(&[Backups("InvalidPolicy")]), 0));
+    assert_eq!(find(&operator.status, READY).unwrap().status, "True");
+}
